@@ -57,7 +57,7 @@ struct EngineScript {
             case .close(let id, _):
                 links.removeAll { $0 == id }
                 step(.linkDown(id, reason: .transport("closed")))
-            case .ingest, .store(.compare), .store(.readStream), .store(.saveCertificate),
+            case .ingest, .store(.computeSync), .store(.readStream), .store(.saveCertificate),
                 .store(.findCertificates), .store(.verifyRevocation):
                 storeRequests.append(effect)
             case .handedOver:
@@ -97,8 +97,8 @@ struct EngineScript {
                     .beaconReceived(
                         member().certificate.node, Incarnation(number()), address: Self.seed))
             case 4: step(.dialFailed(address: Self.seed, DialFailure(.unreachable, "")))
-            case 5: step(.known(Self.members.dropFirst().map { KnownNode($0.certificate) }))
-            case 6: if !isLeaving { step(.stay) }
+            case 5: step(.knownNodes(Self.members.dropFirst().map { KnownNode($0.certificate) }))
+            case 6: if !isLeaving { step(.cancelDeparture) }
             default: step(.hasLosingCommits(of: [member().certificate.node]))
             }
         default: receiveMessage()
@@ -239,12 +239,12 @@ struct EngineScript {
         guard !storeRequests.isEmpty else { return }
         // Requests complete in order, as on the real store's queue.
         switch storeRequests.removeFirst() {
-        case .store(.compare(let id, let session, let turn)): compare(id, session, turn)
+        case .store(.computeSync(let id, let session, let turn)): compare(id, session, turn)
         case .ingest(let id, let ticket): step(.ingested(id, ticket, outcome(of: ticket.message)))
         case .store(.readStream(let id, let request)):
-            step(.chunk(id, [commits()], rest: byte() & 1 == 1 ? request : nil))
+            step(.streamRead(id, [commits()], rest: byte() & 1 == 1 ? request : nil))
         case .store(.saveCertificate(let id, let bytes)):
-            step(.certificate(id, try? Certificate(decoding: bytes, root: Self.root)))
+            step(.certificateVerified(id, try? Certificate(decoding: bytes, root: Self.root)))
         case .store(.findCertificates(let id, let node)):
             step(
                 .certificatesFound(
@@ -256,9 +256,9 @@ struct EngineScript {
         }
     }
 
-    private mutating func compare(_ id: LinkID, _ session: SyncSession, _ turn: SyncTurn?) {
+    private mutating func compare(_ id: LinkID, _ session: SyncSession, _ turn: SyncMessage?) {
         var session = session
-        let result: SyncTurnResult
+        let result: SyncStepResult
         do {
             if let turn {
                 var outcome = try session.receive(turn, FixedIndex(5000))
@@ -273,7 +273,7 @@ struct EngineScript {
         } catch let refusal as SyncViolation {
             result = .refused(refusal)
         } catch { result = .failed }
-        step(.compared(id, session, byte() & 15 == 0 ? .failed : result))
+        step(.syncComputed(id, session, byte() & 15 == 0 ? .failed : result))
     }
 
     private mutating func outcome(of message: CommitsMessage) -> IngestOutcome {
@@ -293,8 +293,8 @@ struct EngineScript {
                 [.badSignature, .authorUnknown, .notGranted, .unavailable, .revoked][
                     Int(byte() % 5)]
         }
-        if byte() & 3 == 0 { outcome.evidence = [.evidence(message.scope, message.author)] }
-        if byte() & 3 == 0 { outcome.provenTo = number() >> 2 }
+        if byte() & 3 == 0 { outcome.replies = [.evidence(message.scope, message.author)] }
+        if byte() & 3 == 0 { outcome.signedThrough = number() >> 2 }
         return outcome
     }
 

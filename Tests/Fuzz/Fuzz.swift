@@ -95,7 +95,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
             checkRoundTrip(policy.encoded, bytes)
         }
         if let list = try? PurgeList(decoding: bytes) { checkRoundTrip(list.encoded, bytes) }
-        if let claim = try? PurgeClaim(decoding: bytes) { checkRoundTrip(claim.encoded, bytes) }
+        if let claim = try? RelistRequest(decoding: bytes) { checkRoundTrip(claim.encoded, bytes) }
         if let copy = try? RecordCopy(decoding: bytes) { checkRoundTrip(copy.encoded, bytes) }
         if let document = try? PolicyDocument(verified: bytes) {
             checkRoundTrip(document.encoded, bytes)
@@ -108,7 +108,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         }
     },
     "turn": { bytes in
-        if let turn = try? SyncTurn(decoding: bytes) { checkRoundTrip(turn.encoded, bytes) }
+        if let turn = try? SyncMessage(decoding: bytes) { checkRoundTrip(turn.encoded, bytes) }
     },
     "probe": { bytes in
         // Decoding skips unknown kinds of gossip, so compare values instead of bytes.
@@ -158,7 +158,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     },
     "session": { bytes in
         var session = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
-        guard let turn = try? SyncTurn(decoding: bytes) else { return }
+        guard let turn = try? SyncMessage(decoding: bytes) else { return }
         _ = try? session.receive(turn, FuzzFixture())
         _ = try? session.receive(turn, FuzzFixture())
     },
@@ -172,7 +172,7 @@ private func fuzzErasure(_ bytes: [UInt8]) {
         of: erasure.targets, in: erasure.scope, before: erasure.before, cutoffs: erasure.cutoffs,
         key: FuzzFixture.key, mesh: .zero)
     checkRoundTrip(signed?.body ?? [], erasure.body)
-    _ = ErasureSet([erasure], of: erasure.scope, mesh: .zero).firstStamp(of: erasure.key)
+    _ = ErasureSet([erasure], of: erasure.scope, mesh: .zero).firstSurvivingStamp(of: erasure.key)
 }
 
 private func checkRoundTrip(_ written: [UInt8], _ read: [UInt8]) {

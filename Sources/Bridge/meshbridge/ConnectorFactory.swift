@@ -13,7 +13,7 @@ func makeSink(_ settings: SinkSettings, identity: BridgeIdentity) -> any Sink {
         PostgresSink(target, namespaces: settings.filter.namespaces, owner: owner)
     case .webhook(let target): WebhookSink(target, encoder: encoder)
     case .nats(let target, let subject):
-        NATSSink(target, subject: subject, owner: owner, encoder: encoder)
+        NATSSink(target, subject: subject, sinkName: owner, encoder: encoder)
     case .rabbitmq(let target, let key):
         RabbitMQSink(target, routingKey: key, client: client, encoder: encoder)
     case .mqtt(let target, let publishing):

@@ -80,9 +80,9 @@ package struct DialPlan: Sendable {
     package enum Verdict: Sendable {
         case wanted
         /// The address is skipped but stays due.
-        case notNow
+        case skip
         /// The address becomes due again after a short delay.
-        case later
+        case postpone
         /// The address is forgotten. A seed is instead retried rarely, because another node may
         /// take it over.
         case never
@@ -242,8 +242,8 @@ package struct DialPlan: Sendable {
             if linked.contains(node) { continue }
             switch target.isForced ? .wanted : verdict(node) {
             case .wanted: ready.append(address)
-            case .notNow: break
-            case .later: targets[address]?.nextDial = now.advanced(by: tuning.tieBreakDelay)
+            case .skip: break
+            case .postpone: targets[address]?.nextDial = now.advanced(by: tuning.tieBreakDelay)
             case .never where target.source == .seed:
                 let next = (target.lastDial ?? now).advanced(by: tuning.unwantedBackoff)
                 if next <= now { ready.append(address) }

@@ -32,7 +32,7 @@ package struct Engine {
     private var dialler: Dialler
     private var beacons: BeaconTimer
     private var gateway: GatewayRole = GatewayRole()
-    private var centres: Partitions
+    private var shards: ShardTopology
     private var departure: Departure = Departure()
 
     // Who is trusted.
@@ -77,7 +77,7 @@ package struct Engine {
         let selection = SeedSelection(configured: configuredSeeds, proven: seeds)
         dialler = Dialler(own: own, plan: plan, seeds: selection, limits: limits, tuning: tuning)
         beacons = BeaconTimer(now: now)
-        centres = Partitions(own: own)
+        shards = ShardTopology(own: own)
         roster = Roster(own: own, limits: limits)
         enrolment = Enrolment(own: own, limits: limits, tuning: tuning)
         credentials = CredentialExchange(secretChanges: secrets, limits: limits)
@@ -108,7 +108,7 @@ package struct Engine {
         case .linkUp(let id, let peer, let origin): linkUp(id, peer, origin: origin, now: now)
         case .linkDown(let id, let reason): linkDown(id, reason, now: now)
         case .message(let id, let bytes): receive(bytes, on: id, now)
-        case .progress(let id): if let link = links[id] { bytesMoved(on: link, now) }
+        case .progress(let id): if let link = links[id] { didTransferBytes(on: link, now) }
         case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
         case .beaconReceived(let node, let incarnation, let address):
             receive(beacon: .init(address: address, incarnation: incarnation, at: now), of: node)
@@ -116,35 +116,37 @@ package struct Engine {
             dialler.handle(input, links: links, membership: &membership, now: now, &out)
         case .networkChanged: networkChanged(now)
 
-        case .committed(let messages): for message in messages { committed(message, now) }
-        case .ingested(let id, let request, let result): ingested(request, result, on: id, now: now)
-        case .compared(let id, let session, let result): compared(session, result, on: id, now: now)
-        case .chunk(let id, let chunk, let rest):
-            if let link = links[id] { replicator.send(chunk: chunk, rest: rest, to: link, &out) }
+        case .committed(let messages): for message in messages { didCommit(message, now) }
+        case .ingested(let id, let request, let result):
+            didIngest(request, result, on: id, now: now)
+        case .syncComputed(let id, let session, let result):
+            didComputeSync(session, result, on: id, now: now)
+        case .streamRead(let id, let page, let rest):
+            if let link = links[id] { replicator.send(page: page, rest: rest, to: link, &out) }
         case .syncNow: replicator.syncNow()
-        case .hasLosingCommits(let authors): replicator.restoreLosers(of: authors)
+        case .hasLosingCommits(let authors): replicator.restoreLosingCommits(of: authors)
         case .acknowledge(let write): acknowledger.wait(for: write, links: links, now: now, &out)
         // A lookup without a link was for a local write, and one with a link for a peer's request.
         case .commitFound(nil, let log, let end): acknowledger.commitFound(log, end: end)
         case .commitFound(.some, let log, let end):
-            ackResponder.commitFound(log, end: end, isDraining: departure.isDraining, &out)
-        case .seekRights, .rightsChanged, .transferred, .fence, .fenceDecided, .stopping:
-            negotiator.handle(input, routes: routes, centres: centres, now: now, &out)
+            ackResponder.commitFound(log, range: end, isDraining: departure.isDraining, &out)
+        case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping:
+            negotiator.handle(input, routes: routes, shards: shards, now: now, &out)
         case .writeTimerFired: expireWrites(now)
-        case .restoredDelivery(let logs): delivery.restore(logs, now: now)
+        case .restoredConfirmations(let logs): delivery.restore(logs, now: now)
 
-        case .known(let nodes): for node in nodes { restore(node, now) }
-        case .certificate(let id, let certificate): verified(certificate, on: id, now)
+        case .knownNodes(let nodes): for node in nodes { restore(node, now) }
+        case .certificateVerified(let id, let certificate): didVerify(certificate, on: id, now)
         case .certificatesFound(let id, let list) where links[id] != nil:
             credentials.found(list, for: id, &out)
         case .certificatesFound(let id, let list): enrolment.found(list, for: id, &out)
         case .revoked(let revocations): for revocation in revocations { apply(revocation, now) }
         case .revocationVerified(let id, let isValid):
             if !isValid { links.punish(id, for: .forgery(.revocations), now: now, &out) }
-        case .fleet(let changes): apply(changes, now)
+        case .fleetChanged(let changes): apply(changes, now)
         case .encrypted(let cipher): escrow.setOwnKey(cipher, links: links, &out)
-        case .keyEscrowed(let id, let name):
-            if let name, links[id] != nil { out.send(.deposited(name), to: id) }
+        case .keyEscrowed(let id, let keyID):
+            if let keyID, links[id] != nil { out.send(.deposited(keyID), to: id) }
         case .escrowedKeyFound(let id, let key):
             if let link = links[id] { escrow.found(key, for: link, now: now, &out) }
         case .unlock(let node, let host): escrow.unlock(node, host: host, now: now)
@@ -154,17 +156,17 @@ package struct Engine {
                 scopes, isForced: isForced, deadline: now.advanced(by: tuning.handOverMax),
                 links: links, replicator: &replicator, &out)
         case .drain: drain(now)
-        case .stay: departure.stay(links: links, &out)
+        case .cancelDeparture: departure.cancel(links: links, &out)
         case .leave: membership.declare(status: .left)
 
-        case .duplicateBeaconReceived, .cloneDetected:
+        case .cloneBeaconReceived, .cloneDetected:
             // Another process has this node's key. Send a beacon soon so that it notices too,
             // because until then its health reports overwrite this server's.
-            if !hasDuplicate(now) { beacons.expedite(now: now) }
-            selfCheck.receiveDuplicateBeacon(now: now)
-        case .host(let state): selfCheck.host = state
-        case .maintenance(let fact): if selfCheck.note(fact) { publishReport(now) }
-        case .storeCounted(let counts): counted(counts, now)
+            if !hasClone(now) { beacons.expedite(now: now) }
+            selfCheck.cloneDetected(now: now)
+        case .hostState(let state): selfCheck.host = state
+        case .maintenance(let fact): if selfCheck.update(fact) { publishReport(now) }
+        case .storeCounted(let counts): didCountRecords(counts, now)
         case .downloading(let releases): gateway.downloading(releases, now: now)
         }
     }
@@ -188,7 +190,7 @@ package struct Engine {
         case .commits, .credit, .window, .backfill, .have, .prune, .graft, .syncPlease, .syncTurn,
             .syncAnswer, .syncEnd:
             let action = try replicator.receive(message, on: link, own: links.own, now: now, &out)
-            follow(action, on: link, now)
+            performSync(action, on: link, now)
         case .ackRequest(let bytes):
             try ackResponder.receive(
                 request: bytes, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
@@ -197,11 +199,11 @@ package struct Engine {
         case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp,
             .centreConfirmed:
             try negotiator.receive(
-                message, on: link, routes: routes, roster: roster, host: selfCheck,
-                evidence: &replicator.evidence, now: now, &out)
+                message, on: link, routes: routes, roster: roster, selfCheck: selfCheck,
+                tracker: &replicator.counterSync, now: now, &out)
         // With an empty confirmation, the gateway signals that its WAN link is busy but working.
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
-            gateway.receiveSaturationNotice(from: link.node, now: now)
+            gateway.receiveBusySignal(from: link.node, now: now)
         case .delivered(let positions):
             let confirmed: [LogName] = delivery.receive(
                 positions, on: link, seen: replicator.broadcast.seen, links: links,
@@ -220,14 +222,14 @@ package struct Engine {
         case .clock(let time):
             keepAlive.receive(clock: time, ours: clock.host.wall(now: now), on: id)
         case .metered:
-            links.meter(link)
-            keepAlive.meter(link)
+            links.markMetered(link)
+            keepAlive.markMetered(link)
         case .goodbye: links.receiveGoodbye(on: link, &out)
         case .leaving(let isDeparting): links.setDeparting(id, isDeparting)
         case .referral(let certificates) where link.isCentral:
-            linkDown(id, .otherPartition, now: now)
+            linkDown(id, .otherShard, now: now)
             dialler.referred(by: link.node, origin: link.origin, now: now)
-            Partitions.follow(referral: certificates, on: id, &out)
+            ShardTopology.follow(referral: certificates, on: id, &out)
 
         case .addresses(let node, let list):
             dialler.receive(
@@ -245,10 +247,10 @@ package struct Engine {
         case .revocation(let bytes): credentials.receive(revocation: bytes, on: id, &out)
         case .secret(let bytes): credentials.receive(secret: bytes, on: id, &out)
         // A peer leaves its storage key here in escrow, confirms ours, or wants its own back.
-        case .deposit(let key): escrow.receive(deposit: key, on: link, own: links.own, &out)
-        case .deposited(let name):
-            escrow.receive(receipt: name, on: link, membership: membership, &out)
-        case .wantKey(let name): escrow.receive(requestFor: name, on: link, &out)
+        case .deposit(let key): escrow.receive(keyToEscrow: key, on: link, own: links.own, &out)
+        case .deposited(let keyID):
+            escrow.receive(receipt: keyID, on: link, membership: membership, &out)
+        case .wantKey(let keyID): escrow.receive(requestFor: keyID, on: link, &out)
         // These belong to other phases, such as the handshake or `KeySearch` at startup.
         case .root, .key, .noKey, .referral, .relay, .unknown: out.count(.messageUnknown)
         }
@@ -294,42 +296,43 @@ package struct Engine {
         guard let liveness = keepAlive[link.id] else { return }
         let action = replicator.expire(
             on: link.id, liveness: liveness, credentials: &credentials, now: now, &out)
-        follow(action, on: link, now)
+        performSync(action, on: link, now)
         if departure.isHandingOver { replicator.requestRound(link.id) }
-        follow(replicator.pollRound(on: link.id, liveness: liveness, now: now, &out), on: link, now)
+        performSync(
+            replicator.pollRound(on: link.id, liveness: liveness, now: now, &out), on: link, now)
     }
 
     // MARK: Records
 
-    private mutating func committed(_ message: CommitsMessage, _ now: Instant) {
-        acknowledger.committed(message)
+    private mutating func didCommit(_ message: CommitsMessage, _ now: Instant) {
+        acknowledger.didCommit(message)
         replicator.committed(message, links: links, isLargeSite: membership.isLargeSite, &out)
         delivery.extend(message.log, to: message.through, own: links.own, now: now)
     }
 
     /// Takes the store's result for a peer's commits. Their link may have closed in the meantime.
-    private mutating func ingested(
+    private mutating func didIngest(
         _ request: IngestRequest, _ outcome: IngestOutcome, on id: LinkID, now: Instant
     ) {
         let (message, link) = (request.message, links[id])
         gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
-        replicator.stored(message, outcome: outcome, from: id, links: links, now: now, &out)
-        ackResponder.stored(
+        replicator.didStore(message, outcome: outcome, from: id, links: links, now: now, &out)
+        ackResponder.didStore(
             message, outcome: outcome, isFromAuthor: link?.node == message.author.node,
             isDraining: departure.isDraining, &out)
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
-        delivery.stored(message.log, outcome, from: id, links: links, now: now)
-        let isSettled: Bool = replicator.settle(
+        delivery.didStore(message.log, outcome, from: id, links: links, now: now)
+        let isFinished: Bool = replicator.finishIngest(
             request, outcome: outcome, from: id, links: links, isLargeSite: membership.isLargeSite,
             credentials: &credentials, now: now, &out)
-        guard isSettled else { return }
+        guard isFinished else { return }
         if outcome.isForged { links.punish(id, for: .forgery(.records), now: now, &out) }
-        if let link { follow(replicator.finishRound(id, &out), on: link, now) }
+        if let link { performSync(replicator.finishRound(id, &out), on: link, now) }
     }
 
     /// Takes the store's result for one step of an anti-entropy round.
-    private mutating func compared(
-        _ session: SyncSession, _ result: SyncTurnResult, on id: LinkID, now: Instant
+    private mutating func didComputeSync(
+        _ session: SyncSession, _ result: SyncStepResult, on id: LinkID, now: Instant
     ) {
         guard let link = links[id] else { return }
         if case .refused(let refusal) = result {
@@ -341,20 +344,22 @@ package struct Engine {
             departure.provenInSync(with: link, own: links.own, &out)
         }
         let next = replicator.advanceRound(result, of: session, on: link, isInSync: isInSync, &out)
-        follow(next, on: link, now)
-        replicator.pump(link, &out)
+        performSync(next, on: link, now)
+        replicator.sendMore(link, &out)
     }
 
-    private mutating func follow(_ action: AntiEntropy.Action?, on link: Link, _ now: Instant) {
+    private mutating func performSync(_ action: AntiEntropy.Action?, on link: Link, _ now: Instant)
+    {
         switch action {
         case nil: break
         case .idle: replicator.scheduleNextRound(on: link, random: &random, now: now)
         // This WAN link will be closed in favour of the gateway's, so skip anti-entropy on it.
         case .initiate where !link.isSameSite && reliesOnGateway(now): break
         case .initiate, .respond:
-            let turn: SyncTurn? = if case .respond(let turn) = action { turn } else { nil }
+            let opening: SyncMessage? =
+                if case .respond(let opening) = action { opening } else { nil }
             delivery.roundBegan(on: link, own: links.own)
-            replicator.beginRound(on: link, answering: turn, links: links, now: now, &out)
+            replicator.beginRound(on: link, answering: opening, links: links, now: now, &out)
         }
     }
 
@@ -390,19 +395,19 @@ package struct Engine {
         membership.setKeys(link.node, sends: nil, receives: origin.datagramKey)
         roster.sendRevocations(to: link, membership: membership, &out)
         out.send(.datagramKey(origin.datagramKey), to: id)
-        escrow.deposit(with: link, own: links.own, &out)
+        escrow.sendOwnKey(with: link, own: links.own, &out)
         membership.linked(link.node, host: origin.host, now: now)
         dialler.linkUp(link, &out)
         credentials.add(link, &out)
         if departure.isDeparting { out.send(.leaving(true), to: id) }
         if link.isMetered { out.send(.metered, to: id) }
-        replicator.offerLosers(to: link, now: now, &out)
+        replicator.offerLosingCommits(to: link, now: now, &out)
         reportGossip.sendAll(to: link, membership: membership, now: now, &out)
         // Announce a WAN link at once, before neighbours start anti-entropy on their own WAN links.
         if !link.isSameSite {
             gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
         }
-        if origin.dialled != nil { follow(.initiate, on: link, now) }
+        if origin.dialled != nil { performSync(.initiate, on: link, now) }
     }
 
     /// Decides whether a new connection becomes a link. If it does not, the component that refused
@@ -417,7 +422,7 @@ package struct Engine {
             dialler.rejected(peer.node, origin: origin, now: now)
             return false
         }
-        if centres.referIfMisplaced(
+        if shards.referIfMisplaced(
             id, peer: peer, isDraining: departure.isDraining, enrolment: &enrolment, now: now, &out)
         {
             dialler.referred(by: peer.node, origin: origin, now: now)
@@ -436,7 +441,7 @@ package struct Engine {
         guard let link = links.remove(id) else { return }
         ackResponder.linkDown(id)
         replicator.linkDown(link, keepAlive: keepAlive, links: links, now: now, &out)
-        out.emit(.note(.linkEnded(with: link.certificate, reason), id))
+        out.emit(.log(.linkEnded(with: link.certificate, reason), id))
         keepAlive.linkDown(link, reason: reason, now: now, &out)
         dialler.linkDown(link, isTicketShared: roster.isOwnTicketShared, now: now)
         keepAlive.reportEnd(of: link, to: &membership, now: now)
@@ -454,7 +459,7 @@ package struct Engine {
         reportGossip.remove(id)
     }
 
-    private mutating func bytesMoved(on link: Link, _ now: Instant) {
+    private mutating func didTransferBytes(on link: Link, _ now: Instant) {
         keepAlive.receivedBytes(on: link.id, now: now)
         replicator.receivedBytes(on: link.id, now: now)
         membership.recordTraffic(link.node, now: now)
@@ -462,7 +467,7 @@ package struct Engine {
             replicator.sender.recordsInFlight(link.id) > 0 || replicator.isSyncing(link.id)
                 || selfCheck.isBehindCentre
         else { return }
-        gateway.uplinkSaturated(links: links, now: now, &out)
+        gateway.signalBusyWAN(links: links, now: now, &out)
     }
 
     private mutating func checkLiveness(of link: Link, isUrgent: Bool = false, _ now: Instant) {
@@ -484,7 +489,7 @@ package struct Engine {
     private mutating func maintainTopology(_ now: Instant) {
         if gateway.isCheckDue(now: now) { checkGateway(now) }
         gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
-        centres.closeSurplusLinks(links, &out)
+        shards.closeSurplusLinks(links, &out)
         if reliesOnGateway(now) {
             GatewayRole.closeWANLinks(
                 links, membership: membership, isDiskFailing: selfCheck.isDiskFailing, &out)
@@ -498,7 +503,7 @@ package struct Engine {
     private mutating func checkGateway(_ now: Instant) {
         if selfCheck.host.diskCondition != .working { gateway.storeFailed(now: now) }
         let expected = GatewayRole.Expectations(
-            centres: centres.upstream, reports: reportGossip, lag: selfCheck.lag,
+            centres: shards.servingOwnSite, reports: reportGossip, lag: selfCheck.lag,
             ledger: receivesConfirmations ? delivery.ledger : nil)
         gateway.check(
             expected, links: links, keepAlive: keepAlive, membership: &membership,
@@ -508,9 +513,10 @@ package struct Engine {
 
     private mutating func dial(_ now: Instant) {
         guard dialler.plan.mayBeDue(now: now) else { return }
-        let wan: Dialler.WANPolicy = centres.dialPolicy(
+        let wan: Dialler.WANPolicy = shards.dialPolicy(
             links: links, plan: dialler.plan, reliesOnGateway: reliesOnGateway(now),
-            isDraining: departure.isDraining, isSearching: gateway.isSearching, now: now)
+            isDraining: departure.isDraining, triesOtherCentres: gateway.triesOtherCentres, now: now
+        )
         dialler.dial(
             wan, links: links, membership: membership, isRevoked: { roster.isRevoked($0) },
             now: now, &out)
@@ -544,28 +550,29 @@ package struct Engine {
         case .wantCertificate(let node, let source):
             guard let link = links.link(to: source) else { return }
             credentials.requestCertificate(of: node, on: link.id, &out)
-        case .advertised(let node, let address): dialler.gossiped(node, at: address, now: now, &out)
+        case .advertised(let node, let address):
+            dialler.addGossiped(node, at: address, now: now, &out)
         case .dial(let node): dialler.probe(node, membership: &membership, now: now)
         case .changed(let node, let state):
             roster.memberChanged(node, to: state, presence: membership.member(node)?.presence, &out)
             reportGossip.memberChanged(node, to: state)
-            updateCentres(after: node, now)
-            negotiator.memberChanged(node, in: membership, roster: roster, centres: centres, &out)
+            updateShards(after: node, now)
+            negotiator.memberChanged(node, in: membership, roster: roster, shards: shards, &out)
             // The link need not wait for its own timeout.
-            if state == .away, let link = links.link(to: node) { out.close(link, .away) }
+            if state == .away, let link = links.link(to: node) { out.close(link, .peerUnreachable) }
         }
     }
 
-    private mutating func restore(_ known: KnownNode, _ now: Instant) {
-        guard known.certificate.node != links.own.node else { return }
-        roster.restoreEarlierTickets(of: known, &out)
-        admit(known.certificate, now)
-        dialler.restore(known.certificate.node, at: known.address, now: now)
-        reportGossip.restore(known, mesh: membership.identity.mesh, now: now)
-        membership.restoreDeparture(of: known, now: now)
+    private mutating func restore(_ stored: KnownNode, _ now: Instant) {
+        guard stored.certificate.node != links.own.node else { return }
+        roster.restoreEarlierTickets(of: stored, &out)
+        admit(stored.certificate, now)
+        dialler.restore(stored.certificate.node, at: stored.address, now: now)
+        reportGossip.restore(stored, mesh: membership.identity.mesh, now: now)
+        membership.restoreDeparture(of: stored, now: now)
     }
 
-    private mutating func verified(_ certificate: Certificate?, on id: LinkID, _ now: Instant) {
+    private mutating func didVerify(_ certificate: Certificate?, on id: LinkID, _ now: Instant) {
         credentials.verified(certificate, on: id, &out)
         guard let certificate else {
             return links.punish(id, for: .forgery(.certificates), now: now, &out)
@@ -579,15 +586,15 @@ package struct Engine {
         guard node != links.own.node else { return }
         enrolment.admitted(node)
         if roster.admit(certificate, to: &membership, now: now, &out) {
-            centres.admit(certificate)
-            updateCentres(after: node, now)
+            shards.admit(certificate)
+            updateShards(after: node, now)
             roster.assignName(certificate, in: &membership, now: now)
         }
-        negotiator.memberChanged(node, in: membership, roster: roster, centres: centres, &out)
+        negotiator.memberChanged(node, in: membership, roster: roster, shards: shards, &out)
     }
 
-    private mutating func updateCentres(after node: NodeID, _ now: Instant) {
-        guard let members = centres.memberChanged(node, membership: &membership) else { return }
+    private mutating func updateShards(after node: NodeID, _ now: Instant) {
+        guard let members = shards.memberChanged(node, membership: &membership) else { return }
         dialler.centresChanged(to: members, links: links, membership: membership, now: now, &out)
     }
 
@@ -610,19 +617,19 @@ package struct Engine {
                 out.send(.leaving(true), to: link.id)
                 replicator.flush(to: link, &out)
             } else {
-                centres.refer(link.id, site: link.site, &out)
-                out.emit(.close(link.id, reason: .otherPartition))
-                linkDown(link.id, .otherPartition, now: now)
+                shards.refer(link.id, site: link.site, &out)
+                out.emit(.close(link.id, reason: .otherShard))
+                linkDown(link.id, .otherShard, now: now)
             }
         }
     }
 
     // MARK: Reports
 
-    private mutating func counted(_ counts: StoreCounts, _ now: Instant) {
-        reportGossip.counted(counts, now: now)
+    private mutating func didCountRecords(_ counts: StoreCounts, _ now: Instant) {
+        reportGossip.didCountRecords(counts, now: now)
         if let request = takeUnsaved(now: now) { out.request(request) }
-        selfCheck.counted(
+        selfCheck.compareCounts(
             counts, reports: reports, progress: replicator.progress, links: links,
             membership: membership, now: now, &out)
         publishReport(now)
@@ -661,7 +668,7 @@ extension Engine {
     package var addresses: [DialPlan.Target] { dialler.plan.known }
     /// What anti-entropy has shown of every node that was ever linked.
     package var syncStates: [NodeID: PeerSyncState] { replicator.progress.all }
-    package var partitions: PartitionMap { centres.map }
+    package var partitions: ShardMap { shards.map }
     /// Whether this server is revoked, in which case it keeps no links.
     package var isRevoked: Bool { roster.isSelfRevoked }
     package var reusedTickets: [TicketReuse] { roster.reusedTickets }
@@ -700,7 +707,7 @@ extension Engine {
     package func lockedServers(_ now: Instant) -> [LockedServer] { escrow.lockedServers(now: now) }
 
     /// Whether another process runs with this node's key, for example from a cloned disk.
-    package func hasDuplicate(_ now: Instant) -> Bool { selfCheck.hasDuplicate(now: now) }
+    package func hasClone(_ now: Instant) -> Bool { selfCheck.hasClone(now: now) }
 
     /// This host's clock and what peers say of it; nil before the first tick.
     package func clockReading(now: Instant) -> ClockReading? { clock.reading(now: now) }
@@ -714,13 +721,14 @@ extension Engine {
     /// Whether this server reaches a central server, directly or through the gateway.
     package func centreReach(now: Instant) -> CentreReach {
         CentreReach(
-            centres: centres.centres.values, links: links, membership: membership, reports: reports,
+            centres: shards.centralServers.values, links: links, membership: membership,
+            reports: reports,
             overdue: overdue(at: now), now: now)
     }
 
     /// What this server knows of its clock and its peers, for deciding what to purge.
-    package func purgeEvidence(now: Instant) -> PurgeEvidence {
-        PurgeEvidence(
+    package func purgeConditions(now: Instant) -> PurgeConditions {
+        PurgeConditions(
             clock: clock.host, links: links, keepAlive: keepAlive, progress: replicator.progress,
             membership: membership, reports: reports, at: now)
     }

@@ -14,7 +14,7 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case ackMet = "ack_met"
     case ackOverLimit = "ack_over_limit"
     /// A commit's author was still unknown after the peer had sent that author's certificate.
-    case certificateInVain = "certificate_in_vain"
+    case authorStillUnknown = "certificate_in_vain"
     case certificateOverLimit = "certificate_over_limit"
     case beaconPortRefused = "beacon_port_refused"
     case certificateRefused = "certificate_refused"
@@ -25,22 +25,22 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case commitsOverCredit = "commits_over_credit"
     case commitsPushed = "commits_pushed"
     /// A peer's request to keep its storage key in escrow was refused.
-    case depositRefused = "deposit_refused"
+    case escrowRefused = "deposit_refused"
     /// A peer confirmed the escrow of a key that this server does not use.
-    case depositUnasked = "deposit_unasked"
+    case escrowReceiptUnsolicited = "deposit_unasked"
     /// A replica's acknowledgement had an invalid signature.
-    case holdingForged = "holding_forged"
+    case ackForged = "holding_forged"
     /// An acknowledgement named a different commit than this server has.
-    case holdingOther = "holding_other"
+    case ackCommitMismatch = "holding_other"
     /// An acknowledgement arrived that nobody was waiting for.
-    case holdingUnasked = "holding_unasked"
+    case ackUnsolicited = "holding_unasked"
     /// An acknowledgement was signed by an unknown or revoked server.
-    case holdingUnknown = "holding_unknown"
+    case ackSignerUnknown = "holding_unknown"
     /// An escrowed storage key was returned to its owner.
-    case keyHanded = "key_handed"
+    case keyReturned = "key_handed"
     /// An escrowed key was requested from outside the LAN, without an operator's permission.
-    case keyWantedFromAfar = "key_wanted_from_afar"
-    case keyWantedOverLimit = "key_wanted_over_limit"
+    case keyRequestOutsideLAN = "key_wanted_from_afar"
+    case keyRequestsOverLimit = "key_wanted_over_limit"
     case linkClosed = "link_closed"
     case linkDuplicate = "link_duplicate"
     case linkGrafted = "link_grafted"
@@ -52,15 +52,15 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     /// A peer was rejected because another node had already used its enrolment ticket.
     case linkTicketUsed = "link_ticket_used"
     /// A log was paused because its next commit lacks a dependency.
-    case logWaits = "log_waits"
+    case logPaused = "log_waits"
     /// The table of each log's highest seen sequence number was full.
-    case logsHeardOverLimit = "logs_heard_over_limit"
+    case seenLogsOverLimit = "logs_heard_over_limit"
     /// The table of paused logs was full.
-    case logsHeldOverLimit = "logs_held_over_limit"
+    case pausedLogsOverLimit = "logs_held_over_limit"
     /// One author had too many commits that lost a fork, so one was not forwarded.
-    case losersOverLimit = "losers_over_limit"
+    case losingCommitsOverLimit = "losers_over_limit"
     /// A gossiped address was outside the networks that may be dialled.
-    case toldOutside = "told_outside_networks"
+    case gossipedAddressRefused = "told_outside_networks"
     case memberAway = "member_away"
     case memberRevoked = "member_revoked"
     /// A message arrived after its link had closed, or was unexpected during enrolment.
@@ -69,7 +69,7 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case messageUnknown = "message_unknown"
     case pongUnasked = "pong_unasked"
     /// A peer had announced too many commits that had not arrived yet.
-    case promiseOverLimit = "promise_over_limit"
+    case announcementsOverLimit = "promise_over_limit"
     case pruneRefused = "prune_refused"
     case pushOverLimit = "push_over_limit"
     case rightsOverLimit = "rights_over_limit"
@@ -96,11 +96,11 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case syncUnanswered = "sync_unanswered"
     case ticketUsedTwice = "ticket_used_twice"
     /// Too many servers were waiting for an operator's approval.
-    case waitingOverLimit = "waiting_over_limit"
+    case approvalsOverLimit = "waiting_over_limit"
     /// A peer had too many open requests for acknowledgements.
-    case wantOverLimit = "want_over_limit"
+    case ackRequestsOverLimit = "want_over_limit"
     /// A request for an acknowledgement was not permitted, or could not be relayed.
-    case wantRefused = "want_refused"
+    case ackRequestRefused = "want_refused"
 }
 
 package struct EngineCounters: Sendable, Equatable {

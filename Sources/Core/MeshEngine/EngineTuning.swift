@@ -5,7 +5,7 @@ package struct EngineLimits: Sendable {
     package var links = 2048
     /// In a fork, an author signs two commits for one sequence number, and one of them loses. This
     /// many losing commits per author are forwarded to peers.
-    package var losersForwarded = 4096
+    package var losingCommitsForwarded = 4096
     /// The logs whose replication can be paused at one time.
     package var logsPaused = 10_000
     /// The flow-control window of one link, while there are few links.
@@ -52,7 +52,7 @@ package struct EngineTuning: Sendable {
     package var revokedDialInterval = Duration.seconds(600)
     /// An author's losing fork commits are sent again after this long even if it has confirmed
     /// them, because its disk may have been full.
-    package var losersResendInterval = Duration.seconds(3600)
+    package var losingCommitsResendInterval = Duration.seconds(3600)
     /// The shortest interval between rounds that are requested because records are missing.
     package var syncPause = Duration.milliseconds(500)
     /// A round is abandoned after this much silence, so that another can begin.

@@ -38,7 +38,7 @@ package enum Input: Sendable {
     /// An authentic beacon of another node has arrived.
     case beaconReceived(NodeID, Incarnation, address: Address)
     /// Another process has sent a beacon under this node's key.
-    case duplicateBeaconReceived
+    case cloneBeaconReceived
     /// Another process keeps using this key, possibly on another LAN.
     case cloneDetected
     case dialFailed(address: Address, DialFailure)
@@ -57,12 +57,12 @@ package enum Input: Sendable {
     case committed([CommitsMessage])
     case revoked([Revocation])
     /// An operator has changed groups or seeds. The state includes all such changes.
-    case fleet(FleetState)
-    case known([KnownNode])
+    case fleetChanged(FleetState)
+    case knownNodes([KnownNode])
     /// The store keeps commits of these nodes that have lost a fork.
     case hasLosingCommits(of: [NodeID])
     /// The centre had confirmed this much of the site's logs before the start.
-    case restoredDelivery([StoredDelivery])
+    case restoredConfirmations([StoredDelivery])
     /// The local records are encrypted with this key, which peers must keep in escrow.
     case encrypted(under: StorageCipher)
 
@@ -70,11 +70,11 @@ package enum Input: Sendable {
 
     case ingested(LinkID, IngestRequest, IngestOutcome)
     /// The store has computed one step of an anti-entropy round.
-    case compared(LinkID, SyncSession, SyncTurnResult)
+    case syncComputed(LinkID, SyncSession, SyncStepResult)
     /// The store has read a page of commits for a peer. `rest` is nil after the last page.
-    case chunk(LinkID, [CommitsMessage], rest: StreamRequest?)
+    case streamRead(LinkID, [CommitsMessage], rest: StreamRequest?)
     /// The certificate is verified and saved; nil if it was refused.
-    case certificate(LinkID, Certificate?)
+    case certificateVerified(LinkID, Certificate?)
     /// The certificates are in order of age, the newest last.
     case certificatesFound(LinkID, [[UInt8]])
     case revocationVerified(LinkID, isValid: Bool)
@@ -82,7 +82,7 @@ package enum Input: Sendable {
     case commitFound(LinkID?, LogName, StoredRange?)
     case storeCounted(StoreCounts)
     /// A peer's request for counter rights was granted, or there were none to give.
-    case transferred(LinkID)
+    case rightsTransferred(LinkID)
     /// The digest names the peer's key; nil if it could not be saved.
     case keyEscrowed(LinkID, Digest?)
     case escrowedKeyFound(LinkID, Bytes32?)
@@ -107,7 +107,7 @@ package enum Input: Sendable {
 
     // MARK: From the host's services
 
-    case host(HostState)
+    case hostState(HostState)
     /// A fact for this server's own report has changed.
     case maintenance(MaintenanceFact)
     /// The bytes that have arrived of each release that may be downloaded now, by manifest.
@@ -122,11 +122,11 @@ package enum Input: Sendable {
     case handOver(scopes: [Scope], isForced: Bool)
     /// A server of a sharded centre is about to leave, and serves no site until `cancelDeparture`.
     case drain
-    case stay
+    case cancelDeparture
     /// Announces that this node has left the mesh.
     case leave
     /// Lets a server fetch its escrowed storage key, if it connects from this address.
-    case unlock(NodeID, host: String)
+    case unlock(NodeID, hostState: String)
 }
 
 /// What the store remembers about another node across restarts.
@@ -202,7 +202,7 @@ package struct IngestRequest: Sendable {
 }
 
 /// The store's result for one step of an anti-entropy round.
-package enum SyncTurnResult: Sendable {
+package enum SyncStepResult: Sendable {
     case outcome(SyncSession.Outcome)
     /// The peer broke the protocol.
     case refused(SyncViolation)
@@ -224,7 +224,7 @@ package enum Effect: Sendable {
     /// The store verifies and applies a peer's commits. The response is `ingested`.
     case ingest(LinkID, IngestRequest)
     /// The store gives a peer rights to a bounded counter. The response is `rightsTransferred`.
-    case transfer(LinkID, RightsRequest)
+    case transferRights(LinkID, RightsRequest)
     /// The store's directory of the holders of rights has to change before the next effect.
     case rightsChanged(RightsDirectory.Update)
     /// The store saves a promise never to apply a request. The response is `fenceDecided`.
@@ -234,18 +234,18 @@ package enum Effect: Sendable {
     case correctClock(by: Duration)
 
     /// The host verifies and saves a change of the mesh secret, and restarts.
-    case adopt([UInt8])
+    case saveMeshSecret([UInt8])
     /// The host verifies and saves this node's approved certificate, and restarts.
-    case enrol([UInt8])
+    case saveApproval([UInt8])
     /// A peer holds this node's storage key in escrow. The host saves the peer's address, so that
     /// this node can request the key there at startup.
     case saveKeyHolder(Address?)
     /// The host saves the seeds, and the receipt for the fleet changes that were applied.
-    case fleetApplied(FleetReceipt, SeedSelection)
+    case saveFleetReceipt(FleetReceipt, SeedSelection)
 
     /// The write with this ID can stop waiting for counter rights. It should be retried if a holder
     /// is given; nil means that no rights were obtained.
-    case rightsSought(UInt64, from: CounterRights.Holder?)
+    case rightsSearchEnded(UInt64, from: CounterRights.Holder?)
     /// The host posts `writeTimerFired` after this delay.
     case setWriteTimer(Duration)
     /// The write with this ID has its acknowledgements, or its timeout has passed.
@@ -256,9 +256,9 @@ package enum Effect: Sendable {
     /// the engine.
     case readyToStop
     /// Gives away or accepts all of one server's counter rights. This repeats until it is done.
-    case moveShares([ShareMove])
+    case changeCustody([CustodyChange])
     case handedOver(HandOver)
-    case note(Notice, LinkID?)
+    case log(Notice, LinkID?)
 }
 
 /// Whether a node may leave the mesh.

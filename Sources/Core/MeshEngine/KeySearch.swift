@@ -158,7 +158,7 @@ package struct KeySearch: Sendable {
     /// Adds the addresses of this site's shard to the candidates.
     private mutating func follow(_ referral: [[UInt8]], now: Instant) {
         let tickets = referral.compactMap { try? Certificate(decoding: $0, root: root).ticket }
-        for address in tickets.flatMap({ $0.partition?.addresses ?? [] }) {
+        for address in tickets.flatMap({ $0.shard?.addresses ?? [] }) {
             addCandidate(at: address, now: now)
         }
     }

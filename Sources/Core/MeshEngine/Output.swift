@@ -29,7 +29,7 @@ struct Output {
     /// Closes a connection that is not in the link table. Its `linkDown` will be ignored, so the
     /// reason is logged here.
     mutating func reject(_ id: LinkID, peer: Certificate, _ reason: CloseReason) {
-        emit(.note(.linkEnded(with: peer, reason), id))
+        emit(.log(.linkEnded(with: peer, reason), id))
         emit(.close(id, reason: reason))
     }
 

@@ -7,7 +7,7 @@ package import MeshReplication
 /// `streamRead`, the host returns the result in the `Input` of that name.
 package enum StoreRequest: Sendable {
     /// Computes the reply to an anti-entropy message, or for nil a round's opening: `syncComputed`.
-    case compare(LinkID, SyncSession, SyncTurn?)
+    case computeSync(LinkID, SyncSession, SyncMessage?)
     /// Reads the next commits of a stream for a peer: `streamRead`.
     case readStream(LinkID, StreamRequest)
     /// Verifies a certificate before it saves it: `certificateVerified`.
@@ -22,7 +22,7 @@ package enum StoreRequest: Sendable {
     case saveDeparture(NodeID, [UInt8]?)
     /// Gives a server back its unspent allowance to decrement bounded counters. An operator had
     /// reassigned that allowance while the server was down.
-    case endRightsRelease(NodeID)
+    case restoreRights(NodeID)
     /// Saves a peer's storage key: `keyEscrowed`.
     case escrowKey(LinkID, NodeID, Bytes32)
     /// Reads a peer's storage key by its hash: `escrowedKeyFound`.
@@ -33,19 +33,19 @@ package enum StoreRequest: Sendable {
     case countRecords
     /// Writes new copies of the live records whose corrupt signatures no linked server can repair.
     /// It skips the given sites, where an unreachable server may have an intact or newer copy.
-    case rewriteUnproven(exceptOf: Set<String>)
+    case rewriteUnsigned(exceptOf: Set<String>)
     /// Saves the peers' latest reports, and how far the centre has confirmed each log.
     case saveReports([(node: NodeID, report: [UInt8], age: Duration)], delivered: [LogName: UInt64])
 
     /// The link whose peer caused the request. Requests of one link are performed in order.
     package var link: LinkID? {
         switch self {
-        case .compare(let link, _, _), .readStream(let link, _), .saveCertificate(let link, _),
+        case .computeSync(let link, _, _), .readStream(let link, _), .saveCertificate(let link, _),
             .findCertificates(let link, _), .verifyRevocation(let link, _),
             .escrowKey(let link, _, _), .findEscrowedKey(let link, _, _):
             link
         case .findCommit(let link, _, _): link
-        case .saveAddress, .saveDeparture, .endRightsRelease, .countRecords, .rewriteUnproven,
+        case .saveAddress, .saveDeparture, .restoreRights, .countRecords, .rewriteUnsigned,
             .saveReports:
             nil
         }
@@ -54,7 +54,7 @@ package enum StoreRequest: Sendable {
     /// Whether the engine repeats the request on a timer, so that dropping one loses nothing.
     package var isPeriodic: Bool {
         switch self {
-        case .countRecords, .rewriteUnproven, .saveReports, .endRightsRelease: true
+        case .countRecords, .rewriteUnsigned, .saveReports, .restoreRights: true
         default: false
         }
     }

@@ -25,38 +25,38 @@ package struct ChannelHealth: Sendable {
     package let state: State
     /// The release that the server should serve now: the newest that is rolled out to it and past
     /// its start time.
-    package let intended: ReleaseNumber?
+    package let dueRelease: ReleaseNumber?
     /// The newest release that is rolled out to the server but not active yet. Its start time may
     /// be in the future.
-    package let pending: ReleaseNumber?
+    package let pendingRelease: ReleaseNumber?
     /// What the server last reported; nil if it never has.
-    package let status: ChannelProgress?
+    package let progress: ChannelProgress?
 
     /// The result for a server that cannot learn of new releases, and so may only seem up to date.
-    var unconfirmed: ChannelHealth {
+    var markedUnknownIfSettled: ChannelHealth {
         ChannelHealth(
-            channel: channel, state: state.isSettled ? .unknown : state, intended: intended,
-            pending: pending, status: status)
+            channel: channel, state: state.isSettled ? .unknown : state, dueRelease: dueRelease,
+            pendingRelease: pendingRelease, progress: progress)
     }
 
     /// The result for a server that has missed its daily download hours.
-    var overdue: ChannelHealth {
+    var markedBehindIfFetching: ChannelHealth {
         ChannelHealth(
-            channel: channel, state: status?.phase == .fetching ? .behind : state,
-            intended: intended, pending: pending, status: status)
+            channel: channel, state: progress?.phase == .fetching ? .behind : state,
+            dueRelease: dueRelease, pendingRelease: pendingRelease, progress: progress)
     }
 
     /// The health issue to report for the server; nil unless it is behind or has failed.
     package func issue(of server: String) -> HealthIssue? {
         guard state == .behind || state == .failed else { return nil }
-        let release = state == .failed ? status?.target : pending ?? status?.target
-        let isHeld: Bool = status?.phase == .held && pending == nil
-        let reason: String = isHeld ? "its stage has not opened" : status?.reason ?? ""
+        let release = state == .failed ? progress?.target : pendingRelease ?? progress?.target
+        let awaitsStage: Bool = progress?.phase == .held && pendingRelease == nil
+        let reason: String = awaitsStage ? "its stage has not opened" : progress?.reason ?? ""
         return HealthIssue(
             state == .failed ? .contentFailed : .contentBehind, server,
             with: [
                 .channel: .text(channel), .release: release.map { .text($0.description) },
-                .active: status?.active.map { .text($0.description) },
+                .active: progress?.active.map { .text($0.description) },
                 .reason: reason.isEmpty ? nil : .text(reason),
             ])
     }

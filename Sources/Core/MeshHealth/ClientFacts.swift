@@ -6,12 +6,12 @@ internal import MeshCore
 /// tokens, a broken URL, a crash loop, and settings that would fail at the next start.
 package struct ClientFacts: Sendable {
     package var requests: RequestWatch = RequestWatch()
-    package var tokens: [(name: String, lifetime: Duration, remaining: Duration)] = []
+    package var tokensWithExpiry: [(name: String, lifetime: Duration, remaining: Duration)] = []
     /// Whether the site has a valid token with which an application can write.
     package var canTokensWrite: Bool = true
     package var failingURL: (url: String, cause: String)?
     /// How long an fsync takes, while the disk is slow.
-    package var slowSync: Duration?
+    package var slowDiskSync: Duration?
     /// When the server was started since its last orderly stop, in seconds since 1970.
     package var starts: [UInt32] = []
     /// Where the settings on disk are wrong.
@@ -28,12 +28,12 @@ package struct ClientFacts: Sendable {
     /// - Parameter now: the time on a clock that started with the server.
     func issues(of server: String, at now: Instant) -> [HealthIssue] {
         var traffic: [HealthIssue] = requests.issues(of: server, canTokensWrite: canTokensWrite)
-        if let slowSync {
+        if let slowDiskSync {
             traffic.removeAll { $0.code == .requestsSlow }
             traffic.append(
                 HealthIssue(
                     .requestsSlow, server,
-                    with: [.cause: .text("disk"), .seconds: .seconds(slowSync)]))
+                    with: [.cause: .text("disk"), .seconds: .seconds(slowDiskSync)]))
         }
         let url: HealthIssue? = failingURL.map {
             HealthIssue(.urlFailing, server, with: [.address: .text($0), .cause: .text($1)])
@@ -41,12 +41,12 @@ package struct ClientFacts: Sendable {
         let settings: HealthIssue? = settingsError.map {
             HealthIssue(.settingsInvalid, server, with: [.reason: .text($0)])
         }
-        return [crashLoop(of: server, at: now), url].compactMap { $0 } + traffic
-            + [settings, expiry(at: server, now: now)].compactMap { $0 }
+        return [crashLoopIssue(of: server, at: now), url].compactMap { $0 } + traffic
+            + [settings, tokenExpiryIssue(at: server, now: now)].compactMap { $0 }
     }
 
     /// A crash loop has ended once the server has run for as long as its last two runs together.
-    private func crashLoop(of server: String, at now: Instant) -> HealthIssue? {
+    private func crashLoopIssue(of server: String, at now: Instant) -> HealthIssue? {
         guard starts.count >= Self.startsNeeded else { return nil }
         let span: UInt32 = starts[starts.count - 1] &- starts[starts.count - 3]
         // A gap between starts includes downtime, so it can overstate a run. The issue therefore
@@ -62,19 +62,20 @@ package struct ClientFacts: Sendable {
 
     /// Warns of the token that expires first. A token counts only if a client has used it near its
     /// expiry: within `expiryWarning` or the last third of its lifetime, whichever is shorter.
-    private func expiry(at server: String, now: Instant) -> HealthIssue? {
-        let due = tokens.filter { name, lifetime, remaining in
-            guard lifetime >= Self.lifetimeMin, let used: Instant = requests.tokens[name] else {
+    private func tokenExpiryIssue(at server: String, now: Instant) -> HealthIssue? {
+        let expiring = tokensWithExpiry.filter { name, lifetime, remaining in
+            guard lifetime >= Self.lifetimeMin, let used: Instant = requests.tokenLastUsed[name]
+            else {
                 return false
             }
             return remaining + now.since(used) < min(Self.expiryWarning, lifetime / 3)
         }
-        return due.min { $0.remaining < $1.remaining }.map {
+        return expiring.min { $0.remaining < $1.remaining }.map {
             HealthIssue(
                 .tokenExpiring, server,
                 with: [
                     .token: .text($0.name), .seconds: .seconds($0.remaining),
-                    .count: .count(due.count),
+                    .count: .count(expiring.count),
                 ])
         }
     }

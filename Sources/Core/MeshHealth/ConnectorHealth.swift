@@ -11,23 +11,23 @@ package struct ConnectorFacts: Sendable {
 
     /// `SITE/BRIDGE/CONNECTOR`.
     package let name: String
-    package let namespace: String
+    package let statusNamespace: String
     /// The problems that `meshctl bridge status` shows.
     package var problems: [HealthIssue.Code] = []
     package var silentFor = Duration.zero
     package var failingFor = Duration.zero
     package var deadLetters: Int = 0
-    package var delivered: [String] = []
+    package var deliveredNamespaces: [String] = []
 
-    package init(name: String, namespace: String) {
-        (self.name, self.namespace) = (name, namespace)
+    package init(name: String, statusNamespace: String) {
+        (self.name, self.statusNamespace) = (name, statusNamespace)
     }
 
     /// - Parameter isCurrent: whether the site's replication is up to date. Otherwise a connector
     ///   may only seem silent.
     func issues(isCurrent: Bool) -> [HealthIssue] {
         problems.compactMap { code in
-            var issue = HealthIssue(code, name, with: [.namespace: .text(namespace)])
+            var issue = HealthIssue(code, name, with: [.namespace: .text(statusNamespace)])
             switch code {
             case .connectorSilent:
                 guard isCurrent else { return nil }
@@ -49,7 +49,7 @@ extension HealthFacts {
         where isIncluded: (ConnectorFacts) -> Bool = { _ in true }
     ) -> [String: [HealthIssue]] {
         guard !connectors.isEmpty else { return [:] }
-        var isCurrent: [String: Bool] = [own.status.site: true]
+        var isCurrent: [String: Bool] = [thisServer.status.site: true]
         for server in peers.lazy.map(\.status)
         where server.state == .alive && isCurrent[server.site] != true {
             isCurrent[server.site] =

@@ -22,7 +22,7 @@ package struct ContentWatch: Sendable {
     }
 
     /// A release that one stage may download and, if it is due, activate.
-    private struct Opening: Hashable {
+    private struct OpenRelease: Hashable {
         let channel: String
         let number: ReleaseNumber
         let stage: Int
@@ -38,7 +38,7 @@ package struct ContentWatch: Sendable {
 
     private var channels: [Channel] = []
     private var localTime = ""
-    private var openedAt: [Opening: Instant] = [:]
+    private var openedAt: [OpenRelease: Instant] = [:]
     private var progressedAt: [NodeID: Instant] = [:]
 
     package init() {}
@@ -52,8 +52,8 @@ package struct ContentWatch: Sendable {
         for channel in current {
             for (release, stages) in channel.releases {
                 for stage in stages {
-                    let opening = opening(of: release, to: stage)
-                    openedAt[opening] = before.openedAt[opening] ?? now
+                    let openRelease = openRelease(of: release, to: stage)
+                    openedAt[openRelease] = before.openedAt[openRelease] ?? now
                 }
             }
             let earlier = before.channels.first { $0.name == channel.name }?.statuses
@@ -81,27 +81,29 @@ package struct ContentWatch: Sendable {
             let pending = pending(in: channel, for: member, above: status?.active)
             guard status != nil || !pending.isEmpty else { return nil }
             let awaited = pending.last(where: \.isDue) ?? pending.first
-            let moments = [awaited.flatMap { openedAt[$0] }, progressedAt[member.node]]
-            let ages: [Duration?] = moments.map { $0.map { now.since($0) } } + [upFor]
+            let changeTimes = [awaited.flatMap { openedAt[$0] }, progressedAt[member.node]]
+            let ages: [Duration?] = changeTimes.map { $0.map { now.since($0) } } + [upFor]
             let idle = ages.compactMap { $0 }.min() ?? .zero
             var state =
-                status.flatMap { waiting($0, in: channel, pending, idle: canProgress ? idle : nil) }
+                status.flatMap {
+                    stateByPhase($0, in: channel, pending, idle: canProgress ? idle : nil)
+                }
                 ?? (canProgress && idle < Self.stallLimit ? .updating : .behind)
             if state == .held, let status, isStageOverdue(status, in: channel, now: now) {
                 state = .behind
             }
             return ChannelHealth(
                 channel: channel.name, state: state,
-                intended: pending.first(where: \.isDue)?.number ?? status?.active,
-                pending: pending.first?.number, status: status)
+                dueRelease: pending.first(where: \.isDue)?.number ?? status?.active,
+                pendingRelease: pending.first?.number, progress: status)
         }
     }
 
     /// The state that follows from the reported phase; nil if it depends on recent progress.
     ///
     /// - Parameter idle: the time without progress; nil if the server cannot make any.
-    private func waiting(
-        _ status: ChannelProgress, in channel: Channel, _ pending: [Opening], idle: Duration?
+    private func stateByPhase(
+        _ status: ChannelProgress, in channel: Channel, _ pending: [OpenRelease], idle: Duration?
     ) -> ChannelHealth.State? {
         let due = pending.first(where: \.isDue)
         switch status.phase {
@@ -117,10 +119,10 @@ package struct ContentWatch: Sendable {
         case .ready:
             // The files are downloaded, and await activation or the health check that follows it. A
             // reason means that the health check could not be started.
-            let isProbing = status.target == status.active
-            if isProbing, !status.reason.isEmpty { return nil }
+            let awaitsHealthCheck = status.target == status.active
+            if awaitsHealthCheck, !status.reason.isEmpty { return nil }
             if let due, status.target < due.number { return nil }
-            if due == nil, !isProbing { return .scheduled }
+            if due == nil, !awaitsHealthCheck { return .scheduled }
             guard let idle else { return .unknown }
             return idle < Self.readyLimit ? .updating : .behind
         }
@@ -132,7 +134,7 @@ package struct ContentWatch: Sendable {
     ) -> Bool {
         guard status.phase == .held,
             let target = channel.releases.last(where: { $0.release.number == status.target }),
-            let opened = openedAt[opening(of: target.release, to: target.openStages.max() ?? 0)]
+            let opened = openedAt[openRelease(of: target.release, to: target.openStages.max() ?? 0)]
         else { return false }
         return now.since(opened) >= Self.readyLimit + .seconds(target.release.holdSeconds)
     }
@@ -140,18 +142,18 @@ package struct ContentWatch: Sendable {
     /// The releases that are open to a server and newer than the one it serves, newest first.
     private func pending(
         in channel: Channel, for member: RolloutMember, above active: ReleaseNumber?
-    ) -> [Opening] {
-        var found: [Opening] = []
+    ) -> [OpenRelease] {
+        var releases: [OpenRelease] = []
         for (release, stages) in channel.releases.reversed() {
             if let active, release.number <= active { break }
             guard let stage = member.stage(in: release), stages.contains(stage) else { continue }
-            found.append(opening(of: release, to: stage))
+            releases.append(openRelease(of: release, to: stage))
         }
-        return found
+        return releases
     }
 
-    private func opening(of release: Release, to stage: Int) -> Opening {
-        Opening(
+    private func openRelease(of release: Release, to stage: Int) -> OpenRelease {
+        OpenRelease(
             channel: release.channel, number: release.number, stage: stage,
             isDue: release.activateAt <= localTime)
     }
@@ -159,17 +161,17 @@ package struct ContentWatch: Sendable {
 
 /// What the health checks need to know about content rollouts.
 package struct ContentFacts: Sendable {
-    package var watch = ContentWatch()
+    package var rollouts = ContentWatch()
     /// The servers whose content status reaches this one.
     package var members: [NodeID: RolloutMember] = [:]
     /// This server's channels whose download has missed the daily window set by `content.hours`.
-    package var overdue: Set<String> = []
+    package var overdueChannels: Set<String> = []
 
     func channels(
         of server: NodeID, canProgress: Bool, upFor: Duration?, now: Instant
     ) -> [ChannelHealth] {
         members[server].map {
-            watch.channels(of: $0, canProgress: canProgress, upFor: upFor, now: now)
+            rollouts.channels(of: $0, canProgress: canProgress, upFor: upFor, now: now)
         } ?? []
     }
 }

@@ -16,59 +16,64 @@ package struct Diagnosis {
     package init(_ assessment: Assessment) { self.assessment = assessment }
 
     /// A fault of this server, which is the first cause for every subject.
-    package var ownFault: HealthIssue? { assessment.local.faults.first }
+    package var localFault: HealthIssue? { assessment.localRules.faults.first }
 
     /// - Parameter sharesRecords: false if its certificate grants none of the records stored here.
     package func server(_ server: ServerFacts, sharesRecords: Bool) -> HealthIssue {
-        if let ownFault { return ownFault }
-        if server.id == facts.own.id {
-            return stall() ?? assessment.own.issues.first ?? HealthIssue(.inSync, server.name)
+        if let localFault { return localFault }
+        if server.id == facts.thisServer.id {
+            return localStall() ?? assessment.localHealth.issues.first
+                ?? HealthIssue(.inSync, server.name)
         }
         switch server.status.state {
         case .revoked: return HealthIssue(revocationOf: server)
         case .left: return HealthIssue(.left, server.name)
         case .alive, .suspect, .away: break
         }
-        let health = assessment.findings(about: server)
-        let notices: [HealthIssue] = assessment.reportedNotices.filter { $0.subject == server.name }
-        let first = (notices + health.issues).first {
+        let health = assessment.individualHealth(of: server)
+        let secondHand: [HealthIssue] = assessment.secondHandIssues.filter {
+            $0.subject == server.name
+        }
+        let firstIssue = (secondHand + health.issues).first {
             !(server.isLinked && $0.code == .notObserved)
         }
         if server.path == .absent || health.status.state == .away {
-            if let first, first.code == .locked { return first }
-            return dialFailure(of: server) ?? first ?? HealthIssue(.notDialled, server.name)
+            if let firstIssue, firstIssue.code == .locked { return firstIssue }
+            return dialFailure(of: server) ?? firstIssue ?? HealthIssue(.notDialled, server.name)
         }
         if server.isLinked, !sharesRecords { return HealthIssue(.noGrant, server.name) }
-        if let first { return first }
+        if let firstIssue { return firstIssue }
         if case .relay(let gateway) = server.path {
             let via: HealthIssue.Value? = gateway.map { .text($0) }
-            return stall() ?? HealthIssue(.relayed, server.name, with: [.servers: via])
+            return localStall() ?? HealthIssue(.relayed, server.name, with: [.servers: via])
         }
-        return lag(of: server) ?? stall() ?? inSync(server.name, with: [server])
+        return lagIssue(of: server) ?? localStall() ?? inSync(server.name, with: [server])
     }
 
     /// - Parameter replicas: all servers that may store the scope, which can include this one.
     package func scope(_ scope: Scope, replicas: Set<NodeID>, hasPolicy: Bool) -> HealthIssue {
         let name = scope.description
-        guard replicas.contains(facts.own.id) else {
-            return HealthIssue(.noGrant, name, with: [.servers: .text(facts.own.name)])
+        guard replicas.contains(facts.thisServer.id) else {
+            return HealthIssue(.noGrant, name, with: [.servers: .text(facts.thisServer.name)])
         }
         guard hasPolicy else { return HealthIssue(.policyUnknown, name) }
-        return ownFault ?? stall(in: scope)
-            ?? records(name, at: facts.peers.filter { replicas.contains($0.id) })
+        return localFault ?? localStall(in: scope)
+            ?? diagnoseReplicas(name, at: facts.peers.filter { replicas.contains($0.id) })
     }
 
     /// Diagnoses a namespace that has one scope for each site, from the centre.
     package func everySite(of namespace: String) -> HealthIssue {
-        ownFault ?? stall() ?? records(namespace, at: facts.peers)
+        localFault ?? localStall() ?? diagnoseReplicas(namespace, at: facts.peers)
     }
 
     /// Finds why the records called `name` are not in sync with `replicas`. In order: no replica is
     /// linked, one has an issue that blocks replication, or one lags.
-    private func records(_ name: String, at replicas: [ServerFacts]) -> HealthIssue {
-        let others = replicas.filter { $0.isMember && ($0.isLinked || facts.observes($0)) }
-        let issues = others.lazy.filter(facts.observes).flatMap {
-            assessment.findings(about: $0).issues
+    private func diagnoseReplicas(_ name: String, at replicas: [ServerFacts]) -> HealthIssue {
+        let others = replicas.filter {
+            $0.isMember && ($0.isLinked || facts.receivesReportsFrom($0))
+        }
+        let issues = others.lazy.filter(facts.receivesReportsFrom).flatMap {
+            assessment.individualHealth(of: $0).issues
         }
         let linked = others.filter(\.isLinked)
         guard !linked.isEmpty else {
@@ -80,7 +85,9 @@ package struct Diagnosis {
             [.link, .records].contains($0.code.check) || $0.code.stopsWrites || $0.code == .locked
         }
         if let cause { return cause }
-        let worst = linked.compactMap(lag).max { $0.number(.count) ?? 0 < $1.number(.count) ?? 0 }
+        let worst = linked.compactMap(lagIssue).max {
+            $0.number(.count) ?? 0 < $1.number(.count) ?? 0
+        }
         return worst ?? inSync(name, with: linked)
     }
 
@@ -93,15 +100,15 @@ package struct Diagnosis {
         }
         // Another site's record is only as recent as that site's replication.
         let cause: HealthIssue? =
-            site == facts.own.status.site
-            ? ownFault : records(name, at: facts.peers.filter { $0.status.site == site })
+            site == facts.thisServer.status.site
+            ? localFault : diagnoseReplicas(name, at: facts.peers.filter { $0.status.site == site })
         return cause ?? HealthIssue(.inSync, name)
     }
 
     /// If `cause` is `inSync`, returns instead any issue of a connector that exports the namespace.
     package func includingSinks(of namespace: String, after cause: HealthIssue) -> HealthIssue {
         guard cause.code == .inSync else { return cause }
-        let bySite = facts.connectorIssues { $0.delivered.contains(namespace) }
+        let bySite = facts.connectorIssues { $0.deliveredNamespaces.contains(namespace) }
         return bySite.values.compactMap(\.first).min { $0.subject < $1.subject } ?? cause
     }
 
@@ -109,9 +116,9 @@ package struct Diagnosis {
     package func includingIncidents(after cause: HealthIssue) -> HealthIssue {
         guard cause.code == .inSync || cause.code == .relayed else { return cause }
         let scope: Scope? = Scope(cause.subject)
-        var sites: [String] = facts.incidents.keys.sorted()
+        var sites: [String] = facts.openIncidentsBySite.keys.sorted()
         if case .site(let site) = scope?.audience { sites = [site] }
-        return sites.flatMap { facts.incidents[$0] ?? [] }.first { issue in
+        return sites.flatMap { facts.openIncidentsBySite[$0] ?? [] }.first { issue in
             let namespaces = (issue.text(.namespace) ?? "").split { $0 == "," || $0 == " " }
             return issue.subject == cause.subject
                 || namespaces.contains { $0 == scope?.namespace ?? cause.subject }
@@ -123,15 +130,16 @@ package struct Diagnosis {
         if let failure = Self.failure(of: address, subject: address.address) { return failure }
         if address.dials == 0 { return HealthIssue(.notDialled, address.address) }
         if let peer = address.node.flatMap(facts.peer) { return server(peer, sharesRecords: true) }
-        return stall() ?? HealthIssue(.inSync, address.address)
+        return localStall() ?? HealthIssue(.inSync, address.address)
     }
 
     /// Whether this server is cut off from the centre, or has records stuck on their way in or out.
-    private func stall(in scope: Scope? = nil) -> HealthIssue? {
-        assessment.local.partition(isStrict: true) ?? assessment.local.stalls(in: scope).first
+    private func localStall(in scope: Scope? = nil) -> HealthIssue? {
+        assessment.localRules.centreUnreachableIssue(includingSuspect: true)
+            ?? assessment.localRules.stalls(in: scope).first
     }
 
-    private func lag(of server: ServerFacts) -> HealthIssue? {
+    private func lagIssue(of server: ServerFacts) -> HealthIssue? {
         if server.status.lag?.count ?? 0 > 0 { return HealthIssue(lagOf: server.status) }
         return server.syncAge == nil ? HealthIssue(.syncPending, server.name) : nil
     }
@@ -144,18 +152,20 @@ package struct Diagnosis {
     private func dialFailure(of server: ServerFacts) -> HealthIssue? {
         // Ignore a gossiped (`told`) address that led back to this server. That is normal behind a
         // load balancer, because the servers there are all gossiped with the balancer's address.
-        let all: [AddressFacts] = facts.addresses.filter {
-            $0.failures > 0 && !($0.source == .told && $0.lastFailure?.cause == .ownAddress)
+        let failingAddresses: [AddressFacts] = facts.addresses.filter {
+            $0.failuresInARow > 0 && !($0.source == .told && $0.lastFailure?.cause == .ownAddress)
         }
-        var failed: [AddressFacts] = all.filter { $0.node == server.id }
-        if server.isCentral, !facts.own.isCentral, !facts.centre.hasPath,
-            !failed.contains(where: { $0.source == .seed })
+        var candidates: [AddressFacts] = failingAddresses.filter { $0.node == server.id }
+        if server.isCentral, !facts.thisServer.isCentral, !facts.centre.hasPath,
+            !candidates.contains(where: { $0.source == .seed })
         {
-            failed = all.filter { mayLead($0, toSite: server.status.site) } + failed
+            candidates =
+                failingAddresses.filter { mayLead($0, toSite: server.status.site) } + candidates
         }
         // A refusal says more than a timeout.
-        let worst = failed.first { $0.lastFailure?.cause != .unreachable } ?? failed.first
-        return worst.flatMap { Self.failure(of: $0, subject: server.name) }
+        let mostInformative =
+            candidates.first { $0.lastFailure?.cause != .unreachable } ?? candidates.first
+        return mostInformative.flatMap { Self.failure(of: $0, subject: server.name) }
     }
 
     /// Whether an address is a configured seed that may reach a server of `site`. After a restart
@@ -173,7 +183,7 @@ package struct Diagnosis {
             .dialFailed, subject,
             with: [
                 .address: .text(address.address), .cause: .text(failure.cause.rawValue),
-                .reason: .text(failure.reason), .count: .count(address.failures),
+                .reason: .text(failure.reason), .count: .count(address.failuresInARow),
             ])
     }
 }

@@ -7,7 +7,7 @@ package struct DiscoveryFacts: Sendable {
     /// One interface, for one address family.
     package struct Interface: Sendable {
         let name: String
-        package var sent: UInt64 = 0
+        package var beaconsSent: UInt64 = 0
         /// Why the last beacon could not be sent.
         package var error: String?
         /// Time since the last beacon of another server, or else since discovery started.
@@ -50,7 +50,7 @@ package struct DiscoveryFacts: Sendable {
                     .hostRejected, host,
                     with: [.cause: .text(cause), .reason: .text(reason), .count: .count(count)]))
         }
-        for address in addresses where address.source == .beacon && address.failures >= 2 {
+        for address in addresses where address.source == .beacon && address.failuresInARow >= 2 {
             let reason: HealthIssue.Value? = address.lastFailure.map { .text($0.reason) }
             let name: HealthIssue.Value? = address.nodeName.map { .text($0) }
             issues.append(
@@ -66,7 +66,7 @@ package struct DiscoveryFacts: Sendable {
             issues.append(
                 HealthIssue(.beaconSendFailed, interface.name, with: [.reason: .text(error)]))
         }
-        if interface.sent >= 4, interface.silence > silenceMax, !interface.linked.isEmpty {
+        if interface.beaconsSent >= 4, interface.silence > silenceMax, !interface.linked.isEmpty {
             let names = interface.linked.sorted().joined(separator: ", ")
             issues.append(
                 HealthIssue(.multicastBlocked, interface.name, with: [.servers: .text(names)]))

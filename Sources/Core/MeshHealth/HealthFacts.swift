@@ -21,7 +21,7 @@ package struct ServerFacts: Sendable {
     package var status: ObservedServer
     package var isCentral = false
     /// Whether it belongs to a shard of the centre that does not serve the local site.
-    package var isOfOtherPartition = false
+    package var isOfOtherShard = false
     package var path = Path.absent
     /// Time since an anti-entropy round last found it in sync with the local server.
     package var syncAge: Duration?
@@ -36,7 +36,7 @@ package struct ServerFacts: Sendable {
     package var wasRevokedRecently = false
     /// The requests for its storage key that await an operator, one for each address.
     package var keyRequests: [(address: String, age: Duration)] = []
-    package var port: UInt16?
+    package var linkPort: UInt16?
 
     package init(id: NodeID, status: ObservedServer) { (self.id, self.status) = (id, status) }
 
@@ -62,7 +62,7 @@ package struct AddressFacts: Sendable {
     package var node: NodeID?
     package var nodeName: String?
     package var dials = 0
-    package var failures = 0
+    package var failuresInARow = 0
     package var lastFailure: DialFailure?
 
     package init(_ address: String, source: DialPlan.Source) {
@@ -72,7 +72,7 @@ package struct AddressFacts: Sendable {
 
 /// The input of the health rules: one server's view of itself and of the mesh at one moment.
 package struct HealthFacts: Sendable {
-    package var own: ServerFacts
+    package var thisServer: ServerFacts
     /// The time of the snapshot, on this host's monotonic clock.
     package var now = Instant(nanoseconds: 0)
     /// The same in seconds since 1970.
@@ -81,27 +81,27 @@ package struct HealthFacts: Sendable {
     /// The connectors, by the site whose health they belong to.
     package var connectors: [String: [ConnectorFacts]] = [:]
     package var clients: ClientFacts = ClientFacts()
-    package var incidents: [String: [HealthIssue]] = [:]
+    package var openIncidentsBySite: [String: [HealthIssue]] = [:]
     package var peers: [ServerFacts] = []
     package var centre = CentreReach.unknown
     package var addresses: [AddressFacts] = []
     /// This site's records that the centre has not confirmed; nil if they cannot be known.
     package var unsent: [Scope: PendingRecords]?
     /// Records that other servers report and this one lacks.
-    package var missing: [Scope: PendingRecords] = [:]
+    package var missingRecords: [Scope: PendingRecords] = [:]
     /// Whether some of this site's rights to decrement bounded counters cannot be used.
-    package var hasStrandedRights: Bool = false
+    package var hasUnusableCounterRights: Bool = false
     /// Why `/readyz` fails, and since when it has.
     package var notReady: (reason: String, since: Instant)?
 
-    package var directory = ""
+    package var dataDirectory = ""
     package var isDiskFull = false
     /// Corrupt records that a peer may still supply.
     package var corruptRecords = 0
     /// A warning for each rebuild of a corrupt database that is unfinished or has lost writes.
-    package var rebuilds: [String] = []
+    package var rebuildWarnings: [String] = []
     /// Why the corrupt file of local, unreplicated state could not be replaced.
-    package var notesFailure: String?
+    package var localStateFailure: String?
     /// The number of PostgreSQL standbys, if the store is in PostgreSQL.
     package var standbys: (running: Int, expected: Int)?
     package var backup: BackupStatus?
@@ -110,18 +110,18 @@ package struct HealthFacts: Sendable {
 
     /// This server's fingerprint, while it awaits approval.
     package var unapprovedFingerprint: String?
-    package var unapproved: [(name: String, address: String)] = []
+    package var unapprovedServers: [(name: String, address: String)] = []
     /// How many neighbours hold this server's storage key, while no central server does.
-    package var keyHoldersWithoutCentre: Int?
+    package var siteOnlyKeyHolderCount: Int?
     package var reusedTickets: [(name: String, first: NodeID, second: NodeID)] = []
     /// Whether a server with a newer ticket has taken this one's place.
     package var isReplaced = false
     /// Whether another process runs with this server's key.
-    package var isCopied = false
+    package var hasRunningClone = false
     /// Servers that signed two different commits for one position.
-    package var forked: [String] = []
+    package var forkedServers: [String] = []
 
-    package init(own: ServerFacts) { self.own = own }
+    package init(thisServer: ServerFacts) { self.thisServer = thisServer }
 
     func peer(_ id: NodeID) -> ServerFacts? { peers.first { $0.id == id } }
 
@@ -129,24 +129,27 @@ package struct HealthFacts: Sendable {
 
     var hasMembers: Bool { peers.contains(where: \.isMember) }
 
-    func isNeighbour(_ peer: ServerFacts) -> Bool { peer.status.site == own.status.site }
+    func isNeighbour(_ peer: ServerFacts) -> Bool { peer.status.site == thisServer.status.site }
 
     /// The members of this site that this server does not reach, each with its last failed dial.
     package var unreachableNeighbours: [HealthIssue] {
         peers.filter { isNeighbour($0) && $0.status.state == .away }.map { peer in
-            let tried: AddressFacts? = addresses.first { $0.node == peer.id && $0.failures > 0 }
+            let failedAddress: AddressFacts? = addresses.first {
+                $0.node == peer.id && $0.failuresInARow > 0
+            }
             return HealthIssue(
                 .neighbourUnreachable, peer.name,
                 with: [
-                    .servers: .text(own.name), .address: tried.map { .text($0.address) },
-                    .reason: tried?.lastFailure.map { .text($0.reason) },
+                    .servers: .text(thisServer.name),
+                    .address: failedAddress.map { .text($0.address) },
+                    .reason: failedAddress?.lastFailure.map { .text($0.reason) },
                 ])
         }
     }
 
     /// Whether this server gets the health reports of `peer`. A site gets reports only from its own
     /// servers and from the shard of the centre that serves it.
-    package func observes(_ peer: ServerFacts) -> Bool {
-        own.isCentral || (peer.isCentral && !peer.isOfOtherPartition) || isNeighbour(peer)
+    package func receivesReportsFrom(_ peer: ServerFacts) -> Bool {
+        thisServer.isCentral || (peer.isCentral && !peer.isOfOtherShard) || isNeighbour(peer)
     }
 }

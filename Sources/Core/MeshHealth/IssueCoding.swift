@@ -18,9 +18,9 @@ extension ReportedIssue {
                 writer.u8(0)
                 writer.signed(number)
             case .text(let text):
-                let mark: String = text.utf8.count > Self.textBytesMax ? "…" : ""
+                let ellipsis: String = text.utf8.count > Self.textBytesMax ? "…" : ""
                 writer.u8(1)
-                writer.medium(Array(text.utf8.prefix(Self.textBytesMax)) + mark.utf8)
+                writer.medium(Array(text.utf8.prefix(Self.textBytesMax)) + ellipsis.utf8)
             }
         }
         self.init(code: issue.code.rawValue, subject: subject, details: writer.bytes)
@@ -29,10 +29,11 @@ extension ReportedIssue {
     /// An issue that this release cannot read becomes `unknownTrouble`.
     func decoded(from author: ObservedServer) -> HealthIssue {
         let name: String = subject.isEmpty ? author.fullName : "\(author.site)/\(subject)"
-        guard let known = HealthIssue.Code(rawValue: code), let values = try? parameters() else {
+        guard let issueCode = HealthIssue.Code(rawValue: code), let values = try? parameters()
+        else {
             return HealthIssue(.unknownTrouble, name, with: [.cause: .text(code)])
         }
-        return HealthIssue(known, name, with: values)
+        return HealthIssue(issueCode, name, with: values)
     }
 
     private func parameters() throws(WireError) -> [HealthIssue.Parameter: HealthIssue.Value] {
@@ -47,7 +48,7 @@ extension ReportedIssue {
                 let bytes: [UInt8] = try reader.medium("text", limit: details.count)
                 value = .text(String(decoding: bytes, as: UTF8.self))
             }
-            if let known = HealthIssue.Parameter(rawValue: name) { values[known] = value }
+            if let parameter = HealthIssue.Parameter(rawValue: name) { values[parameter] = value }
         }
         return values
     }
@@ -55,12 +56,12 @@ extension ReportedIssue {
 
 extension ObservedServer {
     /// The issues that the server reports about itself; empty if its report is stale.
-    var ownIssues: [HealthIssue] {
+    var selfReportedIssues: [HealthIssue] {
         freshIssues.filter(\.subject.isEmpty).map { $0.decoded(from: self) }
     }
 
     /// What it reports about the servers of its site, while it responds.
-    var observations: [HealthIssue] {
+    var witnessedIssues: [HealthIssue] {
         freshIssues.filter { state == .alive && !$0.subject.isEmpty }.map { $0.decoded(from: self) }
     }
 

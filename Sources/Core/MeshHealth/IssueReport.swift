@@ -11,7 +11,7 @@ package import MeshMembership
 package enum IssueReport {
     /// The first three say that the server is isolated, which is no longer true if the report
     /// arrives. The receiver derives the last two itself.
-    static let implied: Set<HealthIssue.Code> = [
+    static let neverSent: Set<HealthIssue.Code> = [
         .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
     ]
     /// A server has these until its first links are up.
@@ -19,43 +19,45 @@ package enum IssueReport {
         .neighbourUnreachable, .keyNotEscrowed,
     ]
     /// This many bytes of the report are kept free for `issuesOmitted`.
-    private static let reserve: Int = 40
+    private static let reservedBytes: Int = 40
 
     /// Only first-hand issues are included, so servers cannot keep each other's issues alive.
     package static func issues(of assessment: Assessment, uptime: Duration) -> [ReportedIssue] {
-        func isSettled(_ issue: HealthIssue) -> Bool {
+        func isWorthReporting(_ issue: HealthIssue) -> Bool {
             uptime >= PendingRecords.stallThreshold || !usualAtStart.contains(issue.code)
         }
-        let own: ServerFacts = assessment.facts.own
-        let healthCodes: [HealthIssue] = ServerReport.HealthCode.all.map {
-            assessment.local.shared.issue(for: $0, of: own.status)
+        let thisServer: ServerFacts = assessment.facts.thisServer
+        let sentAsCodes: [HealthIssue] = ServerReport.HealthCode.all.map {
+            assessment.localRules.reports.issue(for: $0, of: thisServer.status)
         }
         return encode(
-            own: assessment.own.issues.filter { isSettled($0) && !healthCodes.contains($0) },
-            observed: assessment.observations.filter(isSettled), by: own)
+            aboutAuthor: assessment.localHealth.issues.filter {
+                isWorthReporting($0) && !sentAsCodes.contains($0)
+            },
+            aboutOthers: assessment.witnessedIssues.filter(isWorthReporting), by: thisServer)
     }
 
     /// Encodes as many issues as fit into a report, followed by a count of any that do not.
     static func encode(
-        own: [HealthIssue], observed: [HealthIssue], by author: ServerFacts
+        aboutAuthor: [HealthIssue], aboutOthers: [HealthIssue], by author: ServerFacts
     ) -> [ReportedIssue] {
         let prefix: String = author.status.site + "/"
-        var all: [ReportedIssue] = own.filter { !implied.contains($0.code) }.map {
+        var candidates: [ReportedIssue] = aboutAuthor.filter { !neverSent.contains($0.code) }.map {
             ReportedIssue(author.isCentral ? redacted($0) : $0)
         }
         // Central servers observe each other directly.
-        for issue in observed where !author.isCentral && issue.subject.hasPrefix(prefix) {
+        for issue in aboutOthers where !author.isCentral && issue.subject.hasPrefix(prefix) {
             let name: String = String(issue.subject.dropFirst(prefix.count))
-            all.append(ReportedIssue(issue, subject: Name.isValid(name) ? name : ""))
+            candidates.append(ReportedIssue(issue, subject: Name.isValid(name) ? name : ""))
         }
-        var free: Int = ReportedIssue.byteCountMax - reserve
+        var freeBytes: Int = ReportedIssue.byteCountMax - reservedBytes
         var included: [ReportedIssue] = []
-        for issue in all where issue.byteCount <= free {
-            free -= issue.byteCount
+        for issue in candidates where issue.byteCount <= freeBytes {
+            freeBytes -= issue.byteCount
             included.append(issue)
         }
-        guard included.count < all.count else { return included }
-        let count: HealthIssue.Value = .count(all.count - included.count)
+        guard included.count < candidates.count else { return included }
+        let count: HealthIssue.Value = .count(candidates.count - included.count)
         return included + [ReportedIssue(HealthIssue(.issuesOmitted, "", with: [.count: count]))]
     }
 
@@ -76,22 +78,22 @@ extension [HealthIssue] {
         var merged: [HealthIssue] = self
         var added: [HealthIssue] = []
         for issue in reported {
-            if let index = firstIndex(where: issue.isSameFinding) {
-                merged[index].parameters.merge(issue.parameters) { known, _ in known }
+            if let index = firstIndex(where: issue.isSameIssue) {
+                merged[index].parameters.merge(issue.parameters) { existing, _ in existing }
             } else if !ServerReport.HealthCode.all.contains(where: { $0.code == issue.code }) {
                 added.append(issue)
             }
         }
         // Insert before the first replication stall or less urgent issue, because the new issues
         // are usually its cause.
-        let stall: Int? = firstIndex { $0.code.kind >= .stall && $0.code != .suspect }
-        merged.insert(contentsOf: added, at: stall ?? count)
+        let firstStallIndex: Int? = firstIndex { $0.code.kind >= .stall && $0.code != .suspect }
+        merged.insert(contentsOf: added, at: firstStallIndex ?? count)
         return merged
     }
 }
 
 extension HealthIssue {
-    func isSameFinding(as other: HealthIssue) -> Bool {
+    func isSameIssue(as other: HealthIssue) -> Bool {
         code == other.code && subject == other.subject
             && (text(.channel) == nil || text(.channel) == other.text(.channel))
     }

@@ -11,52 +11,56 @@ struct LocalRules: Sendable {
     private static let unreadyLimit: Duration = .seconds(60)
 
     let facts: HealthFacts
-    let shared: SharedEvidence
+    let reports: ReportIndex
 
-    private var name: String { facts.own.name }
+    private var name: String { facts.thisServer.name }
 
     var health: ServerHealth {
         let faults = faults
-        let canProgress: Bool = !faults.contains { $0.code.stopsWrites }
+        let canWrite: Bool = !faults.contains { $0.code.stopsWrites }
         // Content releases are announced in records, so a server that cannot write misses new ones.
         let channels: [ChannelHealth] = facts.content.channels(
-            of: facts.own.id, canProgress: canProgress, upFor: nil, now: facts.now
-        ).map { facts.content.overdue.contains($0.channel) ? $0.overdue : $0 }.map {
-            canProgress ? $0 : $0.unconfirmed
+            of: facts.thisServer.id, canProgress: canWrite, upFor: nil, now: facts.now
+        ).map {
+            facts.content.overdueChannels.contains($0.channel) ? $0.markedBehindIfFetching : $0
+        }.map {
+            canWrite ? $0 : $0.markedUnknownIfSettled
         }
-        let rebuilds = facts.rebuilds.map {
+        let rebuilds = facts.rebuildWarnings.map {
             HealthIssue(.databaseRebuilt, name, with: [.reason: .text($0)])
         }
-        let notes: [HealthIssue] =
-            facts.notesFailure.map {
+        let localStateIssues: [HealthIssue] =
+            facts.localStateFailure.map {
                 [HealthIssue(.notesCorrupt, name, with: [.reason: .text($0)])]
             }
             ?? []
         let issues: [[HealthIssue]] = [
-            rebuilds, faults, notes, identity, reported(.certificateExpired), stalls(),
-            connectivity,
+            rebuilds, faults, localStateIssues, identityIssues,
+            issuesIfReported(.certificateExpired), stalls(),
+            connectivityIssues,
             channels.compactMap { $0.issue(of: name) },
             availabilityIssues,
-            reported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
-            standbys, backup,
+            issuesIfReported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
+            standbyIssues, backupIssues,
             // A failed disk explains whatever clients experience.
-            canProgress ? facts.clients.issues(of: name, at: facts.now) : [],
+            canWrite ? facts.clients.issues(of: name, at: facts.now) : [],
         ]
         // Without the centre, the newest release is not known.
         return ServerHealth(
-            status: facts.own.status, issues: issues.flatMap { $0 }, channels: channels,
-            unproven: canProgress && partition(isStrict: false) == nil ? [] : [.content])
+            status: facts.thisServer.status, issues: issues.flatMap { $0 }, channels: channels,
+            checksWithoutEvidence: canWrite
+                && centreUnreachableIssue(includingSuspect: false) == nil ? [] : [.content])
     }
 
     /// Faults that keep this server from replicating with anyone.
     var faults: [HealthIssue] {
         var issues: [HealthIssue] = []
-        if facts.own.status.state == .revoked {
-            issues.append(HealthIssue(revocationOf: facts.own))
+        if facts.thisServer.status.state == .revoked {
+            issues.append(HealthIssue(revocationOf: facts.thisServer))
         }
-        issues += reported(.diskStalled, .diskReadOnly, .noDescriptors)
+        issues += issuesIfReported(.diskStalled, .diskReadOnly, .noDescriptors)
         if facts.isDiskFull {
-            issues.append(HealthIssue(.diskFull, name, with: [.path: .text(facts.directory)]))
+            issues.append(HealthIssue(.diskFull, name, with: [.path: .text(facts.dataDirectory)]))
         }
         if let error = facts.clockError {
             issues.append(HealthIssue(.clockWrong, name, with: [.seconds: .seconds(error)]))
@@ -73,7 +77,7 @@ struct LocalRules: Sendable {
             let total = PendingRecords(sum: all.filter { scope == nil || $0.key == scope }.values)
             return total.isStalled ? [HealthIssue(code, name, records: total)] : []
         }
-        return stall(.unsent, facts.unsent ?? [:]) + stall(.behind, facts.missing)
+        return stall(.unsent, facts.unsent ?? [:]) + stall(.behind, facts.missingRecords)
     }
 
     /// The issue to report if a network outage separates this server's site from the centre.
@@ -81,12 +85,12 @@ struct LocalRules: Sendable {
     /// - Parameters:
     ///   - includingSuspect: whether a centre that has only just stopped responding counts.
     ///   - subject: the server of this site that the issue names; this one by default.
-    func partition(isStrict: Bool, of subject: String? = nil) -> HealthIssue? {
-        guard !facts.own.isCentral else { return nil }
+    func centreUnreachableIssue(includingSuspect: Bool, of subject: String? = nil) -> HealthIssue? {
+        guard !facts.thisServer.isCentral else { return nil }
         let id: NodeID
         switch facts.centre {
         case .unreachable(let node): id = node
-        case .doubtful(let node) where isStrict: id = node
+        case .doubtful(let node) where includingSuspect: id = node
         case .doubtful, .reachable, .unknown: return nil
         }
         let centre = facts.peer(id)
@@ -101,20 +105,20 @@ struct LocalRules: Sendable {
     }
 
     /// An issue for each of `healthCodes` that is set in this server's own report.
-    private func reported(_ healthCodes: ServerReport.HealthCode...) -> [HealthIssue] {
-        let status = facts.own.status
+    private func issuesIfReported(_ healthCodes: ServerReport.HealthCode...) -> [HealthIssue] {
+        let status = facts.thisServer.status
         return healthCodes.filter { status.healthCodes.contains($0) }
-            .map { shared.issue(for: $0, of: status) }
+            .map { reports.issue(for: $0, of: status) }
     }
 
     /// Reports when part of a bounded counter is reserved for an unreachable server ("stranded"),
     /// and when `/readyz` has failed for a long time although no fault explains it.
     private var availabilityIssues: [HealthIssue] {
         var issues: [HealthIssue] =
-            facts.hasStrandedRights ? [HealthIssue(.stockStranded, name)] : []
+            facts.hasUnusableCounterRights ? [HealthIssue(.stockStranded, name)] : []
         if let (reason, since) = facts.notReady, facts.now.since(since) >= Self.unreadyLimit,
             faults.allSatisfy({ $0.code == .clockWrong || $0.code == .damaged }),
-            reported(.certificateExpired).isEmpty
+            issuesIfReported(.certificateExpired).isEmpty
         {
             let age: HealthIssue.Value = .seconds(facts.now.since(since))
             issues.append(
@@ -123,7 +127,7 @@ struct LocalRules: Sendable {
         return issues
     }
 
-    private var standbys: [HealthIssue] {
+    private var standbyIssues: [HealthIssue] {
         guard let (running, expected) = facts.standbys, running < expected else { return [] }
         return [
             HealthIssue(
@@ -131,16 +135,21 @@ struct LocalRules: Sendable {
         ]
     }
 
-    private var backup: [HealthIssue] {
+    private var backupIssues: [HealthIssue] {
         guard let status = facts.backup, status.isOverdue == true else { return [] }
         return [HealthIssue(.backupOverdue, name, with: [.seconds: status.age.map { .count($0) }])]
     }
 
-    private var connectivity: [HealthIssue] {
-        var issues = [partition(isStrict: false), shared.blockage(of: facts.own)].compactMap { $0 }
+    private var connectivityIssues: [HealthIssue] {
+        var issues = [
+            centreUnreachableIssue(includingSuspect: false),
+            reports.linkBlockedIssue(of: facts.thisServer),
+        ].compactMap { $0 }
         let seeds = facts.addresses.filter { $0.source == .seed }
-        let failing = seeds.filter { $0.failures >= Engine.seedFailuresMax }
-        if facts.centre.needsSeed(isCentral: facts.own.isCentral, isLinked: facts.hasLinks) {
+        let failing = seeds.filter { $0.failuresInARow >= Engine.seedFailuresMax }
+        if facts.centre.isSeedFailureAFault(
+            isCentral: facts.thisServer.isCentral, isLinked: facts.hasLinks)
+        {
             issues += failing.map { seed in
                 HealthIssue(
                     .seedSilent, name,
@@ -151,23 +160,23 @@ struct LocalRules: Sendable {
             }
         }
         // A central server needs no link, unless it has yet to join a mesh through its seeds.
-        let needsLink = !facts.own.isCentral || (!seeds.isEmpty && facts.peers.isEmpty)
+        let needsLink = !facts.thisServer.isCentral || (!seeds.isEmpty && facts.peers.isEmpty)
         if needsLink, !facts.hasLinks { issues.append(HealthIssue(.noPeers, name)) }
         return issues
     }
 
-    private var identity: [HealthIssue] {
+    private var identityIssues: [HealthIssue] {
         var issues: [HealthIssue] = []
         if let code = facts.unapprovedFingerprint {
             issues.append(HealthIssue(.approvalPending, name, with: [.fingerprint: .text(code)]))
         }
-        if let count = facts.keyHoldersWithoutCentre {
+        if let count = facts.siteOnlyKeyHolderCount {
             issues.append(HealthIssue(.keyNotEscrowed, name, with: [.count: .count(count)]))
         }
-        if facts.isReplaced, facts.own.status.state != .revoked {
-            issues.append(HealthIssue(.replaced, name, with: [.path: .text(facts.directory)]))
+        if facts.isReplaced, facts.thisServer.status.state != .revoked {
+            issues.append(HealthIssue(.replaced, name, with: [.path: .text(facts.dataDirectory)]))
         }
-        if facts.isCopied { issues.append(HealthIssue(.copied, name)) }
+        if facts.hasRunningClone { issues.append(HealthIssue(.copied, name)) }
         return issues
     }
 }

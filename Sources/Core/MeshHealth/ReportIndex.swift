@@ -9,48 +9,48 @@ internal import MeshMembership
 /// A server cannot see some of its own problems: if a firewall blocks B's port, only its neighbour
 /// A notices, so the evidence about B is in A's report. This type also turns a report's numeric
 /// health codes into issues.
-struct SharedEvidence: Sendable {
+struct ReportIndex: Sendable {
     /// For each server that accepts no connection, a neighbour that has tried.
-    private var blocked: [ShortID: String] = [:]
+    private var blockedLinkReporters: [ShortID: String] = [:]
     /// At the centre, what the servers of sites report about each other, by subject.
-    private(set) var observations: [String: [HealthIssue]] = [:]
+    private(set) var witnessedIssues: [String: [HealthIssue]] = [:]
     private let wallSeconds: UInt64
 
     init(_ facts: HealthFacts) {
         wallSeconds = facts.wallSeconds
-        note(blockedBy: facts.own.status)
+        indexBlockedLink(reportedBy: facts.thisServer.status)
         for peer in facts.peers where peer.status.state == .alive {
-            note(blockedBy: peer.status)
-            for issue in facts.own.isCentral ? peer.status.observations : []
-            where observations[issue.subject]?.contains(where: issue.isSameFinding) != true {
-                observations[issue.subject, default: []].append(issue)
+            indexBlockedLink(reportedBy: peer.status)
+            for issue in facts.thisServer.isCentral ? peer.status.witnessedIssues : []
+            where witnessedIssues[issue.subject]?.contains(where: issue.isSameIssue) != true {
+                witnessedIssues[issue.subject, default: []].append(issue)
             }
         }
     }
 
-    private mutating func note(blockedBy server: ObservedServer) {
+    private mutating func indexBlockedLink(reportedBy server: ObservedServer) {
         guard server.isReportFresh, let target = server.report?.blockedNeighbour else { return }
-        blocked[target] = blocked[target] ?? server.fullName
+        blockedLinkReporters[target] = blockedLinkReporters[target] ?? server.fullName
     }
 
-    func blockage(of server: ServerFacts) -> HealthIssue? {
-        guard let neighbour = blocked[server.id.short] else { return nil }
-        let port: HealthIssue.Value? = server.port.map { .count($0) }
+    func linkBlockedIssue(of server: ServerFacts) -> HealthIssue? {
+        guard let neighbour = blockedLinkReporters[server.id.short] else { return nil }
+        let port: HealthIssue.Value? = server.linkPort.map { .count($0) }
         return HealthIssue(
             .linkBlocked, server.name, with: [.servers: .text(neighbour), .port: port])
     }
 
     /// Returns a neighbour's complaint that it cannot reach `server`, although the centre sees it
     /// alive. The issue's parameter `servers` names the reporting neighbour.
-    func split(of server: ObservedServer) -> HealthIssue? {
-        func isSplit(_ issue: HealthIssue) -> Bool { issue.code == .neighbourUnreachable }
+    func unreachableInSiteIssue(of server: ObservedServer) -> HealthIssue? {
+        func isUnreachable(_ issue: HealthIssue) -> Bool { issue.code == .neighbourUnreachable }
         guard server.state == .alive,
-            let issue = observations[server.fullName]?.first(where: isSplit)
+            let issue = witnessedIssues[server.fullName]?.first(where: isUnreachable)
         else { return nil }
         // The report may date from before the server came back. Believe it only if the server
         // cannot reach the reporter either, or has been back for long enough.
-        let isMutual: Bool = server.observations.contains {
-            isSplit($0) && $0.subject == issue.text(.servers)
+        let isMutual: Bool = server.witnessedIssues.contains {
+            isUnreachable($0) && $0.subject == issue.text(.servers)
         }
         return isMutual || server.inStateFor ?? .zero >= PendingRecords.stallThreshold ? issue : nil
     }
@@ -70,8 +70,8 @@ struct SharedEvidence: Sendable {
                 code, server.fullName, with: [.free: .count(disk.free), .total: .count(disk.total)])
         }
         if code == .certificateExpiring, let expiry = server.report?.certificateExpiry {
-            let left = expiry - min(expiry, wallSeconds)
-            return HealthIssue(code, server.fullName, with: [.seconds: .count(left)])
+            let secondsLeft = expiry - min(expiry, wallSeconds)
+            return HealthIssue(code, server.fullName, with: [.seconds: .count(secondsLeft)])
         }
         return HealthIssue(code, server.fullName)
     }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Counts the API requests and failures of each client during one interval of `RequestWatch`.
-package struct RequestTally: Sendable {
+package struct RequestCounts: Sendable {
     /// The reads or the writes of one client.
-    package struct Flow: Hashable, Sendable {
+    package struct ClientTraffic: Hashable, Sendable {
         /// The token's name; empty for a local client without one, and nil if unauthenticated.
         let token: String?
         let isWrite: Bool
@@ -16,12 +16,12 @@ package struct RequestTally: Sendable {
     }
 
     struct Sender: Hashable {
-        let flow: Flow
+        let traffic: ClientTraffic
         let host: String
     }
 
-    struct Fault: Hashable {
-        let flow: Flow
+    struct ClientFailureKind: Hashable {
+        let traffic: ClientTraffic
         /// The API error code; nil for a slow response.
         let cause: String?
     }
@@ -37,29 +37,32 @@ package struct RequestTally: Sendable {
     static let entriesMax: Int = 1024
 
     private(set) var requests: [Sender: Int] = [:]
-    private(set) var failures: [Fault: Failures] = [:]
+    private(set) var failures: [ClientFailureKind: Failures] = [:]
 
     package init() {}
 
     /// Counts a request with any outcome. Unauthenticated hosts share one entry, so that they
     /// cannot fill the table.
-    package mutating func count(_ flow: Flow, from host: String, times: Int = 1) {
-        let sender: Sender = Sender(flow: flow, host: flow.token == nil ? "" : host)
+    package mutating func count(_ traffic: ClientTraffic, from host: String, times: Int = 1) {
+        let sender: Sender = Sender(traffic: traffic, host: traffic.token == nil ? "" : host)
         guard requests.count < Self.entriesMax || requests[sender] != nil else { return }
         requests[sender, default: 0] += times
     }
 
     /// Records that an already counted request failed: it was refused, or slow if `cause` is nil.
-    package mutating func fail(
-        _ flow: Flow, from host: String, cause: String?, token: String?, namespace: String?
+    package mutating func countFailure(
+        _ traffic: ClientTraffic, from host: String, cause: String?, token: String?,
+        namespace: String?
     ) {
-        let fault: Fault = Fault(flow: flow, cause: cause)
-        guard flow.token == nil || requests[Sender(flow: flow, host: host)] != nil else { return }
-        var entry: Failures = failures.removeValue(forKey: fault) ?? Failures()
+        let kind: ClientFailureKind = ClientFailureKind(traffic: traffic, cause: cause)
+        guard traffic.token == nil || requests[Sender(traffic: traffic, host: host)] != nil else {
+            return
+        }
+        var entry: Failures = failures.removeValue(forKey: kind) ?? Failures()
         entry.count += 1
         if entry.hosts.count < Self.entriesMax { entry.hosts.insert(host) }
         entry.token = token
         entry.namespace = namespace
-        if failures.count < Self.entriesMax { failures[fault] = entry }
+        if failures.count < Self.entriesMax { failures[kind] = entry }
     }
 }

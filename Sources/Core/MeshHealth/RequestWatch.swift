@@ -13,7 +13,7 @@ package struct RequestWatch: Sendable {
     /// An interval in which one kind of failure occurred.
     private struct Sample {
         let time: Instant
-        let failures: RequestTally.Failures
+        let failures: RequestCounts.Failures
         /// All requests of the affected traffic, from this interval until the next sample.
         var requests: Int = 0
     }
@@ -22,43 +22,47 @@ package struct RequestWatch: Sendable {
     package static let slowResponse: Duration = .milliseconds(2500)
     private static let samplesNeeded: Int = 6
     private static let percentNeeded: Int = 10
-    private static let memory: Duration = .seconds(1800)
+    private static let retention: Duration = .seconds(1800)
 
-    private var episodes: [RequestTally.Fault: [Sample]] = [:]
+    private var recentFailures: [RequestCounts.ClientFailureKind: [Sample]] = [:]
     /// When each host last presented a token that was not revoked.
-    private var hosts: [String: Instant] = [:]
+    private var hostLastSeen: [String: Instant] = [:]
     /// When each token was last presented, within a day.
-    private(set) var tokens: [String: Instant] = [:]
+    private(set) var tokenLastUsed: [String: Instant] = [:]
 
     package init() {}
 
-    package mutating func add(_ tally: RequestTally, at now: Instant) {
-        let limit: Int = RequestTally.entriesMax
-        hosts = hosts.filter { now.since($1) < Self.memory }
-        tokens = tokens.filter { now.since($1) < .seconds(86_400) }
-        var totals: [RequestTally.Flow: Int] = [:]
-        for (sender, count) in tally.requests {
-            totals[sender.flow, default: 0] += count
-            guard let token = sender.flow.token, !token.isEmpty else { continue }
-            if hosts.count < limit || hosts[sender.host] != nil { hosts[sender.host] = now }
-            if tokens.count < 4 * limit || tokens[token] != nil { tokens[token] = now }
+    package mutating func add(_ counts: RequestCounts, at now: Instant) {
+        let limit: Int = RequestCounts.entriesMax
+        hostLastSeen = hostLastSeen.filter { now.since($1) < Self.retention }
+        tokenLastUsed = tokenLastUsed.filter { now.since($1) < .seconds(86_400) }
+        var totals: [RequestCounts.ClientTraffic: Int] = [:]
+        for (sender, count) in counts.requests {
+            totals[sender.traffic, default: 0] += count
+            guard let token = sender.traffic.token, !token.isEmpty else { continue }
+            if hostLastSeen.count < limit || hostLastSeen[sender.host] != nil {
+                hostLastSeen[sender.host] = now
+            }
+            if tokenLastUsed.count < 4 * limit || tokenLastUsed[token] != nil {
+                tokenLastUsed[token] = now
+            }
         }
-        for (fault, failures) in tally.failures
-        where episodes.count < limit || episodes[fault] != nil {
-            episodes[fault, default: []].append(Sample(time: now, failures: failures))
+        for (kind, failures) in counts.failures
+        where recentFailures.count < limit || recentFailures[kind] != nil {
+            recentFailures[kind, default: []].append(Sample(time: now, failures: failures))
         }
         // Add this interval's requests to each newest sample, and forget failures that are over.
-        for (fault, all) in episodes {
+        for (kind, all) in recentFailures {
             var samples: [Sample] = all.suffix(Self.samplesNeeded)
-            samples[samples.count - 1].requests += totals[fault.flow] ?? 0
-            samples.removeAll { now.since($0.time) >= Self.memory }
-            episodes[fault] = Self.hasEnded(samples, at: now) ? nil : samples
+            samples[samples.count - 1].requests += totals[kind.traffic] ?? 0
+            samples.removeAll { now.since($0.time) >= Self.retention }
+            recentFailures[kind] = Self.hasRecovered(samples, at: now) ? nil : samples
         }
     }
 
     /// Whether the failures have paused for long enough. A site with little traffic fails rarely,
     /// so the required pause scales with the usual gap between failures.
-    private static func hasEnded(_ samples: [Sample], at now: Instant) -> Bool {
+    private static func hasRecovered(_ samples: [Sample], at now: Instant) -> Bool {
         guard let last = samples.last else { return true }
         guard samples.count == samplesNeeded else { return false }
         let gaps: [Duration] = zip(samples.dropFirst(), samples).map { $0.time.since($1.time) }
@@ -71,29 +75,30 @@ package struct RequestWatch: Sendable {
     /// cause is an API error code, or nil for a slow response.
     func issues(of server: String, canTokensWrite: Bool) -> [HealthIssue] {
         var issues: [HealthIssue] = []
-        func rank(_ fault: RequestTally.Fault) -> (String, Int, String) {
+        func rank(_ kind: RequestCounts.ClientFailureKind) -> (String, Int, String) {
             // A tilde sorts after every name.
-            (fault.cause ?? "~", fault.flow.isWrite ? 0 : 1, fault.flow.token ?? "~")
+            (kind.cause ?? "~", kind.traffic.isWrite ? 0 : 1, kind.traffic.token ?? "~")
         }
-        for (fault, samples) in episodes.sorted(by: { rank($0.key) < rank($1.key) }) {
+        for (kind, samples) in recentFailures.sorted(by: { rank($0.key) < rank($1.key) }) {
             let failed: Int = samples.reduce(0) { $0 + $1.failures.count }
             let percent: Int = 100 * failed / max(failed, samples.reduce(0) { $0 + $1.requests })
-            let isKnown: Bool = fault.flow.token != nil
+            let isAuthenticated: Bool = kind.traffic.token != nil
             // `exists` is normal when clients race to create a key, unless every request fails.
-            let needed: Int = fault.cause == "exists" ? 100 : Self.percentNeeded
+            let percentMin: Int = kind.cause == "exists" ? 100 : Self.percentNeeded
             guard samples.count == Self.samplesNeeded,
-                isKnown
-                    ? percent >= needed
-                    : areClients(samples, canTokensWrite: canTokensWrite),
-                !issues.contains(where: { $0.text(.cause) == fault.cause })
+                isAuthenticated
+                    ? percent >= percentMin
+                    : looksLikeRealClients(samples, canTokensWrite: canTokensWrite),
+                !issues.contains(where: { $0.text(.cause) == kind.cause })
             else { continue }
             issues.append(
                 HealthIssue(
-                    fault.cause == nil ? .requestsSlow : .requestsRefused, server,
+                    kind.cause == nil ? .requestsSlow : .requestsRefused, server,
                     with: [
-                        .cause: fault.cause.map { .text($0) },
-                        .percent: isKnown ? .count(percent) : nil,
-                        .reason: isKnown ? .text(fault.flow.isWrite ? "writes" : "reads") : nil,
+                        .cause: kind.cause.map { .text($0) },
+                        .percent: isAuthenticated ? .count(percent) : nil,
+                        .reason: isAuthenticated
+                            ? .text(kind.traffic.isWrite ? "writes" : "reads") : nil,
                         .token: samples.compactMap(\.failures.token).min().map { .text($0) },
                         .namespace: samples.compactMap(\.failures.namespace).min()
                             .map { .text($0) },
@@ -107,12 +112,13 @@ package struct RequestWatch: Sendable {
     ///
     /// One host is not enough even if none is authenticated, because the real clients may be using
     /// another server. It is enough if its token was revoked and no remaining token can write.
-    private func areClients(_ samples: [Sample], canTokensWrite: Bool) -> Bool {
+    private func looksLikeRealClients(_ samples: [Sample], canTokensWrite: Bool) -> Bool {
         let attempts: [String: [String]] = Dictionary(grouping: samples.flatMap(\.failures.hosts)) {
             $0
         }
         let isLockedOut: Bool = samples[0].failures.token != nil && !canTokensWrite
-        let served: Int = hosts.values.count { $0 > samples[0].time }
-        return attempts.values.count { $0.count > 1 } > (isLockedOut ? 0 : max(served, 1))
+        let authenticatedHosts: Int = hostLastSeen.values.count { $0 > samples[0].time }
+        return attempts.values.count { $0.count > 1 }
+            > (isLockedOut ? 0 : max(authenticatedHosts, 1))
     }
 }

@@ -25,7 +25,7 @@ package struct ServerHealth: Sendable {
     package let issues: [HealthIssue]
     /// The state of the server's content channels; empty if the assessing server cannot see them.
     package let channels: [ChannelHealth]
-    let unproven: Set<HealthCheck>
+    let checksWithoutEvidence: Set<HealthCheck>
 
     /// The worst state of its checks.
     package var state: HealthState { HealthState(issues) }
@@ -40,12 +40,12 @@ package struct ServerHealth: Sendable {
 
     /// The state of one check; nil if it does not apply to this server.
     package subscript(check: HealthCheck) -> HealthState? {
-        let found = HealthState(issues.filter { $0.code.check == check })
-        guard found == .ok else { return found }
+        let checkState = HealthState(issues.filter { $0.code.check == check })
+        guard checkState == .ok else { return checkState }
         if check == .content, channels.isEmpty { return nil }
         if check == .certificate, status.report?.certificateExpiry == nil { return nil }
         if check == .backup, status.report?.isBackupOverdue == nil { return nil }
-        return unproven.contains(check) ? .unknown : .ok
+        return checksWithoutEvidence.contains(check) ? .unknown : .ok
     }
 }
 

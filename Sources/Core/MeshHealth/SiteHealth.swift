@@ -24,27 +24,27 @@ package struct SiteHealth: Sendable {
     package let issues: [HealthIssue]
     package let verdict: Verdict
     /// How long it has been wholly or partly offline; nil if it is online.
-    package let inVerdictFor: Duration?
+    package let outageDuration: Duration?
 
     /// - Parameter extraIssues: issues beyond those in `members`, such as a failing connector or a
     ///   new server that awaits approval.
-    init(_ site: String, _ members: [ServerHealth], notices: [HealthIssue]) {
+    init(_ site: String, _ members: [ServerHealth], extraIssues: [HealthIssue]) {
         self.site = site
         let members = members.sorted { $0.status.name < $1.status.name }
         servers = members.map(\.status)
-        var all = (members.flatMap(\.issues) + notices).sorted { $0.code.kind < $1.code.kind }
+        var all = (members.flatMap(\.issues) + extraIssues).sorted { $0.code.kind < $1.code.kind }
         let unreachable = servers.filter { $0.state == .away }
         // A site without servers is offline only if its last server was revoked (`siteVacant`).
-        let isClosed: Bool = servers.isEmpty && !all.contains { $0.code == .siteVacant }
-        if unreachable.count == servers.count, !isClosed {
-            (verdict, inVerdictFor) = (.dark, unreachable.compactMap(\.inStateFor).min())
+        let wasDecommissioned: Bool = servers.isEmpty && !all.contains { $0.code == .siteVacant }
+        if unreachable.count == servers.count, !wasDecommissioned {
+            (verdict, outageDuration) = (.dark, unreachable.compactMap(\.inStateFor).min())
             // Report the outage once, but keep the issues that say why a server is unreachable.
             let first = all.first
             all.removeAll { $0.code == .away && $0.text(.reason) == nil && $0 != first }
         } else if !unreachable.isEmpty {
-            (verdict, inVerdictFor) = (.partly, unreachable.compactMap(\.inStateFor).max())
+            (verdict, outageDuration) = (.partly, unreachable.compactMap(\.inStateFor).max())
         } else {
-            inVerdictFor = nil
+            outageDuration = nil
             verdict =
                 switch all.first?.code.kind {
                 case .outage, .fault: .troubled
@@ -56,11 +56,11 @@ package struct SiteHealth: Sendable {
         issues = all
     }
 
-    package var alive: Int { servers.count { $0.state == .alive } }
+    package var aliveCount: Int { servers.count { $0.state == .alive } }
 
     /// The versions that its servers report, each once.
     package var versions: [String] {
-        Set(servers.compactMap(\.report?.program)).filter { !$0.isEmpty }.sorted()
+        Set(servers.compactMap(\.report?.softwareVersion)).filter { !$0.isEmpty }.sorted()
     }
 
     /// When the first TLS certificate of its servers expires, in seconds since 1970.

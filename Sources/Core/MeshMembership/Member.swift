@@ -19,23 +19,23 @@ package struct Member: Sendable {
     }
 
     /// A member's position in the hash space that assigns sites to the centre's shards.
-    package struct Slots: Sendable {
-        let own: UInt16
-        let served: ClosedRange<UInt16>
+    package struct ShardSlots: Sendable {
+        let ownSite: UInt16
+        let servedSites: ClosedRange<UInt16>
 
         /// - Parameters:
         ///   - ownSite: the hash slot of its site.
         ///   - servedSites: the slots of the sites that it serves, if it is central; nil for all.
-        package init(own: UInt16 = 0, served: ClosedRange<UInt16>? = nil) {
-            self.own = own
-            self.served = served ?? (UInt16.min...UInt16.max)
+        package init(ownSite: UInt16 = 0, servedSites: ClosedRange<UInt16>? = nil) {
+            self.ownSite = ownSite
+            self.servedSites = servedSites ?? (UInt16.min...UInt16.max)
         }
     }
 
     package let node: NodeID
     package let site: String
     package let isCentral: Bool
-    let slots: Slots
+    let slots: ShardSlots
     /// Its newest signed statement about itself; nil until one arrives.
     package internal(set) var presence: Presence?
     package internal(set) var state: State = .away
@@ -51,14 +51,17 @@ package struct Member: Sendable {
     package internal(set) var lastHeard: Instant?
     package internal(set) var isLinked: Bool = false
     /// For a member of another site, the linked peers and neighbours that report it as reachable.
-    package internal(set) var vouchers: [NodeID] = []
+    package internal(set) var reachableVia: [NodeID] = []
     /// For a member of another site, whether a ping is unanswered on every known path to it.
-    package internal(set) var isDoubtful: Bool = false
+    package internal(set) var areAllPathsSilent: Bool = false
     /// Whether its state is frozen, because another node took its name or it was revoked.
-    var isRetired: Bool = false
+    var isStateFrozen: Bool = false
     var versionAtRetirement: Presence.Version = Presence.Version(incarnation: 0, counter: 0)
 
-    init(_ node: NodeID, site: String, isCentral: Bool, slots: Slots = Slots(), now: Instant) {
+    init(
+        _ node: NodeID, site: String, isCentral: Bool, slots: ShardSlots = ShardSlots(),
+        now: Instant
+    ) {
         (self.node, self.site, self.isCentral, self.slots) = (node, site, isCentral, slots)
         since = now
     }
@@ -85,7 +88,7 @@ package struct Member: Sendable {
     var claimsAlive: Bool { presence?.status ?? .alive == .alive }
 
     /// Only a revocation changes the state of a retired member.
-    func mayEnter(_ state: State) -> Bool { !isRetired || state == .revoked }
+    func mayEnter(_ state: State) -> Bool { !isStateFrozen || state == .revoked }
 
     func wasHeard(within interval: Duration, now: Instant) -> Bool {
         lastHeard.map { now.since($0) < interval } ?? false

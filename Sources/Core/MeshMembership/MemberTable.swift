@@ -74,7 +74,7 @@ struct MemberTable: Sendable {
     func isVisible(_ subject: Member?, to peer: Member) -> Bool {
         guard let subject else { return isSameSite(peer) || peer.isCentral || isCentral }
         return peer.site == subject.site || subject.isCentral
-            || (peer.isCentral && peer.slots.served.contains(subject.slots.own))
+            || (peer.isCentral && peer.slots.servedSites.contains(subject.slots.ownSite))
     }
 
     /// The state that a member's current presence implies; nil if it implies none. A member of
@@ -108,7 +108,7 @@ struct MemberTable: Sendable {
     mutating func setState(_ state: Member.State, of node: NodeID, now: Instant) {
         guard var member = members[node] else { return }
         (member.state, member.since, member.silentSince) = (state, now, nil)
-        if state == .revoked { member.isRetired = true }
+        if state == .revoked { member.isStateFrozen = true }
         members[node] = member
         if state == .suspect || (state == .away && isSameSite(member)) {
             suspectOrAway.insert(node)
@@ -122,7 +122,7 @@ struct MemberTable: Sendable {
     /// Freezes the state of a member whose name another node has taken.
     mutating func retire(_ node: NodeID) {
         guard let version = members[node]?.version else { return }
-        members[node]?.isRetired = true
+        members[node]?.isStateFrozen = true
         members[node]?.versionAtRetirement = version
     }
 
@@ -130,10 +130,10 @@ struct MemberTable: Sendable {
     ///
     /// - Returns: whether the member is known to be running.
     mutating func reinstate(_ node: NodeID) -> Bool {
-        guard let member = members[node], member.state == .left, member.isRetired else {
+        guard let member = members[node], member.state == .left, member.isStateFrozen else {
             return false
         }
-        members[node]?.isRetired = false
+        members[node]?.isStateFrozen = false
         return member.claimsAlive
             && (member.isLinked || member.version > member.versionAtRetirement)
     }
@@ -153,7 +153,7 @@ struct MemberTable: Sendable {
     /// Records a sign of life, direct or through a relay.
     ///
     /// - Returns: whether the member should become alive.
-    mutating func recordContact(with node: NodeID, now: Instant) -> Bool {
+    mutating func updateLastHeard(with node: NodeID, now: Instant) -> Bool {
         members[node]?.lastHeard = now
         guard let state = members[node]?.state, state == .suspect || state == .away else {
             return false
@@ -169,7 +169,7 @@ struct MemberTable: Sendable {
     }
 
     /// For each of `nodes` that is away, records that it has been silent since `lastTraffic`.
-    mutating func backdateAway(_ nodes: [NodeID], to lastTraffic: Instant?) {
+    mutating func setSilentSince(_ nodes: [NodeID], to lastTraffic: Instant?) {
         for node in nodes where members[node]?.state == .away {
             members[node]?.silentSince = lastTraffic
         }
@@ -181,8 +181,8 @@ struct MemberTable: Sendable {
         members[node]?.roundTrip = roundTrip
     }
 
-    mutating func setVouchers(_ vouchers: [NodeID], of node: NodeID, isDoubtful: Bool) {
-        members[node]?.vouchers = vouchers
-        members[node]?.isDoubtful = isDoubtful
+    mutating func setPaths(_ peers: [NodeID], of node: NodeID, areAllSilent: Bool) {
+        members[node]?.reachableVia = peers
+        members[node]?.areAllPathsSilent = areAllSilent
     }
 }

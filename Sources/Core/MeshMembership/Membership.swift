@@ -38,7 +38,7 @@ package struct Membership: Sendable {
 
     package let identity: Identity
     package private(set) var counters: Counters<MembershipEvent> = Counters()
-    package var isPartitioned: Bool = false
+    package var isCentreSharded: Bool = false
     var keys: DatagramKeys = DatagramKeys()
     private var own: OwnPresence
     private var table: MemberTable
@@ -94,7 +94,7 @@ package struct Membership: Sendable {
     package func site(of node: NodeID) -> String? { table[node]?.site }
 
     /// Whether this node should link with a node of its site, which need not be a member yet.
-    package func isNeighbour(_ node: NodeID) -> Bool { table.isOverlayNeighbour(node) }
+    package func isOverlayNeighbour(_ node: NodeID) -> Bool { table.isOverlayNeighbour(node) }
 
     /// Whether `peer` may receive gossip and reports about `subject`, which may be this node.
     package func mayKnow(_ peer: NodeID, about subject: NodeID) -> Bool {
@@ -123,8 +123,8 @@ package struct Membership: Sendable {
     }
 
     /// Whether a neighbour reports that all its central servers leave a ping unanswered.
-    package func isCentreSilent(at node: NodeID) -> Bool {
-        remote.isCentreSilent(at: node, table: table)
+    package func isCentreSilent(accordingTo node: NodeID) -> Bool {
+        remote.isCentreSilent(accordingTo: node, table: table)
     }
 
     /// Ranks these neighbours last in this server's election, whatever they claim.
@@ -134,7 +134,8 @@ package struct Membership: Sendable {
 
     /// Adds a node whose certificate was verified. It starts as away.
     package mutating func admit(
-        _ node: NodeID, site: String, isCentral: Bool, slots: Member.Slots = .init(), now: Instant
+        _ node: NodeID, site: String, isCentral: Bool, slots: Member.ShardSlots = .init(),
+        now: Instant
     ) {
         guard node != table.own, table[node] == nil else { return }
         let member = Member(node, site: site, isCentral: isCentral, slots: slots, now: now)
@@ -149,7 +150,7 @@ package struct Membership: Sendable {
 
     /// Marks a member as left, whatever it announces, because another node has taken its name.
     package mutating func retire(_ node: NodeID, now: Instant) {
-        guard table[node]?.isRetired == false else { return }
+        guard table[node]?.isStateFrozen == false else { return }
         transition(node, to: .left, now: now)
         table.retire(node)
     }
@@ -163,7 +164,7 @@ package struct Membership: Sendable {
         }
         guard table.reinstate(node) else { return }
         transition(node, to: .alive, now: now)
-        reviewRemote(node, now: now)
+        reassessRemote(node, now: now)
     }
 
     /// Expels a member. Nothing that it announces changes its state afterwards.
@@ -173,7 +174,7 @@ package struct Membership: Sendable {
         keys.forget(node)
         gossip.forget(node)
         detector.cancelProbe(of: node)
-        for subject in remote.removeReporter(node) { reviewRemote(subject, now: now) }
+        for subject in remote.removeReporter(node) { reassessRemote(subject, now: now) }
     }
 
     /// Removes a revoked member that has a newer enrolment ticket, so that it can be readmitted.
@@ -185,7 +186,7 @@ package struct Membership: Sendable {
     }
 
     /// Stops sending and accepting datagrams, because this node was revoked.
-    package mutating func withdraw() { keys = DatagramKeys() }
+    package mutating func stopDatagrams() { keys = DatagramKeys() }
 
     /// Announces a change of this node's status or uplink.
     package mutating func declare(status: Presence.Status? = nil, wan: Presence.WAN? = nil) {
@@ -203,9 +204,10 @@ package struct Membership: Sendable {
         remote.setSilent(node, false)
         detector.linked(node, now: now)
         if member.state != .left { transition(node, to: .alive, now: now) }
-        reviewRemote(node, now: now)
+        reassessRemote(node, now: now)
         effects += Gossip.snapshot(
-            for: member, own: presence, table: table, remote: remote, isPartitioned: isPartitioned)
+            for: member, own: presence, table: table, remote: remote,
+            isCentreSharded: isCentreSharded)
     }
 
     /// Records the end of a member's last link.
@@ -220,7 +222,7 @@ package struct Membership: Sendable {
         table.unlink(node)
         remote.setSilent(node, false)
         if !table.isSameSite(member) {
-            reviewRemote(node, now: now)
+            reassessRemote(node, now: now)
         } else if isOrderly, member.state != .left {
             transition(node, to: .away, now: now)
         } else if member.state == .alive {
@@ -229,8 +231,8 @@ package struct Membership: Sendable {
             perform(detector.probe(node, .urgent, peers: peers, now: now), now: now)
         }
         let subjects: [NodeID] = remote.removeReporter(node)
-        for subject in subjects { reviewRemote(subject, now: now) }
-        table.backdateAway([node] + subjects, to: member.lastHeard)
+        for subject in subjects { reassessRemote(subject, now: now) }
+        table.setSilentSince([node] + subjects, to: member.lastHeard)
     }
 
     /// Installs the datagram keys that were exchanged on a link.
@@ -244,13 +246,13 @@ package struct Membership: Sendable {
     /// suspect that this node probes stays suspect until it responds.
     package mutating func recordTraffic(_ node: NodeID, now: Instant) {
         guard isProbedSuspect(node) else { return responded(node, now: now) }
-        detector.recordProof(of: node, now: now)
-        _ = table.recordContact(with: node, now: now)
+        detector.recordAuthenticContact(of: node, now: now)
+        _ = table.updateLastHeard(with: node, now: now)
     }
 
     /// Records a member's response to this node, which shows that both directions work.
     package mutating func responded(_ node: NodeID, now: Instant) {
-        detector.recordProof(of: node, now: now)
+        detector.recordAuthenticContact(of: node, now: now)
         recordContact(with: node, now: now)
     }
 
@@ -260,7 +262,7 @@ package struct Membership: Sendable {
         guard let member = table[node], !table.isSameSite(member), remote.setSilent(node, isSilent)
         else { return }
         for subject in [node] + remote.subjects(reportedBy: node) {
-            reviewRemote(subject, now: now)
+            reassessRemote(subject, now: now)
         }
     }
 
@@ -349,7 +351,7 @@ package struct Membership: Sendable {
 
     /// Revives a member on a response. It may be relayed, so it is not proof of authentic contact.
     private mutating func recordContact(with node: NodeID, now: Instant) {
-        if table.recordContact(with: node, now: now) { transition(node, to: .alive, now: now) }
+        if table.updateLastHeard(with: node, now: now) { transition(node, to: .alive, now: now) }
     }
 
     // MARK: Gossip
@@ -366,7 +368,7 @@ package struct Membership: Sendable {
                 if let member = table[short: subject], !table.isSameSite(member) {
                     guard version >= member.version else { return counters.add(.rumourOld) }
                     remote.retractReport(of: member.node, by: sender)
-                    return reviewRemote(member.node, now: now)
+                    return reassessRemote(member.node, now: now)
                 }
             }
             if subject == table.own.short { return refute(version, now: now) }
@@ -399,7 +401,7 @@ package struct Membership: Sendable {
         guard presence.version >= member.version else {
             counters.add(.rumourOld)
             effects += Gossip.correction(about: member, for: sender, table: table)
-            return reviewRemote(node, now: now)
+            return reassessRemote(node, now: now)
         }
         // Skip verification only for the stored presence. A forgery could have the same version.
         guard presence == member.presence || presence.isAuthentic(in: identity.mesh) else {
@@ -418,16 +420,16 @@ package struct Membership: Sendable {
         // Only news is forwarded, or gossip would circulate for ever.
         if isNew { forward(presence, from: sender) }
         if table.isSameSite(member), presence.version.incarnation > member.version.incarnation {
-            reviewVouches(by: node, now: now)
+            reassessVouches(by: node, now: now)
         }
-        reviewRemote(node, now: now)
+        reassessRemote(node, now: now)
     }
 
     private mutating func adopt(
         _ presence: Presence, of member: Member, from sender: NodeID, now: Instant
     ) {
         table.setPresence(presence)
-        detector.recordProof(of: member.node, now: now)
+        detector.recordAuthenticContact(of: member.node, now: now)
         election.invalidate()
         let hasRestarted: Bool =
             member.presence != nil && presence.version.incarnation > member.version.incarnation
@@ -443,7 +445,9 @@ package struct Membership: Sendable {
     private mutating func forward(_ presence: Presence, from sender: NodeID) {
         guard let member = table[presence.node] else { return }
         let isFromSite: Bool = table.isSameSite(sender)
-        guard isFromSite || remote.isFirstHand(member, table: table, isPartitioned: isPartitioned)
+        guard
+            isFromSite
+                || remote.mayForwardPresence(member, table: table, isCentreSharded: isCentreSharded)
         else { return }
         // If another site delivers a neighbour's presence, send the presence back too. That tells
         // the sender that this site reaches the neighbour.
@@ -463,7 +467,7 @@ package struct Membership: Sendable {
     private mutating func supersede(_ version: Presence.Version, now: Instant) {
         own.advance(past: version)
         announcePresence()
-        for node in remote.removeOwnVouches() { reviewRemote(node, now: now) }
+        for node in remote.removeOwnVouches() { reassessRemote(node, now: now) }
     }
 
     private mutating func announcePresence() {
@@ -483,15 +487,15 @@ package struct Membership: Sendable {
         switch remote.receive(vouch, from: sender, incarnation: current.incarnation, table: table) {
         case .accepted:
             effects += Gossip.flood(vouch: vouch, except: sender, table: table)
-            reviewRemote(vouch.subject, now: now)
-        case .own:
+            reassessRemote(vouch.subject, now: now)
+        case .fromEarlierProcess:
             if vouch.version.incarnation > current.incarnation {
                 supersede(
                     .init(incarnation: vouch.version.incarnation, counter: current.counter),
                     now: now)
             }
             remote.adoptOwn(vouch)
-            reviewRemote(vouch.subject, now: now)
+            reassessRemote(vouch.subject, now: now)
         case .needsCertificates(let nodes):
             if !deferred.add(vouch, from: sender) { counters.add(.rumourOverLimit) }
             // Ask now: only new presences are gossiped, so those of these nodes may never arrive.
@@ -507,12 +511,12 @@ package struct Membership: Sendable {
 
     /// Derives the state of a member of another site from the evidence, and tells this site if
     /// the first-hand evidence has changed.
-    private mutating func reviewRemote(_ node: NodeID, now: Instant) {
+    private mutating func reassessRemote(_ node: NodeID, now: Instant) {
         guard let member = table[node], !table.isSameSite(member), member.state != .revoked else {
             return
         }
         let verdict = remote.review(member, incarnation: presence.version.incarnation, table: table)
-        table.setVouchers(verdict.vouchers, of: node, isDoubtful: verdict.isDoubtful)
+        table.setPaths(verdict.reachableVia, of: node, areAllSilent: verdict.areAllPathsSilent)
         if verdict.isNewlyReachable {
             effects += Gossip.announceReturn(of: node, table: table, remote: remote)
         }
@@ -522,8 +526,8 @@ package struct Membership: Sendable {
         if let state = verdict.state { transition(node, to: state, now: now) }
     }
 
-    private mutating func reviewVouches(by voucher: NodeID, now: Instant) {
-        for node in remote.subjects(vouchedBy: voucher) { reviewRemote(node, now: now) }
+    private mutating func reassessVouches(by voucher: NodeID, now: Instant) {
+        for node in remote.subjects(vouchedBy: voucher) { reassessRemote(node, now: now) }
     }
 
     // MARK: State changes
@@ -535,7 +539,7 @@ package struct Membership: Sendable {
         table.setState(state, of: node, now: now)
         if table.isSameSite(old) {
             election.invalidate()
-            reviewVouches(by: node, now: now)
+            reassessVouches(by: node, now: now)
         }
         if state == .away {
             detector.markAway(node, now: now)

@@ -11,8 +11,8 @@ internal import MeshCrypto
 /// in a signed `Vouch`, such as "I reach central server C".
 struct RemoteLiveness: Sendable {
     struct Verdict {
-        var vouchers: [NodeID]
-        var isDoubtful: Bool
+        var reachableVia: [NodeID]
+        var areAllPathsSilent: Bool
         /// The state to enter; nil to keep the current one.
         var state: Member.State?
         /// A new vouch of this node, if its first-hand evidence has changed.
@@ -24,7 +24,7 @@ struct RemoteLiveness: Sendable {
     enum Reception: Equatable {
         case accepted
         /// An earlier process of this node signed the vouch, and this one has not superseded it.
-        case own
+        case fromEarlierProcess
         /// This node signed the vouch, which is either its current one or superseded.
         case ignored
         /// These nodes must be admitted first.
@@ -37,7 +37,7 @@ struct RemoteLiveness: Sendable {
 
     private let key: SigningKey
     private let mesh: MeshID
-    private let vouchersMax: Int
+    private let signersMax: Int
     private var reportersBySubject: [NodeID: Set<NodeID>] = [:]
     private var subjectsByReporter: [NodeID: Set<NodeID>] = [:]
     /// The linked members of other sites that leave a ping unanswered.
@@ -49,7 +49,7 @@ struct RemoteLiveness: Sendable {
     private var counter: UInt64 = 0
 
     init(key: SigningKey, mesh: MeshID, tuning: MembershipTuning) {
-        (self.key, self.mesh, vouchersMax) = (key, mesh, tuning.vouchers)
+        (self.key, self.mesh, signersMax) = (key, mesh, tuning.vouchers)
     }
 
     /// Forgets the evidence about a member that was removed from the table.
@@ -98,11 +98,11 @@ struct RemoteLiveness: Sendable {
 
     /// Whether this site's knowledge of a member may be forwarded. It may not if only a third
     /// site supplied it.
-    func isFirstHand(_ member: Member, table: MemberTable, isPartitioned: Bool) -> Bool {
+    func mayForwardPresence(_ member: Member, table: MemberTable, isCentreSharded: Bool) -> Bool {
         table.isSameSite(member) || member.isLinked || !validVouches(member.node, table).isEmpty
             || reporters(of: member.node).contains { table[$0]?.site == member.site }
             // Everyone forwards a central server's departure, as its sites go to another shard.
-            || (isPartitioned && member.isCentral && member.presence?.status == .left)
+            || (isCentreSharded && member.isCentral && member.presence?.status == .left)
     }
 
     private func firstHandStatus(of member: Member) -> Vouch.Status {
@@ -124,11 +124,11 @@ struct RemoteLiveness: Sendable {
         guard unknown.isEmpty else { return .needsCertificates(unknown) }
         if vouch.node == table.own { return classifyOwn(vouch, incarnation: incarnation) }
         guard table.isSameSite(vouch.node) else { return .rejected(.rumourUnknown) }
-        if let known = received[vouch.subject]?[vouch.node] {
-            guard known.version < vouch.version else {
-                return .stale(correction: sender == vouch.node && known != vouch ? known : nil)
+        if let stored = received[vouch.subject]?[vouch.node] {
+            guard stored.version < vouch.version else {
+                return .stale(correction: sender == vouch.node && stored != vouch ? stored : nil)
             }
-        } else if received[vouch.subject]?.count ?? 0 >= vouchersMax {
+        } else if received[vouch.subject]?.count ?? 0 >= signersMax {
             return .rejected(.rumourOverLimit)
         }
         guard vouch.isAuthentic(in: mesh) else { return .rejected(.vouchForged) }
@@ -142,7 +142,7 @@ struct RemoteLiveness: Sendable {
             return .ignored
         }
         guard vouch.version.incarnation >= incarnation else { return .ignored }
-        return vouch.isAuthentic(in: mesh) ? .own : .rejected(.vouchForged)
+        return vouch.isAuthentic(in: mesh) ? .fromEarlierProcess : .rejected(.vouchForged)
     }
 
     /// Treats an earlier process's vouch as this one's, so that `review` retracts it if it is
@@ -160,8 +160,8 @@ struct RemoteLiveness: Sendable {
         return issued.keys.sorted()
     }
 
-    func subjects(vouchedBy voucher: NodeID) -> [NodeID] {
-        received.compactMap { $0.value[voucher] == nil ? nil : $0.key }.sorted()
+    func subjects(vouchedBy signer: NodeID) -> [NodeID] {
+        received.compactMap { $0.value[signer] == nil ? nil : $0.key }.sorted()
     }
 
     /// This node's newest vouch for a subject, and then those of its neighbours in order.
@@ -171,8 +171,8 @@ struct RemoteLiveness: Sendable {
     }
 
     /// Whether a neighbour has paths to central servers, but reports an unanswered ping on each.
-    func isCentreSilent(at voucher: NodeID, table: MemberTable) -> Bool {
-        let statuses: [Vouch.Status] = received.values.compactMap { $0[voucher] }
+    func isCentreSilent(accordingTo signer: NodeID, table: MemberTable) -> Bool {
+        let statuses: [Vouch.Status] = received.values.compactMap { $0[signer] }
             .filter { table[$0.subject]?.isCentral == true && isValid($0, table) }.map(\.status)
         return statuses.contains(.silent) && !statuses.contains(.reachable)
     }
@@ -183,9 +183,9 @@ struct RemoteLiveness: Sendable {
 
     /// A vouch expires when its signer fails or restarts.
     private func isValid(_ vouch: Vouch, _ table: MemberTable) -> Bool {
-        guard vouch.status != .unreachable, let voucher = table[vouch.node] else { return false }
-        return table.isSameSite(voucher) && voucher.isActive
-            && vouch.version.incarnation >= voucher.version.incarnation
+        guard vouch.status != .unreachable, let signer = table[vouch.node] else { return false }
+        return table.isSameSite(signer) && signer.isActive
+            && vouch.version.incarnation >= signer.version.incarnation
     }
 
     // MARK: The verdict
@@ -197,8 +197,9 @@ struct RemoteLiveness: Sendable {
         let status: Vouch.Status = firstHandStatus(of: member)
         let vouches: [Vouch] = validVouches(member.node, table)
         var verdict = Verdict(
-            vouchers: (reporters(of: member.node) + vouches.map(\.node)).sorted(),
-            isDoubtful: status != .reachable && !vouches.contains { $0.status == .reachable })
+            reachableVia: (reporters(of: member.node) + vouches.map(\.node)).sorted(),
+            areAllPathsSilent: status != .reachable && !vouches.contains { $0.status == .reachable }
+        )
         let previous: Vouch.Status = issued[member.node]?.status ?? .unreachable
         if status != previous, member.presence != nil {
             counter = counter == .max ? .max : counter + 1

@@ -7,7 +7,7 @@ package struct ExtractedFields: Sendable {
     /// One cell for each of `FieldExtractor.fields`.
     package var fields: [Cell]
     /// The values of fields that hold a list although their path has no `[]`.
-    package var members: [(field: Int, cell: Cell)] = []
+    package var implicitListValues: [(field: Int, cell: Cell)] = []
     /// For each of `FieldExtractor.lists` its elements, each with one cell per field.
     package var elements: [[[Cell]]]
     /// The text of each field that is searched.
@@ -150,7 +150,7 @@ package struct FieldExtractor: Sendable {
         for field in node.fields {
             let cell = cell(fields[field].kind)
             found.fields[field] = context.depth == 0 ? cell : Cell(.null, .list)
-            if context.depth > 0 { found.members.append((field, cell)) }
+            if context.depth > 0 { found.implicitListValues.append((field, cell)) }
         }
         setElementFields(of: node, in: context, into: &found, cell: cell)
     }

@@ -9,20 +9,20 @@ package enum IndexAdvice {
 
     /// Returns the existing definition with the missing fields added. `samples` are stored values.
     package static func definition(
-        adding missing: Query.Missing, to known: IndexDefinition?, samples: [[UInt8]]
+        adding missing: Query.Missing, to existing: IndexDefinition?, samples: [[UInt8]]
     ) -> IndexDefinition {
         let paths = missing.fields
-        let probe = FieldExtractor(IndexDefinition(fields: paths.map { .init($0) }))
-        let extracts = samples.map(probe.extract)
+        let extractor = FieldExtractor(IndexDefinition(fields: paths.map { .init($0) }))
+        let extracts = samples.map(extractor.extract)
         let added = paths.map { path in
             let uses = missing.uses.filter { $0.path == path }
-            let cells = extracts.flatMap { probe.cells(of: path, in: $0) }
+            let cells = extracts.flatMap { extractor.cells(of: path, in: $0) }
             return IndexDefinition.Field(path, kind(for: uses.compactMap(\.test), cells))
         }
         return IndexDefinition(
-            fields: (known?.fields ?? []) + added,
-            texts: missing.needsText ? textFields(in: samples) : known?.texts ?? [],
-            tokenizer: known?.tokenizer ?? .words, locale: known?.locale)
+            fields: (existing?.fields ?? []) + added,
+            texts: missing.needsText ? textFields(in: samples) : existing?.texts ?? [],
+            tokenizer: existing?.tokenizer ?? .words, locale: existing?.locale)
     }
 
     package static func command(_ definition: IndexDefinition, of namespace: String) -> String {
@@ -52,7 +52,7 @@ package enum IndexAdvice {
     /// numbers or booleans gets that type, except for codes such as "007".
     private static func kind(for tests: [FieldTest], _ cells: [Cell]) -> IndexDefinition.Kind {
         let operands = tests.flatMap(\.operands).filter { $0 != .null }
-        let texts = cells.filter { $0.value.isText && $0.shape != .plain }
+        let textCells = cells.filter { $0.value.isText && $0.shape != .plain }
         func allFit(_ values: [Scalar], _ kind: IndexDefinition.Kind) -> Bool {
             values.allSatisfy { Cell($0, as: kind).shape != .invalid }
         }
@@ -69,18 +69,19 @@ package enum IndexAdvice {
         }
         if tests.contains(where: \.isRange) {
             // A range suggests numbers, unless the values are ISO 8601 dates, as for `at=gte.2026`.
-            let areDates = !texts.isEmpty && texts.allSatisfy { isISODate($0.value.plainText) }
+            let areDates =
+                !textCells.isEmpty && textCells.allSatisfy { isISODate($0.value.plainText) }
             return areDates ? .text : .number
         }
         if hasLongIntegers { return .text }
         let values = cells.map(\.value) + operands
-        if texts.isEmpty { return .any }
+        if textCells.isEmpty { return .any }
         if operands.contains(where: \.isBool) { return allFit(values, .boolean) ? .boolean : .any }
         guard allFit(values, .number) else {
             let comparesNumbers = !operands.isEmpty && operands.allSatisfy(\.isNumber)
             return comparesNumbers ? .text : .any
         }
-        return texts.contains(where: \.value.plainText.isNumericCode) ? .text : .number
+        return textCells.contains(where: \.value.plainText.hasLeadingZeroOrPlus) ? .text : .number
     }
 
     private static func isISODate(_ text: String) -> Bool {
@@ -115,7 +116,7 @@ extension FieldExtractor {
     package func cells(of path: FieldPath, in extract: ExtractedFields) -> [Cell] {
         if let field = fields.firstIndex(where: { $0.path == path }) {
             return [extract.fields[field]]
-                + extract.members.filter { $0.field == field }.map(\.cell)
+                + extract.implicitListValues.filter { $0.field == field }.map(\.cell)
         }
         guard let list = lists.firstIndex(where: { $0.path == path.list }),
             let field = lists[list].fields.firstIndex(where: { $0.path == path })

@@ -37,9 +37,9 @@ package struct Query: Hashable, Sendable {
 
     /// The key of another record, made from a field: `{sku}`, or `price/{sku}/eur`.
     package struct KeyTemplate: Hashable, Sendable {
-        package let head: String
+        package let prefix: String
         package let path: FieldPath
-        package let tail: String
+        package let suffix: String
 
         /// Returns nil unless the text has exactly one field path in braces.
         package init?(_ text: String) {
@@ -47,7 +47,7 @@ package struct Query: Hashable, Sendable {
             guard parts.count == 2 else { return nil }
             let rest = parts[1].split(separator: "}", omittingEmptySubsequences: false)
             guard rest.count == 2, let path = FieldPath(rest[0]), path != .value else { return nil }
-            (head, self.path, tail) = (String(parts[0]), path, String(rest[1]))
+            (prefix, self.path, suffix) = (String(parts[0]), path, String(rest[1]))
         }
     }
 

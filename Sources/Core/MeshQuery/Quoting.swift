@@ -54,7 +54,7 @@ extension String {
     }
 
     /// Whether reading the text as a number would drop a leading zero or plus sign.
-    var isNumericCode: Bool {
+    var hasLeadingZeroOrPlus: Bool {
         utf8.first == UInt8(ascii: "+")
             || utf8.first == UInt8(ascii: "0") && utf8.dropFirst().first?.isDigit == true
     }

@@ -45,7 +45,7 @@ package enum Scalar: Hashable, Sendable {
         case "true": self = .bool(true)
         case "false": self = .bool(false)
         default:
-            let number = word.isNumericCode ? nil : Scalar(decimal: word)
+            let number = word.hasLeadingZeroOrPlus ? nil : Scalar(decimal: word)
             self = number ?? .text(word.unquoted ?? word)
         }
     }

@@ -26,7 +26,7 @@ package struct ValueSelector: Sendable {
 
     private func row(of extract: ExtractedFields) -> IndexedRow {
         var row = Self.row(fields: extractor.fields, cells: extract.fields)
-        for (index, cell) in extract.members {
+        for (index, cell) in extract.implicitListValues {
             row.fields[extractor.fields[index].path]?.members.append(cell)
         }
         for (list, elements) in zip(extractor.lists, extract.elements) {

@@ -26,12 +26,12 @@ struct FollowUps {
     private var corruptCommits: [LogName: Set<UInt64>] = [:]
     private var retiredNodes: Set<NodeID> = []
     /// Logs of revoked nodes whose inventory (list of valid commits) has arrived.
-    private var inventoriedLogs: Set<LogName> = []
+    private var logsWithNewInventory: Set<LogName> = []
     /// Sequence numbers whose records no longer supersede others, after a fork or a revocation.
     private var voidedRanges: [LogName: ClosedRange<UInt64>] = [:]
     /// Nodes for which a log's first commit was replaced or removed. That commit has the log's
     /// *lineage*, the list of earlier logs that it follows, so their records may be live again.
-    private var changedLineages: Set<LogFamilyID> = []
+    private var changedLineages: Set<NodeLogsID> = []
     /// Logs that a revocation has shortened, so that their heads must move back.
     private var truncatedLogs: Set<LogName> = []
     /// Records that this node must write again under new sequence numbers.
@@ -44,17 +44,17 @@ struct FollowUps {
     // MARK: Adding work
 
     /// Acts on a record that became live, if it is a policy, part of an inventory or a revocation.
-    mutating func noteLive(
+    mutating func handleSystemRecord(
         _ record: Record, of scope: Scope, root: RootDocument, in work: inout Workspace
     ) {
         guard scope.isBuiltIn else { return }
         if scope == NamespacePolicy.scope { touchesPolicies = true }
         // An inventory's key is the hash of its content, so only the key's first version is news.
         if scope.namespace == Inventory.namespace,
-            let log = work.revoked.log(ofList: Inventory.name(of: record.body)),
-            work.live(record.key, in: scope).count == 1
+            let log = work.revokedLogs.log(ofList: Inventory.name(of: record.body)),
+            work.liveVersions(record.key, in: scope).count == 1
         {
-            inventoriedLogs.insert(LogName(scope: log.scope, author: log.author))
+            logsWithNewInventory.insert(LogName(scope: log.scope, author: log.author))
         }
         guard scope == Revocation.scope,
             let revocation = try? Revocation(decoding: record.body, root: root)
@@ -63,28 +63,28 @@ struct FollowUps {
         if revocation.isTrusted { revocations.append(revocation) }
     }
 
-    mutating func enforce(_ new: [Revocation], retiring nodes: Set<NodeID>) {
-        revocations += new
+    mutating func enforce(_ newRevocations: [Revocation], retiring nodes: Set<NodeID>) {
+        revocations += newRevocations
         retiredNodes.formUnion(nodes)
     }
 
-    mutating func noteLostRevocations() { hasLostRevocations = true }
+    mutating func markRevocationsLost() { hasLostRevocations = true }
 
-    mutating func resign(_ commits: [LogName: Set<UInt64>]) {
+    mutating func queueRebuild(_ commits: [LogName: Set<UInt64>]) {
         corruptCommits.merge(commits) { $0.union($1) }
     }
 
     /// Queues the restoration of the records that `range` superseded. A log's ranges are merged.
     mutating func restoreRecords(supersededBy range: ClosedRange<UInt64>, of log: LogName) {
-        let known: ClosedRange<UInt64> = voidedRanges[log] ?? range
+        let queued: ClosedRange<UInt64> = voidedRanges[log] ?? range
         voidedRanges[log] =
-            min(known.lowerBound, range.lowerBound)...max(known.upperBound, range.upperBound)
+            min(queued.lowerBound, range.lowerBound)...max(queued.upperBound, range.upperBound)
     }
 
-    mutating func noteChangedLineage(of family: LogFamilyID) { changedLineages.insert(family) }
+    mutating func markLineageChanged(of nodeLogs: NodeLogsID) { changedLineages.insert(nodeLogs) }
 
     /// Queues the restoration of what a revoked node's removed records had superseded.
-    mutating func noteFinished(_ cleanup: RevocationCleanup) {
+    mutating func queueRestoration(_ cleanup: RevocationCleanup) {
         for (log, range) in cleanup.removed {
             restoreRecords(supersededBy: range, of: log)
             if log.scope == NamespacePolicy.scope { touchesPolicies = true }
@@ -99,12 +99,13 @@ struct FollowUps {
 
     // MARK: Taking work
 
-    func commitResigning(_ context: RuleContext) -> CommitResigning? {
-        corruptCommits.isEmpty ? nil : CommitResigning(corruptCommits, context)
+    func commitRebuilder(_ context: RuleContext) -> CommitRebuilder? {
+        corruptCommits.isEmpty ? nil : CommitRebuilder(corruptCommits, context)
     }
 
     func revocationCleanup() -> RevocationCleanup? {
-        RevocationCleanup(revocations, retired: retiredNodes, inventoried: inventoriedLogs)
+        RevocationCleanup(
+            revocations, retired: retiredNodes, withNewInventory: logsWithNewInventory)
     }
 
     var needsRestoration: Bool { !voidedRanges.isEmpty || !rewrites.isEmpty }
@@ -113,7 +114,7 @@ struct FollowUps {
     mutating func takeRestoration(_ context: RuleContext) -> Restoration {
         defer { (voidedRanges, changedLineages, truncatedLogs) = ([:], [], []) }
         return Restoration(
-            removed: voidedRanges, changedLineages: changedLineages, truncated: truncatedLogs,
+            removed: voidedRanges, changedLineages: changedLineages, truncatedLogs: truncatedLogs,
             rewrites: rewrites, context: context)
     }
 
@@ -141,9 +142,9 @@ extension Workspace {
         to header: CommitHeader, _ signature: Signature, in mesh: MeshID, followUps: inout FollowUps
     ) {
         let (log, node) = (header.log, header.author.node)
-        set(log, head(log).ending(with: header, in: mesh), header: header, signature: signature)
+        setHead(log, head(log).ending(with: header, in: mesh), header: header, signature: signature)
         guard header.author.generation.isSummary else { return }
-        for generation in family(LogFamilyID(scope: log.scope, node: node)).heads.all.keys {
+        for generation in nodeLogs(NodeLogsID(scope: log.scope, node: node)).heads.all.keys {
             followUps.removeIfEmpty(
                 LogName(scope: log.scope, author: Author(node: node, generation: generation)))
         }

@@ -9,13 +9,13 @@ package struct LogGrowth: Sendable {
     package private(set) var byScope: [Scope: UInt64]? = [:]
 
     /// - Parameter nodeLogs: The node's logs before the change; nil if they were not read.
-    mutating func move(_ log: LogName, to frontier: UInt64, in family: LogFamily?) {
+    mutating func move(_ log: LogName, to frontier: UInt64, in nodeLogs: NodeLogs?) {
         let generation: WriterGeneration = log.author.generation
-        let before: UInt64 = family?.heads[generation]?.frontier ?? 0
+        let before: UInt64 = nodeLogs?.heads[generation]?.frontier ?? 0
         // A *summary* is a commit that lists where a node's older logs end. If one lists more of
         // this log than was stored, the total already includes that part, so recount.
-        guard let family, !generation.isSummary,
-            family.generations.summarisedEnd(of: generation) <= before,
+        guard let nodeLogs, !generation.isSummary,
+            nodeLogs.generations.summarisedEnd(of: generation) <= before,
             before <= frontier
         else { return byScope = nil }
         // Bounded: the guard has shown that the log did not shrink.
@@ -27,8 +27,9 @@ package struct LogGrowth: Sendable {
     /// that `move` has already counted.
     mutating func add(_ change: StoreChange) {
         switch change {
-        case .head, .removeLog, .removePast, .discard: byScope = nil
-        case .commit(let header, _, _, _) where header.author.generation.isSummary: byScope = nil
+        case .setHead, .removeLog, .truncateLog, .removeCorrupt: byScope = nil
+        case .storeCommit(let header, _, _, _) where header.author.generation.isSummary:
+            byScope = nil
         case .removeCommit(let log, _) where log.author.generation.isSummary: byScope = nil
         default: break
         }

@@ -23,18 +23,18 @@ package struct LogHead: Hashable, Sendable {
     /// The hash of the last commit; zero before the first.
     package var id: Digest
     /// How much of its own earlier logs the author had seen when it began this log.
-    package var inherits: [Inheritance]
+    package var lineage: [LineageEntry]
     /// Whether the first commit can be read. If not, `lineage` is unknown.
     package var hasFirstCommit = true
     /// Nil if no headers are stored as evidence.
     package var evidence: Evidence?
     /// The first sequence number whose record or commit is corrupt and has to be refetched.
-    package var firstHole: UInt64?
+    package var firstCorrupt: UInt64?
 
     /// What signed headers prove about a log, even if their records are lost or yet to arrive.
     package struct Evidence: Hashable, Sendable {
         /// The first sequence number of any two headers that contradict each other.
-        package var forksAt: UInt64?
+        package var forkStart: UInt64?
         /// The highest sequence number that the author has signed.
         package var through: UInt64
 
@@ -44,48 +44,48 @@ package struct LogHead: Hashable, Sendable {
             self.through = through
             for (index, header) in headers.enumerated() {
                 for other in headers[(index + 1)...] where header.contradicts(other, in: mesh) {
-                    forksAt = min(forksAt ?? .max, header.first, other.first)
+                    forkStart = min(forkStart ?? .max, header.first, other.first)
                 }
             }
         }
     }
 
     /// The sequence number from which the log is known to have two branches, if any.
-    package var forksAt: UInt64? { evidence?.forksAt }
+    package var forkStart: UInt64? { evidence?.forkStart }
 
     /// Whether this node counts as having seen every record up to the frontier.
-    package var isIntact: Bool { forksAt == nil && firstHole == nil }
+    package var isIntact: Bool { forkStart == nil && firstCorrupt == nil }
 
     /// How far the author is known to have written, even if those records are not here.
-    package var provenTo: UInt64 { max(frontier, evidence?.through ?? 0) }
+    package var signedThrough: UInt64 { max(frontier, evidence?.through ?? 0) }
 
     /// A log of which nothing is known.
-    package static let none = LogHead(frontier: 0, id: .zero, inherits: [])
+    package static let none = LogHead(frontier: 0, id: .zero, lineage: [])
 
     /// Returns the head moved to a commit. Known forks and corruption are preserved.
     func ending(with header: CommitHeader, in mesh: MeshID) -> LogHead {
         var head = self
         head.frontier = header.last
         head.id = header.id(in: mesh)
-        if header.first == 1 { head.inherits = header.inherits }
+        if header.first == 1 { head.lineage = header.inherits }
         return head
     }
 
     mutating func addEvidence(_ new: Evidence) {
-        guard let known = evidence else { return evidence = new }
-        let forks = [known.forksAt, new.forksAt].compactMap(\.self)
-        evidence?.forksAt = forks.min()
-        evidence?.through = max(known.through, new.through)
+        guard let existing = evidence else { return evidence = new }
+        let forks = [existing.forkStart, new.forkStart].compactMap(\.self)
+        evidence?.forkStart = forks.min()
+        evidence?.through = max(existing.through, new.through)
     }
 
     package init(
-        frontier: UInt64, id: Digest, inherits: [Inheritance], evidence: Evidence? = nil,
-        firstHole: UInt64? = nil
+        frontier: UInt64, id: Digest, lineage: [LineageEntry], evidence: Evidence? = nil,
+        firstCorrupt: UInt64? = nil
     ) {
         self.frontier = frontier
         self.id = id
-        self.inherits = inherits
+        self.lineage = lineage
         self.evidence = evidence
-        self.firstHole = firstHole
+        self.firstCorrupt = firstCorrupt
     }
 }

@@ -3,7 +3,7 @@
 package import MeshCore
 package import MeshReplication
 
-package struct LogFamilyID: Hashable, Sendable {
+package struct NodeLogsID: Hashable, Sendable {
     package let scope: Scope
     package let node: NodeID
 
@@ -15,7 +15,7 @@ package struct LogFamilyID: Hashable, Sendable {
 
 /// The logs of one node in one scope. There is one for each writer generation, which is a period in
 /// which the node appends to the same logs.
-package struct LogFamily: Sendable {
+package struct NodeLogs: Sendable {
     package private(set) var heads: LogHeads
     /// Records which earlier generations each generation had seen.
     package private(set) var generations: NodeGenerations
@@ -25,7 +25,7 @@ package struct LogFamily: Sendable {
     package init(_ heads: [WriterGeneration: LogHead]) {
         self.heads = LogHeads(heads)
         generations = NodeGenerations(
-            heads.mapValues(\.inherits), forks: heads.compactMapValues(\.forksAt))
+            heads.mapValues(\.lineage), forkStarts: heads.compactMapValues(\.forkStart))
         isIntact = heads.values.allSatisfy(\.isIntact)
     }
 
@@ -33,8 +33,8 @@ package struct LogFamily: Sendable {
         let old: LogHead? = heads[generation]
         heads[generation] = head
         isIntact = isIntact && head.isIntact
-        if old?.inherits ?? [] != head.inherits || old?.forksAt != head.forksAt {
-            generations.set(generation, inherits: head.inherits, forksAt: head.forksAt)
+        if old?.lineage ?? [] != head.lineage || old?.forkStart != head.forkStart {
+            generations.set(generation, inherits: head.lineage, forkStart: head.forkStart)
         }
     }
 

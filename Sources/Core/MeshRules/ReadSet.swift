@@ -19,17 +19,18 @@ package struct KeyName: Hashable, Sendable {
 }
 
 /// The stored commits of a revoked node's log that the revocation does not list as valid.
-package struct UnlistedCommits: Sendable {
+package struct RevokedCommits: Sendable {
     package let commits: [CommitHeader]
     /// The log's last header, if it is revoked too.
-    package let end: CommitHeader?
+    package let lastHeader: CommitHeader?
     /// What remains of the headers that prove the log's length or a fork; nil if none is revoked.
-    package let evidence: [SignedHeader]?
+    package let validEvidence: [SignedHeader]?
 
-    package init(commits: [CommitHeader], end: CommitHeader?, evidence: [SignedHeader]?) {
+    package init(commits: [CommitHeader], lastHeader: CommitHeader?, validEvidence: [SignedHeader]?)
+    {
         self.commits = commits
-        self.end = end
-        self.evidence = evidence
+        self.lastHeader = lastHeader
+        self.validEvidence = validEvidence
     }
 }
 
@@ -76,41 +77,41 @@ package struct ReadSet: Sendable {
     package var keys: Set<KeyName> = []
     /// The heads of all logs of one node in one scope. The store also reads them for every node to
     /// which a version of `keys` refers.
-    package var families: Set<LogFamilyID> = []
+    package var logsByNode: Set<NodeLogsID> = []
     /// Commits that overlap ranges of a log, with their rows.
     package var commits: [LogName: [ClosedRange<UInt64>]] = [:]
-    package var proofs: [LogName: [ClosedRange<UInt64>]] = [:]
+    package var commitsWithoutRows: [LogName: [ClosedRange<UInt64>]] = [:]
     /// Records, live or not, in ranges of a log and in the requested commits that overlap them.
     package var records: [LogName: [ClosedRange<UInt64>]] = [:]
     /// The last stored commit of each log, and the log's last header.
     package var lastCommits: Set<LogName> = []
     /// The commits on either side of sequence numbers.
-    package var gaps: [LogName: Set<UInt64>] = [:]
+    package var commitGaps: [LogName: Set<UInt64>] = [:]
     package var certificates: Set<NodeID> = []
-    package var logsOf: Set<NodeID> = []
+    package var allLogsOfNodes: Set<NodeID> = []
     /// Logs to test for having no record, live or superseded.
     package var emptyLogs: Set<LogName> = []
     /// Revoked nodes' logs in which to find the commits that are no longer valid.
-    package var unlisted: Set<LogName> = []
+    package var revokedCommits: Set<LogName> = []
     /// The inventories (lists of commits that remain valid) of revoked nodes' logs.
     package var inventories: Set<LogName> = []
     /// The retained records that a range of a log has superseded.
-    package var undo: [LogName: ClosedRange<UInt64>] = [:]
-    package var superseded: Set<LogFamilyID> = []
-    package var undoShares = false
+    package var supersededByRange: [LogName: ClosedRange<UInt64>] = [:]
+    package var supersededOfNode: Set<NodeLogsID> = []
+    package var undoBucketUsage = false
     /// How many of the oldest superseded records to read from each bucket.
-    package var oldest: [UndoShare: Int] = [:]
+    package var oldestSuperseded: [UndoBucket: Int] = [:]
     /// How many live records to read whose signed commit is lost, so that they can be rewritten.
     /// Counters are left out: if the lost commit turned up again, an increment would count twice.
-    package var unproven = 0
-    package var idempotency: Set<String> = []
+    package var unsignedRecordsMax = 0
+    package var idempotencyEntries: Set<String> = []
     /// Local values that earlier transactions have stored, by name.
     package var metadata: Set<String> = []
     /// Whether to read the oldest idempotency entry of this server's own clients.
-    package var oldestOwnEntry = false
+    package var oldestIdempotencyEntry = false
     /// Hashes to look up among the commits and records that lost a fork. A log forks if its author
     /// signs two commits for one sequence number, and the higher hash loses.
-    package var losers: Set<Digest> = []
+    package var losingCommits: Set<Digest> = []
 
     package init() {}
 
@@ -124,42 +125,42 @@ package struct ReadSet: Sendable {
 /// The results of a `ReadSet`, under the same names. Corrupt data appears only in `corruption`.
 package struct ReadResults: Sendable {
     /// Live versions of keys, in any order.
-    package var keys: [KeyName: [HeldVersion]] = [:]
-    package var families: [LogFamilyID: LogFamily] = [:]
+    package var keys: [KeyName: [RecordVersion]] = [:]
+    package var logsByNode: [NodeLogsID: NodeLogs] = [:]
     /// In ascending order.
-    package var commits: [LogName: [HeldCommit]] = [:]
+    package var commits: [LogName: [StoredCommit]] = [:]
     /// In ascending order.
-    package var records: [LogName: [(held: HeldVersion, isLive: Bool)]] = [:]
-    package var lastCommits: [LogName: HeldCommit] = [:]
+    package var records: [LogName: [(version: RecordVersion, isLive: Bool)]] = [:]
+    package var lastCommits: [LogName: StoredCommit] = [:]
     /// The last header of each log in `ReadSet.lastCommits`.
-    package var ends: [LogName: (header: CommitHeader, signature: Signature)] = [:]
-    package var gaps: [LogName: [CommitGap]] = [:]
+    package var lastHeaders: [LogName: (header: CommitHeader, signature: Signature)] = [:]
+    package var commitGaps: [LogName: [CommitGap]] = [:]
     /// Certificates, the newest first.
     package var certificates: [NodeID: [Certificate]] = [:]
     /// The logs of nodes, with their frontiers.
-    package var logsOf: [NodeID: [LogName: UInt64]] = [:]
+    package var allLogsOfNodes: [NodeID: [LogName: UInt64]] = [:]
     package var emptyLogs: Set<LogName> = []
     /// An inventory may span several records, and is absent until all of them have arrived.
     package var inventories: [LogName: Inventory] = [:]
-    package var unlisted: [LogName: UnlistedCommits] = [:]
-    package var undo: [LogName: [ScopedVersion]] = [:]
-    package var superseded: [LogFamilyID: [ScopedVersion]] = [:]
+    package var revokedCommits: [LogName: RevokedCommits] = [:]
+    package var supersededByRange: [LogName: [ScopedVersion]] = [:]
+    package var supersededOfNode: [NodeLogsID: [ScopedVersion]] = [:]
     /// Within each bucket, the oldest comes first.
-    package var oldest: [SupersededRow] = []
-    package var unproven: [ScopedVersion] = []
+    package var oldestSuperseded: [SupersededRow] = []
+    package var unsignedRecords: [ScopedVersion] = []
     /// Always read.
-    package var undoUsage: [UndoClass: UndoUsage] = [:]
-    package var undoShares: [UndoShare: UndoUsage] = [:]
-    package var idempotency: [String: IdempotencyEntry] = [:]
+    package var undoClassUsage: [UndoClass: UndoUsage] = [:]
+    package var undoBucketUsage: [UndoBucket: UndoUsage] = [:]
+    package var idempotencyEntries: [String: IdempotencyEntry] = [:]
     package var metadata: [String: [UInt8]] = [:]
     /// Shows how far back retries are recognised. It is nil until the store has had to evict an
     /// idempotency entry of this server's own clients.
-    package var oldestOwnEntry: IdempotencyEntry?
+    package var oldestIdempotencyEntry: IdempotencyEntry?
     /// For a losing commit, the offsets of the records that are retained for its author. For a
     /// record that this node has rewritten, the set is empty.
-    package var losers: [Digest: Set<Int>] = [:]
+    package var losingCommits: [Digest: Set<Int>] = [:]
     /// All known revocations. Always read.
-    package var revoked = RevokedLogs()
+    package var revokedLogs = RevokedLogs()
     /// The corrupt data that the reads encountered.
     package var corruption: Set<CorruptItem> = []
 
@@ -171,14 +172,14 @@ package struct IdempotencyEntry: Sendable {
     /// Begins the names of entries that were derived from a neighbouring server's records.
     package static let neighbourPrefix = "~"
 
-    package let request: Digest
+    package let requestHash: Digest
     package let receipts: [Receipt]
     /// Nil for an entry that release 0.1.0 stored, or that was derived from its records.
-    package let trace: RequestTrace?
+    package let attempts: RequestAttempts?
 
-    package init(request: Digest, receipts: [Receipt], trace: RequestTrace? = nil) {
-        self.trace = trace
-        self.request = request
+    package init(requestHash: Digest, receipts: [Receipt], attempts: RequestAttempts? = nil) {
+        self.attempts = attempts
+        self.requestHash = requestHash
         self.receipts = receipts
     }
 }

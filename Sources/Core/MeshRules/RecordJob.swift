@@ -18,13 +18,13 @@ package enum RecordJob: Sendable {
     case quarantine(Set<CorruptItem>)
     /// Applies a new root document: removes the records of nodes whose enrolment key was retired,
     /// and enforces the known revocations that have become valid.
-    case revalidate(retired: Set<NodeID>, revocations: [Revocation])
+    case applyRootChange(retired: Set<NodeID>, revocations: [Revocation])
     /// Deletes the oldest superseded records, if the space for retaining them is exceeded.
     case trim
     /// Writes records again as this node's own, because their signed commit is corrupt and no
     /// connected peer can supply it. `exceptOf` names the sites with an unreachable server. Their
     /// scopes are skipped, because that server may have the commit or a newer version.
-    case rewriteUnproven(exceptOf: Set<String>)
+    case rewriteUnsigned(exceptOf: Set<String>)
     /// Performs a step in deleting records that are past their retention period, or erased.
     case purge(PurgeJob)
     /// Blocks a client's request for good. This node or another server of the same clients is
@@ -42,9 +42,9 @@ package enum JobResult: Sendable {
 
 /// Size limits of transactions. A metric or an error reports when one is reached.
 package enum RuleLimits {
-    package static let batchWrites = 1000
+    package static let batchWritesMax = 1000
     /// Several requests share one commit only while all their records fit in this many bytes.
-    package static let draftBytes = 96 * 1024
+    package static let sharedCommitBytesMax = 96 * 1024
     /// The maximum length of a *lineage*. A node begins a new log with each writer generation, as
     /// after a reboot. A lineage is a chain of such logs, in which each lists the earlier ones. A
     /// higher limit makes those lists longer, and a lower limit makes version vectors longer.
@@ -53,10 +53,10 @@ package enum RuleLimits {
     static let purgedSequenceMax: UInt64 = 1 << 30
     /// How many summaries one writer generation signs in a scope; a later one signs the rest. A
     /// summary lists where the logs of one old lineage end, so that they can be deleted.
-    static let summariesMax = 16
+    static let summariesPerGenerationMax = 16
     /// How many commits that lost a fork are kept for each author. The oldest is evicted.
-    package static let losers = 4096
+    package static let losingCommitsMax = 4096
     /// This node rewrites its records that lost a fork, and remembers this many of their hashes. If
     /// a forgotten one arrives again, it is rewritten again, as a concurrent version of its key.
-    package static let savedLosers = 500_000
+    package static let rescuedHashesMax = 500_000
 }

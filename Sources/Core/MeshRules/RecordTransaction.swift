@@ -22,15 +22,15 @@ package struct RecordTransaction: Sendable {
         case runningJobs
         /// Takes over records that have lost their signed commit, if no peer can supply it. This is
         /// the last resort: the records are written again as this node's own.
-        case rewritingUnproven(UnprovenRewrite)
+        case rewritingUnsigned(UnsignedRecordRewrite)
         /// Drops the oldest superseded records.
         case trimming(HistoryTrim)
         /// Reconstructs this node's own corrupt commits exactly, as soon as they are found.
-        case resigning(CommitResigning)
+        case rebuildingCommits(CommitRebuilder)
         /// Removes the invalid records of revoked nodes.
         case revoking(RevocationCleanup)
         /// Makes records live again if their successors were removed, and writes queued rewrites.
-        case restoring(Restoration)
+        case revivingSuperseded(Restoration)
         /// Corrects requests that a client's retry has caused two servers to apply.
         case reconcilingRetries
         case removingLogs(EmptyLogRemoval)
@@ -46,9 +46,9 @@ package struct RecordTransaction: Sendable {
         case transfer(RightsRequest)
         case rebalanceRights([KeyName])
         case quarantine(Quarantine)
-        case revoke([Revocation], retired: Set<NodeID>)
+        case applyRootChange([Revocation], retired: Set<NodeID>)
         case trim
-        case rewriteUnproven(absentSites: Set<String>)
+        case rewriteUnsigned(absentSites: Set<String>)
         case purge(PurgeJob)
         case fence(RequestFence)
 
@@ -58,12 +58,12 @@ package struct RecordTransaction: Sendable {
             case .transfer(let request): self = .transfer(request)
             case .rebalanceRights(let counters): self = .rebalanceRights(counters)
             case .quarantine(let corruption): self = .quarantine(Quarantine(corruption))
-            case .revalidate(let nodes, let revocations):
-                self = .revoke(revocations, retired: nodes)
+            case .applyRootChange(let nodes, let revocations):
+                self = .applyRootChange(revocations, retired: nodes)
             case .trim: self = .trim
             case .fence(let fence): self = .fence(fence)
             case .purge(let job): self = .purge(job)
-            case .rewriteUnproven(let sites): self = .rewriteUnproven(absentSites: sites)
+            case .rewriteUnsigned(let sites): self = .rewriteUnsigned(absentSites: sites)
             case .ingest(let received):
                 let records: [[Record]]? = try? received.message.commits.map { commit in
                     try commit.records.map { try Record(decoding: $0) }
@@ -88,11 +88,12 @@ package struct RecordTransaction: Sendable {
         self.input = input
         self.jobs = jobs.map(DecodedJob.init)
         writer = LogWriter(context, input: input)
-        result = TransactionResult(generation: input.generation, stamp: input.stamp)
+        result = TransactionResult(generation: input.generation, lastTimestamp: input.lastTimestamp)
         // An increment that was counted twice cannot be cancelled while its scope may lack records.
         // Take up those that earlier transactions deferred, if their scopes have caught up since.
-        result.deferredClaims = input.deferredClaims
-        followUps = FollowUps(retries: result.deferredClaims.takeDue(despite: input.missing))
+        result.deferredDuplicates = input.deferredDuplicates
+        followUps = FollowUps(
+            retries: result.deferredDuplicates.takeCancellable(given: input.missingRecords))
         work.cache = input.cache
     }
 
@@ -113,11 +114,11 @@ package struct RecordTransaction: Sendable {
                     RightsTransfer.addReads(of: counter, at: context.node, to: &reads)
                 }
             case .quarantine(let job): job.add(to: &reads)
-            case .trim: reads.undoShares = true
-            case .rewriteUnproven: reads.unproven = UnprovenRewrite.batchSize
+            case .trim: reads.undoBucketUsage = true
+            case .rewriteUnsigned: reads.unsignedRecordsMax = UnsignedRecordRewrite.batchSize
             case .purge(let job): job.addReads(to: &reads)
             case .fence(let fence): FenceTable.addReads(of: fence, to: &reads)
-            case .revoke, .malformedMessage: break
+            case .applyRootChange, .malformedMessage: break
             }
         }
         return reads
@@ -128,30 +129,30 @@ package struct RecordTransaction: Sendable {
         work.load(loaded)
         switch phase {
         case .runningJobs:
-            checkGeneration()
+            changeGenerationIfUnsafe()
             // Lost writes may have used serial numbers (as on receipts), so no series may continue.
             if input.wasRolledBack { SeriesAllocator.endAllSeries(in: &work) }
             runJobs()
             return beginRequestedMaintenance()
-        case .rewritingUnproven(let job):
+        case .rewritingUnsigned(let job):
             for rewrite in job.finish(in: &work, context) { followUps.add(rewrite) }
-            return beginResigning()
+            return beginRebuildingCommits()
         case .trimming(var job):
             if let reads = job.resume(in: &work) { return wait(.trimming(job), reads) }
             for log in job.trimmedLogs { followUps.removeIfEmpty(log) }
-            return beginResigning()
-        case .resigning(var job):
-            if let reads = job.resume(in: &work) { return wait(.resigning(job), reads) }
+            return beginRebuildingCommits()
+        case .rebuildingCommits(var job):
+            if let reads = job.resume(in: &work) { return wait(.rebuildingCommits(job), reads) }
             return beginRevoking()
         case .revoking(var job):
             if let reads = job.resume(context, in: &work) { return wait(.revoking(job), reads) }
-            followUps.noteFinished(job)
-            return beginRestoring()
-        case .restoring(var job):
-            if let reads = job.resume(in: &work) { return wait(.restoring(job), reads) }
+            followUps.queueRestoration(job)
+            return beginReviving()
+        case .revivingSuperseded(var job):
+            if let reads = job.resume(in: &work) { return wait(.revivingSuperseded(job), reads) }
             let rewriter = RecordRewriter(erasures: context.erasures)
-            for lost in followUps.takeRewrites() {
-                rewriter.write(lost, with: &writer, in: &work, followUps: &followUps)
+            for rewrite in followUps.takeRewrites() {
+                rewriter.write(rewrite, with: &writer, in: &work, followUps: &followUps)
             }
             return finish()
         case .reconcilingRetries, .archivingForkLosses: return finish()
@@ -165,29 +166,29 @@ package struct RecordTransaction: Sendable {
 
     /// Begins a new writer generation if continuing the current one could reuse a sequence number:
     /// either the stored end of one of its logs is corrupt, or the clock has jumped.
-    private mutating func checkGeneration() {
-        if Quarantine(work.corruption).hitsLogHead(of: writer.author.initial) {
-            writer.author.leaveInitialGeneration(in: &work)
+    private mutating func changeGenerationIfUnsafe() {
+        if Quarantine(work.corruption).includesLogHead(of: writer.author.initial) {
+            writer.author.ensureNewGeneration(in: &work)
         }
         // After a clock jump the machine may have been restored from a snapshot. Positions in the
         // change feed derive from the clock, so none is reused unless the feed is ahead of the
         // clock. Only then does the feed need a new epoch; otherwise consumers keep their cursors.
         if input.hasClockJumped {
-            writer.author.leaveInitialGeneration(keepingEpoch: !input.isFeedAhead, in: &work)
+            writer.author.ensureNewGeneration(keepingEpoch: !input.isFeedAhead, in: &work)
         }
     }
 
     /// Local writes collect in drafts (unsigned commits). These are signed before any job that
     /// reads this node's commits or may end its generation.
     private mutating func runJobs() {
-        let requests = RequestWriter(context, input: input)
+        let requestWriter = RequestWriter(context, input: input)
         var ingester = CommitIngester(context, input: input)
         for job in jobs {
             var jobResult: JobResult = .done
             switch job {
             case .write(let request):
                 do throws(WriteRefusal) {
-                    let receipts: [Receipt] = try requests.write(
+                    let receipts: [Receipt] = try requestWriter.write(
                         request, with: &writer, in: &work, followUps: &followUps)
                     jobResult = .written(.success(receipts))
                 } catch {
@@ -196,7 +197,7 @@ package struct RecordTransaction: Sendable {
             case .ingest(let received, let records):
                 writer.signDrafts(in: &work)
                 let outcome: IngestOutcome = ingester.ingest(
-                    received, records: records, author: &writer.author, in: &work,
+                    received, records: records, localAuthor: &writer.author, in: &work,
                     followUps: &followUps)
                 if revealsRollback(received.message, outcome) {
                     SeriesAllocator.endAllSeries(in: &work)
@@ -217,93 +218,97 @@ package struct RecordTransaction: Sendable {
             case .quarantine(let job):
                 writer.signDrafts(in: &work)
                 apply(job)
-            case .revoke(let revocations, let retired):
+            case .applyRootChange(let revocations, let retired):
                 for revocation in revocations { work.add(revocation) }
                 followUps.enforce(revocations, retiring: retired)
             case .purge(let job):
                 writer.signDrafts(in: &work)
                 if let log = job.apply(in: &work) { followUps.removeIfEmpty(log) }
             case .fence(let fence):
-                jobResult = .fenced(FenceTable.store(fence, missing: input.missing, in: &work))
-            case .trim, .rewriteUnproven: break
+                jobResult = .fenced(
+                    FenceTable.store(fence, missing: input.missingRecords, in: &work))
+            case .trim, .rewriteUnsigned: break
             }
             result.jobResults.append(jobResult)
         }
         writer.signDrafts(in: &work)
-        result.historyGaps = ingester.gaps.current
+        result.historyGaps = ingester.counterGaps.gaps
     }
 
     /// Whether a peer has returned writes of this node that no known restore or rebuild explains.
     private func revealsRollback(_ message: CommitsMessage, _ outcome: IngestOutcome) -> Bool {
-        message.author.node == context.node && !input.missing.mayAffect(message.scope)
+        message.author.node == context.node && !input.missingRecords.mayAffect(message.scope)
             && (outcome.isFork || (outcome.hasAdvanced && outcome.stored > 0))
     }
 
     private mutating func apply(_ job: Quarantine) {
-        if job.hitsLogHead(of: writer.author.initial) {
-            writer.author.leaveInitialGeneration(in: &work)
+        if job.includesLogHead(of: writer.author.initial) {
+            writer.author.ensureNewGeneration(in: &work)
         }
         let outcome: Quarantine.Outcome = job.apply(in: &work, context: context)
         if outcome.invalidatesCursors { writer.author.beginEpoch(in: &work) }
-        followUps.resign(outcome.ownLostCommits)
+        followUps.queueRebuild(outcome.ownLostCommits)
     }
 
     // MARK: Later phases
 
     /// If jobs request both a rewrite and a trim, only the rewrite runs. A trim is requested again.
     private mutating func beginRequestedMaintenance() -> TransactionStep {
-        let trims: Bool = jobs.contains { if case .trim = $0 { true } else { false } }
+        let isTrimRequested: Bool = jobs.contains { if case .trim = $0 { true } else { false } }
         var absentSites: Set<String> = []
-        for case .rewriteUnproven(let sites) in jobs { absentSites.formUnion(sites) }
-        result.needsTrim = HistoryTrim.isDue(in: work) && !trims
-        if let job = UnprovenRewrite(work.unproven, absentSites: absentSites) {
-            return wait(.rewritingUnproven(job), job.reads)
+        for case .rewriteUnsigned(let sites) in jobs { absentSites.formUnion(sites) }
+        result.needsTrim = HistoryTrim.isDue(in: work) && !isTrimRequested
+        if let job = UnsignedRecordRewrite(work.unsignedRecords, absentSites: absentSites) {
+            return wait(.rewritingUnsigned(job), job.reads)
         }
-        if trims, let job = HistoryTrim(work.undoShares) { return wait(.trimming(job), job.reads) }
-        return beginResigning()
+        if isTrimRequested, let job = HistoryTrim(work.undoBucketUsage) {
+            return wait(.trimming(job), job.initialReads)
+        }
+        return beginRebuildingCommits()
     }
 
-    private mutating func beginResigning() -> TransactionStep {
-        guard let job = followUps.commitResigning(context) else { return beginRevoking() }
-        return wait(.resigning(job), job.reads)
+    private mutating func beginRebuildingCommits() -> TransactionStep {
+        guard let job = followUps.commitRebuilder(context) else { return beginRevoking() }
+        return wait(.rebuildingCommits(job), job.initialReads)
     }
 
     private mutating func beginRevoking() -> TransactionStep {
-        if let job = followUps.revocationCleanup() { return wait(.revoking(job), job.reads) }
-        return followUps.needsRestoration ? beginRestoring() : finish()
+        if let job = followUps.revocationCleanup() { return wait(.revoking(job), job.initialReads) }
+        return followUps.needsRestoration ? beginReviving() : finish()
     }
 
-    private mutating func beginRestoring() -> TransactionStep {
+    private mutating func beginReviving() -> TransactionStep {
         let job: Restoration = followUps.takeRestoration(context)
-        return wait(.restoring(job), job.reads)
+        return wait(.revivingSuperseded(job), job.initialReads)
     }
 
     /// Runs the last three phases, and assembles the result. Each phase may wait for reads, after
     /// which this function is called again.
     private mutating func finish() -> TransactionStep {
         writer.signDrafts(in: &work)
-        if !followUps.retries.isIdle {
+        if !followUps.retries.isEmpty {
             if let reads = followUps.retries.nextQuery(work, context) {
                 return wait(.reconcilingRetries, reads)
             }
             RetryCorrector(context, input: input).correct(
-                followUps.takeRetries(), deferred: &result.deferredClaims, with: &writer,
+                followUps.takeRetries(), deferred: &result.deferredDuplicates, with: &writer,
                 in: &work, followUps: &followUps)
         }
         if let job = followUps.takeLogRemoval() { return wait(.removingLogs(job), job.reads) }
-        if let reads = followUps.forkLosses.resume(context, now: input.wall, in: &work) {
+        if let reads = followUps.forkLosses.resume(context, now: input.wallMilliseconds, in: &work)
+        {
             return wait(.archivingForkLosses, reads)
         }
-        result.findings = IncidentDetector.finish(&work, input: input)
+        result.findings = IncidentDetector.saveFindings(&work, input: input)
         result.committed = writer.committed
         result.generation = writer.author.current.generation
-        result.stamp = writer.author.stamp
-        result.epoch = writer.author.newEpoch
-        result.revoked = followUps.revocations
+        result.lastTimestamp = writer.author.stamp
+        result.newFeedEpoch = writer.author.newEpoch
+        result.newRevocations = followUps.revocations
         result.hasLostRevocations = followUps.hasLostRevocations
         result.touchesPolicies = followUps.touchesPolicies
-        result.touched = work.touched
-        result.growth = work.growth
+        result.touchedKeys = work.touchedKeys
+        result.logGrowth = work.logGrowth
         result.counts = work.counts
         result.cache = work.cache
         return .done(work.takeChanges(), result)

@@ -5,7 +5,7 @@ package import MeshCrypto
 package import MeshReplication
 
 /// A stored record, live or superseded. It is a class so that a copy costs one retain.
-package final class HeldVersion: Sendable {
+package final class RecordVersion: Sendable {
     package let dot: Dot
     /// The hash of the record's bytes, which was verified when they were read.
     package let id: Digest
@@ -24,7 +24,7 @@ package final class HeldVersion: Sendable {
     }
 
     /// The attributes that decide which of two versions supersedes the other.
-    package var version: Version {
+    package var mergeInput: Version {
         Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge,
             cell: cell)
@@ -32,7 +32,7 @@ package final class HeldVersion: Sendable {
 }
 
 /// A stored commit (consecutive records under one signature), with the state of its rows.
-package struct HeldCommit: Sendable {
+package struct StoredCommit: Sendable {
     package struct Row: Sendable {
         /// The record's stored hash if `isHashTrusted`, and otherwise the hash of its bytes.
         package let id: Digest

@@ -13,20 +13,20 @@ package struct RuleCache: Sendable {
     final class Policies: Sendable {
         /// The key that stores the policies; nil for a system namespace, whose policy is built in.
         let key: KeyName?
-        let sources: [Digest]
+        let sourceHashes: [Digest]
         let documents: [PolicyDocument]
-        let named: [Workspace.NamedPolicy]
+        let identified: [Workspace.IdentifiedPolicy]
 
-        init(of namespace: String, in keys: [KeyName: [HeldVersion]], root: RootDocument) {
+        init(of namespace: String, in keys: [KeyName: [RecordVersion]], root: RootDocument) {
             key = SystemNamespaces.policyKey(of: namespace)
-            let versions: [HeldVersion] = key.flatMap { keys[$0] } ?? []
-            sources = versions.map(\.id)
+            let versions: [RecordVersion] = key.flatMap { keys[$0] } ?? []
+            sourceHashes = versions.map(\.id)
             documents = PolicyDocument.ordered(versions.map(\.record.body), root: root)
             if let builtIn = SystemNamespaces.policy(of: namespace) {
-                named = [Workspace.NamedPolicy(id: .builtIn, policy: builtIn)]
+                identified = [Workspace.IdentifiedPolicy(id: .builtIn, policy: builtIn)]
             } else {
-                named = documents.map {
-                    Workspace.NamedPolicy(
+                identified = documents.map {
+                    Workspace.IdentifiedPolicy(
                         id: $0.policy.id(for: namespace, in: root.meshID), policy: $0.policy)
                 }
             }
@@ -43,30 +43,31 @@ package struct RuleCache: Sendable {
     package init() {}
 
     mutating func policies(
-        of namespace: String, in keys: [KeyName: [HeldVersion]], root: RootDocument
+        of namespace: String, in keys: [KeyName: [RecordVersion]], root: RootDocument
     ) -> Policies {
-        if let known = namespaces[namespace] {
-            let versions: [HeldVersion] = known.key.flatMap { keys[$0] } ?? []
-            if versions.elementsEqual(known.sources, by: { $0.id == $1 }) { return known }
+        if let cached = namespaces[namespace] {
+            let versions: [RecordVersion] = cached.key.flatMap { keys[$0] } ?? []
+            if versions.elementsEqual(cached.sourceHashes, by: { $0.id == $1 }) { return cached }
         }
-        let found = Policies(of: namespace, in: keys, root: root)
-        namespaces[namespace] = found
-        return found
+        let decoded = Policies(of: namespace, in: keys, root: root)
+        namespaces[namespace] = decoded
+        return decoded
     }
 
-    func summary(of counter: KeyName) -> CounterSummary? { counters[counter] }
+    func subtotal(of counter: KeyName) -> CounterSummary? { counters[counter] }
 
     /// Caches a subtotal of a counter, unless the cached one is still valid.
     ///
     /// A counter is the sum of its *cells*, which are records with one node's increments. A cell
     /// has an entry per writer generation, so it can gain one with each reboot. At 64 entries it is
     /// full, and the node begins another. The subtotal saves adding up the full cells each time.
-    mutating func summarize(_ counter: KeyName, live: [HeldVersion], writer: WriterGeneration) {
+    mutating func cacheSubtotal(_ counter: KeyName, live: [RecordVersion], writer: WriterGeneration)
+    {
         guard live.count > 1, live.contains(where: { $0.cell?.isFull == true }),
             counters[counter]?.isCurrent(for: live) != true
         else { return }
         if counterSize > Self.counterSizeMax { (counters, counterSize) = ([:], 0) }
-        let summary = CounterSummary(of: live, writer: writer)
-        counterSize += summary.size - (counters.updateValue(summary, forKey: counter)?.size ?? 0)
+        let subtotal = CounterSummary(of: live, writer: writer)
+        counterSize += subtotal.size - (counters.updateValue(subtotal, forKey: counter)?.size ?? 0)
     }
 }

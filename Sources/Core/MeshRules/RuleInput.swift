@@ -22,10 +22,10 @@ package struct RuleContext: Sendable {
     package let lineageLengthMax: Int
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.
-    package var drops: [String: PolicyDocument] = [:]
+    package var droppedNamespaces: [String: PolicyDocument] = [:]
     /// Records that retention has deleted, and that must not be accepted again. The centre normally
     /// publishes lists of such records. This covers those whose lists have been lost.
-    package var barriers: [Scope: DotSet] = [:]
+    package var purgeBlocklists: [Scope: DotSet] = [:]
     /// The key under which this node encrypts its records at rest.
     let cipher: StorageCipher?
 
@@ -37,7 +37,7 @@ package struct RuleContext: Sendable {
         self.lineageLengthMax = lineageLengthMax
         self.root = root
         self.key = key
-        self.certificates = certificates.map(fleet.cumulative)
+        self.certificates = certificates.map(fleet.withPastGroups)
         self.fleet = fleet
         self.cipher = cipher
     }
@@ -45,7 +45,7 @@ package struct RuleContext: Sendable {
     var mesh: MeshID { root.meshID }
     var node: NodeID { key.publicKey.node }
 
-    func isWithdrawn(_ scope: Scope) -> Bool {
+    func hasLeftGroupOf(_ scope: Scope) -> Bool {
         certificates.first.map { fleet.withdraws(scope, from: $0.ticket) } ?? false
     }
 }
@@ -64,12 +64,12 @@ package struct RuleInput: Sendable {
     package let spareGeneration: WriterGeneration
     /// A fresh random feed epoch, in case the transaction must invalidate all cursors.
     package let spareEpoch: [UInt8]
-    package let stamp: HybridTime
-    package let wall: UInt64
+    package let lastTimestamp: HybridTime
+    package let wallMilliseconds: UInt64
     /// The servers that can hold rights, the amounts that each may subtract from a bounded counter.
-    package let rights: RightsDirectory
+    package let rightsDirectory: RightsDirectory
     /// What the database may lack because it is new, restored from a backup or rebuilt.
-    package var missing = MissingRecords()
+    package var missingRecords = MissingRecords()
     /// Whether the database is new or restored, and has not caught up with a peer since.
     package var isNewOrRestored: Bool = false
     /// Differs between a database and a copy of it, as far as the backend can tell them apart.
@@ -77,10 +77,10 @@ package struct RuleInput: Sendable {
     /// Whether this is the first transaction since the database was found to be an older copy.
     package var wasRolledBack: Bool = false
     /// The incidents, such as forks, that earlier transactions have found for the operator.
-    package var findings: Findings = Findings()
+    package var unpublishedFindings: Findings = Findings()
     /// Retried increments that two servers have both counted. This node cancels them once its
     /// database has caught up.
-    package var deferredClaims: DeferredClaims = DeferredClaims()
+    package var deferredDuplicates: DeferredDuplicates = DeferredDuplicates()
     /// The parts of other servers' logs that are yet to be checked for such duplicate increments.
     package var historyGaps: HistoryGaps = HistoryGaps()
     /// Carried over from the last transaction under the same root document.
@@ -90,16 +90,16 @@ package struct RuleInput: Sendable {
         generation: WriterGeneration, earlierGenerations: [WriterGeneration], hasClockJumped: Bool,
         isFeedAhead: Bool, spareGeneration: WriterGeneration,
         spareEpoch: [UInt8],
-        stamp: HybridTime, wall: UInt64, rights: RightsDirectory
+        lastTimestamp: HybridTime, wallMilliseconds: UInt64, rightsDirectory: RightsDirectory
     ) {
-        self.rights = rights
+        self.rightsDirectory = rightsDirectory
         self.generation = generation
         self.earlierGenerations = earlierGenerations
         self.hasClockJumped = hasClockJumped
         self.isFeedAhead = isFeedAhead
         self.spareGeneration = spareGeneration
         self.spareEpoch = spareEpoch
-        self.stamp = stamp
-        self.wall = wall
+        self.lastTimestamp = lastTimestamp
+        self.wallMilliseconds = wallMilliseconds
     }
 }

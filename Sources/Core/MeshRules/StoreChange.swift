@@ -15,66 +15,66 @@ package enum StoreChange: Sendable {
     case insert(NewRecord)
     /// Marks a live record as superseded. It is retained, and counts against the bucket's quota, so
     /// that it can be restored if its successor is revoked.
-    case supersede(LogName, UInt64, by: Dot, UndoShare)
+    case supersede(LogName, UInt64, by: Dot, UndoBucket)
     /// Changes which record supersedes a retained one.
-    case setSuccessor(LogName, UInt64, by: Dot, UndoShare)
+    case setSuccessor(LogName, UInt64, by: Dot, UndoBucket)
     /// Makes a superseded record live again, at a new feed position.
     case revive(LogName, UInt64)
     /// Deletes a record. If it was live, the feed reports that its key changed.
     case remove(LogName, UInt64)
     /// Deletes a log's records, commits and corruption marks from a sequence number on. The feed
     /// reports the keys that change.
-    case removePast(LogName, from: UInt64)
+    case truncateLog(LogName, from: UInt64)
     /// Inserts or replaces a commit, without its records.
-    indirect case commit(CommitHeader, Signature, CommitProof, LeafParity)
+    indirect case storeCommit(CommitHeader, Signature, CommitProof, LeafParity)
     /// Deletes a commit, but not its records.
     case removeCommit(LogName, first: UInt64)
     /// Moves the head of a log. The signed header proves the new end.
-    indirect case head(LogName, LogHead, CommitHeader, Signature)
+    indirect case setHead(LogName, LogHead, CommitHeader, Signature)
     case removeLog(LogName)
     /// Rewrites the stored hash of a record whose bytes are intact.
-    case repair(LogName, UInt64, Digest)
+    case repairHash(LogName, UInt64, Digest)
     /// Marks a record as lost. Digests omit it until it has been refetched.
-    case hole(LogName, UInt64)
+    case markMissing(LogName, UInt64)
     /// Marks live records as lacking their signed commit. Digests omit them until it is refetched.
-    case unproven(LogName, ClosedRange<UInt64>)
+    case markUnsigned(LogName, ClosedRange<UInt64>)
     /// Undoes `markMissing` and `markUnsigned` for a range.
-    case filled(LogName, ClosedRange<UInt64>)
+    case markRepaired(LogName, ClosedRange<UInt64>)
     /// Deletes a corrupt row by the store's own row number.
-    case discard(row: UInt64)
+    case removeCorrupt(row: UInt64)
     /// Adds a *notice* to the feed: an entry for a key that has changed without a new record.
-    case notice(KeyName)
+    case reportKeyChange(KeyName)
     /// Stores headers that prove how far an author has written, or that it has signed two commits
     /// with the same sequence numbers (a fork). A fork's headers must be stored together.
-    case evidence(LogName, [SignedHeader])
+    case storeEvidence(LogName, [SignedHeader])
     /// Deletes a log's evidence, for example once the log itself proves as much.
-    case forgetEvidence(LogName)
+    case removeEvidence(LogName)
     /// Remembers a commit that lost a fork, whose author has to write its records again.
     ///
     /// Other nodes pass the commit's hash and a message with its live records, to deliver to the
     /// author. The store merges messages with different records of one commit. The author passes
     /// the hash of each record and no message, so that it rewrites each record only once.
-    indirect case loser(Digest, of: NodeID, CommitsMessage?)
-    case forgetLoser(Digest)
-    case forgetNotices(through: FeedPosition)
+    indirect case storeLosingCommit(Digest, of: NodeID, CommitsMessage?)
+    case removeLosingCommit(Digest)
+    case removeFeedNotices(through: FeedPosition)
     /// Stores a local value under a name. It is never replicated.
-    case metadata(String, [UInt8])
+    case setMetadata(String, [UInt8])
     /// Stores a revocation permanently.
-    indirect case revocation(Revocation)
-    case idempotencyEntry(String, IdempotencyEntry)
-    case generation(WriterGeneration)
+    indirect case storeRevocation(Revocation)
+    case storeIdempotencyEntry(String, IdempotencyEntry)
+    case beginGeneration(WriterGeneration)
     /// Begins a new feed epoch, which invalidates all earlier cursors.
-    case epoch([UInt8])
+    case beginFeedEpoch([UInt8])
 }
 
 /// The keys whose visible state a transaction changes.
 package struct TouchedKeys: Sendable {
     /// Beyond this many keys, only their scopes are tracked.
-    private static let namesMax = 64
+    private static let keysMax = 64
     /// Any key may be touched.
     package static let unknown = TouchedKeys(areUnknown: true, touchesSystemScopes: true)
 
-    package private(set) var names: Set<KeyName> = []
+    package private(set) var keys: Set<KeyName> = []
     package private(set) var scopes: Set<Scope> = []
     /// The scopes in which keys outside `keys` may have changed too.
     package private(set) var wholeScopes: Set<Scope> = []
@@ -83,30 +83,30 @@ package struct TouchedKeys: Sendable {
     package private(set) var areUnknown = false
     package private(set) var touchesSystemScopes = false
     /// All touched keys that may hold a `PermanentRecord` or its copy. `keysMax` does not apply.
-    package private(set) var permanent: Set<KeyName> = []
+    package private(set) var permanentKeys: Set<KeyName> = []
     /// The latest addition to `wholeScopes`, which saves hashing it again for each record.
-    private var lastWhole: Scope?
+    private var lastWholeScope: Scope?
 
     mutating func add(_ scope: Scope, _ key: RecordKey) {
         if scope.isBuiltIn,
             let prefix = CopyCodec.keyPrefix(in: scope) ?? PermanentRecord.Kind(scope)?.keyPrefix,
             key.utf8.starts(with: prefix)
         {
-            permanent.insert(KeyName(scope: scope, key: key))
+            permanentKeys.insert(KeyName(scope: scope, key: key))
         }
-        guard names.count < Self.namesMax else { return addAll(of: scope) }
-        names.insert(KeyName(scope: scope, key: key))
-        note(scope)
+        guard keys.count < Self.keysMax else { return addAll(of: scope) }
+        keys.insert(KeyName(scope: scope, key: key))
+        addScope(scope)
     }
 
     mutating func addAll(of scope: Scope) {
-        if scope == lastWhole { return }
-        lastWhole = scope
+        if scope == lastWholeScope { return }
+        lastWholeScope = scope
         wholeScopes.insert(scope)
-        note(scope)
+        addScope(scope)
     }
 
-    private mutating func note(_ scope: Scope) {
+    private mutating func addScope(_ scope: Scope) {
         scopes.insert(scope)
         if scope.isBuiltIn { touchesSystemScopes = true }
     }
@@ -116,11 +116,11 @@ package struct TouchedKeys: Sendable {
     mutating func add(_ change: StoreChange) {
         guard change.touchesUnknownKeys else { return }
         switch change {
-        case .revive(let log, _), .remove(let log, _), .removePast(let log, _),
-            .removeLog(let log), .repair(let log, _, _):
+        case .revive(let log, _), .remove(let log, _), .truncateLog(let log, _),
+            .removeLog(let log), .repairHash(let log, _, _):
             addAll(of: log.scope)
             rewrittenScopes.insert(log.scope)
-        case .notice(let name): add(name.scope, name.key)
+        case .reportKeyChange(let name): add(name.scope, name.key)
         default: (areUnknown, touchesSystemScopes) = (true, true)
         }
     }
@@ -130,12 +130,16 @@ extension StoreChange {
     /// Whether the change can alter the visible state of keys that `Workspace` has not listed.
     var touchesUnknownKeys: Bool {
         switch self {
-        case .revive, .remove, .removePast, .removeLog, .repair, .discard, .notice, .epoch: true
-        case .insert, .supersede, .setSuccessor, .commit, .removeCommit, .head, .hole, .unproven,
-            .filled,
-            .evidence, .forgetEvidence, .loser, .revocation, .idempotencyEntry, .generation,
-            .forgetLoser,
-            .forgetNotices, .metadata:
+        case .revive, .remove, .truncateLog, .removeLog, .repairHash, .removeCorrupt,
+            .reportKeyChange, .beginFeedEpoch:
+            true
+        case .insert, .supersede, .setSuccessor, .storeCommit, .removeCommit, .setHead,
+            .markMissing, .markUnsigned,
+            .markRepaired,
+            .storeEvidence, .removeEvidence, .storeLosingCommit, .storeRevocation,
+            .storeIdempotencyEntry, .beginGeneration,
+            .removeLosingCommit,
+            .removeFeedNotices, .setMetadata:
             false
         }
     }
@@ -152,13 +156,15 @@ package final class NewRecord: Sendable {
     /// The merge kind of the policy under which it was written.
     package let merge: MergeKind
     /// The record that had superseded it before it arrived; nil if it is live.
-    package let superseded: (by: Dot, undo: UndoShare)?
+    package let superseded: (by: Dot, undo: UndoBucket)?
 
     init(
-        _ held: HeldVersion, of log: LogName, bytes: [UInt8],
-        superseded: (by: Dot, undo: UndoShare)?
+        _ version: RecordVersion, of log: LogName, bytes: [UInt8],
+        superseded: (by: Dot, undo: UndoBucket)?
     ) {
         (self.log, self.bytes, self.superseded) = (log, bytes, superseded)
-        (sequence, key, id, merge) = (held.dot.sequence, held.record.key, held.id, held.merge)
+        (sequence, key, id, merge) = (
+            version.dot.sequence, version.record.key, version.id, version.merge
+        )
     }
 }

@@ -18,23 +18,23 @@ package struct TransactionResult: Sendable {
     package var jobResults: [JobResult] = []
     /// This node's new commits, ready to be sent to peers.
     package var committed: [CommitsMessage] = []
-    package var revoked: [Revocation] = []
+    package var newRevocations: [Revocation] = []
     /// Whether stored revocations were removed, because a conflicting commit replaced theirs.
     package var hasLostRevocations = false
     package var touchesPolicies = false
-    package var touched = TouchedKeys()
+    package var touchedKeys = TouchedKeys()
     /// How many sequence numbers each scope has gained, to update the store's cached totals.
-    package var growth = LogGrowth()
+    package var logGrowth = LogGrowth()
     /// Whether superseded records exceed their capacity, so that a trim job should follow.
     package var needsTrim = false
     /// This node's writer generation after the transaction.
     package var generation: WriterGeneration
     /// Set if the transaction has invalidated all cursors of the change feed.
-    package var epoch: [UInt8]?
-    package var stamp: HybridTime
+    package var newFeedEpoch: [UInt8]?
+    package var lastTimestamp: HybridTime
     /// Retried increments that two servers have both counted, and that this node has yet to cancel.
     /// This and the next two values are passed to the next transaction in its `RuleInput`.
-    package var deferredClaims: DeferredClaims = DeferredClaims()
+    package var deferredDuplicates: DeferredDuplicates = DeferredDuplicates()
     /// The parts of other servers' logs that are yet to be checked for such duplicates.
     package var historyGaps: HistoryGaps = HistoryGaps()
     package var cache: RuleCache = RuleCache()
@@ -48,28 +48,28 @@ package struct RuleCounts: Hashable, Sendable {
     package var written = 0
     package var ingested = 0
     /// Changes that may have given a key a time to live, or taken one away.
-    package var lifetimeChanges = 0
+    package var ttlChanges = 0
     package var signatures = 0
     package var verifications = 0
     package var forks = 0
     /// Records that were written again because their commit lost a fork or was corrupt.
     package var rewritten = 0
     package var corrupt = 0
-    package var resigned = 0
+    package var commitsRebuilt = 0
     package var recordsRevoked = 0
     package var recordsRestored = 0
     /// Superseded records that were deleted, so that a revocation can no longer restore them.
-    package var undoDropped = 0
+    package var supersededTrimmed = 0
     /// A commit that loses a fork is queued for its author to rewrite. These were evicted instead.
-    package var losersDropped = 0
+    package var losingCommitsDropped = 0
     package var contextsTruncated = 0
     /// Commits that list where this node's earlier logs end, so that those logs can be removed.
-    package var summarised = 0
+    package var lineageSummaries = 0
     package var logsRemoved = 0
     /// Commits that had to wait for a dependency.
-    package var waiting = 0
+    package var commitsDeferred = 0
     /// Transfers to another server of rights to subtract from a bounded counter.
-    package var transferred = 0
+    package var rightsTransfers = 0
     package var transfersRefused = 0
     /// Corrections of writes that two servers had both applied, because a client retried.
     package var retriesReconciled = 0
@@ -77,12 +77,12 @@ package struct RuleCounts: Hashable, Sendable {
     package var retriesUnverified = 0
     package var purged = 0
     /// Records from peers that were dropped, because they had been purged or erased already.
-    package var purgedRefused = 0
+    package var purgedOnArrival = 0
 
     package init() {}
 
     package mutating func add(_ other: RuleCounts) {
-        lifetimeChanges += other.lifetimeChanges
+        ttlChanges += other.ttlChanges
         written += other.written
         ingested += other.ingested
         signatures += other.signatures
@@ -90,20 +90,20 @@ package struct RuleCounts: Hashable, Sendable {
         forks += other.forks
         rewritten += other.rewritten
         corrupt += other.corrupt
-        resigned += other.resigned
+        commitsRebuilt += other.commitsRebuilt
         recordsRevoked += other.recordsRevoked
         recordsRestored += other.recordsRestored
-        undoDropped += other.undoDropped
-        losersDropped += other.losersDropped
+        supersededTrimmed += other.supersededTrimmed
+        losingCommitsDropped += other.losingCommitsDropped
         contextsTruncated += other.contextsTruncated
-        summarised += other.summarised
+        lineageSummaries += other.lineageSummaries
         logsRemoved += other.logsRemoved
-        waiting += other.waiting
-        transferred += other.transferred
+        commitsDeferred += other.commitsDeferred
+        rightsTransfers += other.rightsTransfers
         transfersRefused += other.transfersRefused
         retriesReconciled += other.retriesReconciled
         retriesUnverified += other.retriesUnverified
         purged += other.purged
-        purgedRefused += other.purgedRefused
+        purgedOnArrival += other.purgedOnArrival
     }
 }

@@ -13,35 +13,35 @@ internal import MeshTrust
 struct Workspace {
     private var loaded = ReadResults()
     /// The loaded records by sequence number, with the pending changes applied.
-    private var records: [LogName: [UInt64: (held: HeldVersion, isLive: Bool)]] = [:]
+    private var records: [LogName: [UInt64: (version: RecordVersion, isLive: Bool)]] = [:]
     private var generations: [Scope: ScopeGenerations] = [:]
     private var changes: [StoreChange] = []
-    private(set) var touched = TouchedKeys()
-    private(set) var growth: LogGrowth = LogGrowth()
+    private(set) var touchedKeys = TouchedKeys()
+    private(set) var logGrowth: LogGrowth = LogGrowth()
     var counts: RuleCounts = RuleCounts()
     var cache: RuleCache = RuleCache()
     /// The incidents, such as forks, that this transaction has found for the operator.
     var findings: Findings = Findings()
-    private var shares: UndoShare.Finder = UndoShare.Finder()
+    private var bucketFinder: UndoBucket.Finder = UndoBucket.Finder()
     private var purgeLists: [KeyName: PurgeList] = [:]
 
-    struct NamedPolicy {
+    struct IdentifiedPolicy {
         let id: PolicyID
         let policy: NamespacePolicy
     }
 
     /// Replaces the loaded data with the results of the latest reads.
-    mutating func load(_ new: ReadResults) {
-        loaded = new
-        records = new.records.mapValues { list in
+    mutating func load(_ results: ReadResults) {
+        loaded = results
+        records = results.records.mapValues { list in
             Dictionary(
-                list.map { ($0.held.dot.sequence, $0) }, uniquingKeysWith: { first, _ in first })
+                list.map { ($0.version.dot.sequence, $0) }, uniquingKeysWith: { first, _ in first })
         }
         generations = [:]
         purgeLists = [:]
-        for (name, family) in new.families {
-            generations[name.scope, default: ScopeGenerations()][node: name.node] =
-                family.generations
+        for (id, nodeLogs) in results.logsByNode {
+            generations[id.scope, default: ScopeGenerations()][node: id.node] =
+                nodeLogs.generations
         }
     }
 
@@ -54,33 +54,33 @@ struct Workspace {
     // MARK: Loaded data
 
     var corruption: Set<CorruptItem> { loaded.corruption }
-    var revoked: RevokedLogs { loaded.revoked }
+    var revokedLogs: RevokedLogs { loaded.revokedLogs }
     /// Superseded records are retained so that a revocation can undo overwrites. This and the next
     /// value give the space that they use, by quota group.
-    var undoUsage: [UndoClass: UndoUsage] { loaded.undoUsage }
-    var undoShares: [UndoShare: UndoUsage] { loaded.undoShares }
-    var oldest: [SupersededRow] { loaded.oldest }
+    var undoClassUsage: [UndoClass: UndoUsage] { loaded.undoClassUsage }
+    var undoBucketUsage: [UndoBucket: UndoUsage] { loaded.undoBucketUsage }
+    var oldestSuperseded: [SupersededRow] { loaded.oldestSuperseded }
     /// Live records whose signed commit was lost to corruption.
-    var unproven: [ScopedVersion] { loaded.unproven }
-    var gaps: [LogName: [CommitGap]] { loaded.gaps }
+    var unsignedRecords: [ScopedVersion] { loaded.unsignedRecords }
+    var commitGaps: [LogName: [CommitGap]] { loaded.commitGaps }
     /// The retained records that the requested range of each log has superseded.
-    var undo: [LogName: [ScopedVersion]] { loaded.undo }
-    var superseded: [LogFamilyID: [ScopedVersion]] { loaded.superseded }
+    var supersededByRange: [LogName: [ScopedVersion]] { loaded.supersededByRange }
+    var supersededOfNode: [NodeLogsID: [ScopedVersion]] { loaded.supersededOfNode }
     /// Every log of the requested nodes, with its last sequence number.
-    var logsOf: [NodeID: [LogName: UInt64]] { loaded.logsOf }
+    var allLogsOfNodes: [NodeID: [LogName: UInt64]] { loaded.allLogsOfNodes }
     var emptyLogs: Set<LogName> { loaded.emptyLogs }
-    var unlisted: [LogName: UnlistedCommits] { loaded.unlisted }
+    var revokedCommits: [LogName: RevokedCommits] { loaded.revokedCommits }
 
     /// Whether a commit of a revoked node is missing from the inventory of its valid commits.
-    func isUnlisted(_ header: CommitHeader, in mesh: MeshID) -> Bool {
+    func isMissingFromInventory(_ header: CommitHeader, in mesh: MeshID) -> Bool {
         loaded.inventories[header.log].map { !$0.lists(header.id(in: mesh)) } ?? false
     }
 
-    func live(_ key: RecordKey, in scope: Scope) -> [HeldVersion] {
-        live(KeyName(scope: scope, key: key))
+    func liveVersions(_ key: RecordKey, in scope: Scope) -> [RecordVersion] {
+        liveVersions(KeyName(scope: scope, key: key))
     }
 
-    func live(_ name: KeyName) -> [HeldVersion] {
+    func liveVersions(_ name: KeyName) -> [RecordVersion] {
         guard let versions = loaded.keys[name] else {
             preconditionFailure("'\(name.key)' was not asked for")
         }
@@ -89,68 +89,73 @@ struct Workspace {
 
     func counter(_ name: KeyName, writer: WriterGeneration, adding: Increment? = nil) -> CounterView
     {
-        CounterView(live(name), summary: cache.summary(of: name), writer: writer, adding: adding)
+        CounterView(
+            liveVersions(name), summary: cache.subtotal(of: name), writer: writer, adding: adding)
     }
 
     func generations(in scope: Scope) -> ScopeGenerations {
         generations[scope] ?? ScopeGenerations()
     }
 
-    func family(_ name: LogFamilyID) -> LogFamily { loaded.families[name] ?? LogFamily([:]) }
+    func nodeLogs(_ id: NodeLogsID) -> NodeLogs { loaded.logsByNode[id] ?? NodeLogs([:]) }
 
     func head(_ log: LogName) -> LogHead {
-        let name = LogFamilyID(scope: log.scope, node: log.author.node)
-        return loaded.families[name]?.heads[log.author.generation] ?? LogHead.none
+        let id = NodeLogsID(scope: log.scope, node: log.author.node)
+        return loaded.logsByNode[id]?.heads[log.author.generation] ?? LogHead.none
     }
 
     func certificates(of node: NodeID) -> [Certificate] { loaded.certificates[node] ?? [] }
 
-    func idempotencyEntry(_ name: String) -> IdempotencyEntry? { loaded.idempotency[name] }
+    func idempotencyEntry(_ name: String) -> IdempotencyEntry? { loaded.idempotencyEntries[name] }
 
     func metadata(_ name: String) -> [UInt8]? { loaded.metadata[name] }
 
     /// When the oldest remaining idempotency entry of this server's clients originated. Earlier
     /// entries have been evicted. It is nil if none has been evicted yet.
-    var entriesEvictedBefore: HybridTime? { loaded.oldestOwnEntry?.trace?.origin }
+    var entriesEvictedBefore: HybridTime? { loaded.oldestIdempotencyEntry?.attempts?.firstStamp }
 
     /// Whether the commit or record with this hash lost to another with the same sequence numbers.
-    func isLoser(_ name: Digest) -> Bool { loaded.losers[name] != nil }
+    func hasLostFork(_ hash: Digest) -> Bool { loaded.losingCommits[hash] != nil }
 
     /// A losing commit is kept until its author can rewrite it. Returns the kept records' offsets.
-    func retainedOffsets(of loser: Digest) -> Set<Int> { loaded.losers[loser] ?? [] }
+    func retainedOffsets(of losingCommit: Digest) -> Set<Int> {
+        loaded.losingCommits[losingCommit] ?? []
+    }
 
-    func lastCommit(of log: LogName) -> HeldCommit? { loaded.lastCommits[log] }
+    func lastCommit(of log: LogName) -> StoredCommit? { loaded.lastCommits[log] }
 
     /// The last header of a log, which is available even if its commit has been trimmed.
-    func end(of log: LogName) -> (header: CommitHeader, signature: Signature)? { loaded.ends[log] }
+    func lastHeader(of log: LogName) -> (header: CommitHeader, signature: Signature)? {
+        loaded.lastHeaders[log]
+    }
 
-    func commits(of log: LogName, overlapping range: ClosedRange<UInt64>) -> [HeldCommit] {
+    func commits(of log: LogName, overlapping range: ClosedRange<UInt64>) -> [StoredCommit] {
         loaded.commits[log].map { $0.overlapping(range) } ?? []
     }
 
     func records(
         of log: LogName, in range: ClosedRange<UInt64>
-    ) -> [(held: HeldVersion, isLive: Bool)] {
-        guard let known = records[log] else { return [] }
+    ) -> [(version: RecordVersion, isLive: Bool)] {
+        guard let bySequence = records[log] else { return [] }
         // A commit's range is short, and asked for again for each commit of a message.
-        if range.upperBound - range.lowerBound < UInt64(known.count) {
-            return range.compactMap { known[$0] }
+        if range.upperBound - range.lowerBound < UInt64(bySequence.count) {
+            return range.compactMap { bySequence[$0] }
         }
-        return known.filter { range.contains($0.key) }.sorted { $0.key < $1.key }.map(\.value)
+        return bySequence.filter { range.contains($0.key) }.sorted { $0.key < $1.key }.map(\.value)
     }
 
     /// The rows in a header's range, even if no commit is stored for them.
-    func rows(of header: CommitHeader) -> [UInt64: HeldCommit.Row] {
-        var rows: [UInt64: HeldCommit.Row] = [:]
-        for (held, isLive) in records(of: header.log, in: header.range) {
-            rows[held.dot.sequence] = HeldCommit.Row(id: held.id, isLive: isLive)
+    func rows(of header: CommitHeader) -> [UInt64: StoredCommit.Row] {
+        var rows: [UInt64: StoredCommit.Row] = [:]
+        for (version, isLive) in records(of: header.log, in: header.range) {
+            rows[version.dot.sequence] = StoredCommit.Row(id: version.id, isLive: isLive)
         }
         return rows
     }
 
     /// The policies of a namespace that are known, the one for new writes first.
-    mutating func policies(of namespace: String, root: RootDocument) -> [NamedPolicy] {
-        cache.policies(of: namespace, in: loaded.keys, root: root).named
+    mutating func policies(of namespace: String, root: RootDocument) -> [IdentifiedPolicy] {
+        cache.policies(of: namespace, in: loaded.keys, root: root).identified
     }
 
     /// The signed policies of a namespace, in the same order; none if they were not loaded.
@@ -164,10 +169,10 @@ struct Workspace {
 
     /// Whether a purge list, the centre's list of obsolete records, names a record. Lists are
     /// cached, so entries that this transaction adds may be missed until the periodic sweep.
-    mutating func isListed(_ sequence: UInt64, of log: LogName) -> Bool {
-        let name = KeyName(listOf: log, holding: sequence)
-        let list = purgeLists[name] ?? PurgeList(merging: live(name).map(\.record))
-        purgeLists[name] = list
+    mutating func isOnPurgeList(_ sequence: UInt64, of log: LogName) -> Bool {
+        let listKey = KeyName(listOf: log, containing: sequence)
+        let list = purgeLists[listKey] ?? PurgeList(merging: liveVersions(listKey).map(\.record))
+        purgeLists[listKey] = list
         return list.logs[log.author.generation]?.contains(sequence) ?? false
     }
 
@@ -183,43 +188,43 @@ struct Workspace {
     /// Queues a change without updating the loaded data.
     mutating func change(_ change: StoreChange) {
         changes.append(change)
-        touched.add(change)
-        growth.add(change)
+        touchedKeys.add(change)
+        logGrowth.add(change)
         // These changes do not carry their records, and any of those may have a time to live.
         switch change {
-        case .revive, .removePast: counts.lifetimeChanges += 1
+        case .revive, .truncateLog: counts.ttlChanges += 1
         default: break
         }
     }
 
     mutating func insert(
-        _ held: HeldVersion, in scope: Scope, bytes: [UInt8],
-        superseded: (by: Dot, undo: UndoShare)? = nil
+        _ version: RecordVersion, in scope: Scope, bytes: [UInt8],
+        superseded: (by: Dot, undo: UndoBucket)? = nil
     ) {
-        let log = LogName(scope: scope, author: held.dot.author)
-        if !records.isEmpty { records[log]?[held.dot.sequence] = (held, superseded == nil) }
-        changes.append(.insert(NewRecord(held, of: log, bytes: bytes, superseded: superseded)))
+        let log = LogName(scope: scope, author: version.dot.author)
+        if !records.isEmpty { records[log]?[version.dot.sequence] = (version, superseded == nil) }
+        changes.append(.insert(NewRecord(version, of: log, bytes: bytes, superseded: superseded)))
         guard superseded == nil else { return }
-        if held.record.lifetime != nil { counts.lifetimeChanges += 1 }
-        touched.add(scope, held.record.key)
-        loaded.keys[KeyName(scope: scope, key: held.record.key), default: []].append(held)
+        if version.record.lifetime != nil { counts.ttlChanges += 1 }
+        touchedKeys.add(scope, version.record.key)
+        loaded.keys[KeyName(scope: scope, key: version.record.key), default: []].append(version)
     }
 
-    mutating func supersede(_ held: HeldVersion, in scope: Scope, by dot: Dot) {
-        let undo = shares.share(scope, of: held, by: dot)
-        let log = LogName(scope: scope, author: held.dot.author)
-        if !records.isEmpty { records[log]?[held.dot.sequence]?.isLive = false }
-        changes.append(.supersede(log, held.dot.sequence, by: dot, undo))
-        touched.add(scope, held.record.key)
-        removeLive(held.dot, of: KeyName(scope: scope, key: held.record.key))
+    mutating func supersede(_ version: RecordVersion, in scope: Scope, by dot: Dot) {
+        let bucket = bucketFinder.bucket(scope, of: version, by: dot)
+        let log = LogName(scope: scope, author: version.dot.author)
+        if !records.isEmpty { records[log]?[version.dot.sequence]?.isLive = false }
+        changes.append(.supersede(log, version.dot.sequence, by: dot, bucket))
+        touchedKeys.add(scope, version.record.key)
+        removeLive(version.dot, of: KeyName(scope: scope, key: version.record.key))
     }
 
-    mutating func revive(_ version: ScopedVersion) {
-        let log = LogName(scope: version.scope, author: version.held.dot.author)
-        records[log]?[version.held.dot.sequence]?.isLive = true
-        change(.revive(log, version.held.dot.sequence))
-        loaded.keys[KeyName(scope: version.scope, key: version.held.record.key), default: []]
-            .append(version.held)
+    mutating func revive(_ scoped: ScopedVersion) {
+        let log = LogName(scope: scoped.scope, author: scoped.version.dot.author)
+        records[log]?[scoped.version.dot.sequence]?.isLive = true
+        change(.revive(log, scoped.version.dot.sequence))
+        loaded.keys[KeyName(scope: scoped.scope, key: scoped.version.record.key), default: []]
+            .append(scoped.version)
     }
 
     /// Removes a superseded record, which changes nothing that readers see.
@@ -231,9 +236,10 @@ struct Workspace {
     /// Deletes a row, and removes it from the loaded records and live versions.
     mutating func remove(_ log: LogName, _ sequence: UInt64) {
         change(.remove(log, sequence))
-        let known = records[log]?.removeValue(forKey: sequence)?.held.record.key
+        let loadedKey = records[log]?.removeValue(forKey: sequence)?.version.record.key
         let dot = Dot(author: log.author, sequence: sequence)
-        for name in known.map({ [KeyName(scope: log.scope, key: $0)] }) ?? Array(loaded.keys.keys)
+        for name in loadedKey.map({ [KeyName(scope: log.scope, key: $0)] })
+            ?? Array(loaded.keys.keys)
         where name.scope == log.scope
             && loaded.keys[name]?.contains(where: { $0.dot == dot }) == true
         {
@@ -243,35 +249,36 @@ struct Workspace {
 
     private mutating func removeLive(_ dot: Dot, of name: KeyName) {
         if loaded.keys[name]?.contains(where: { $0.record.lifetime != nil }) == true {
-            counts.lifetimeChanges += 1
+            counts.ttlChanges += 1
         }
         loaded.keys[name]?.removeAll { $0.dot == dot }
     }
 
-    private mutating func update(_ log: LogName, _ head: LogHead) {
-        let name = LogFamilyID(scope: log.scope, node: log.author.node)
-        loaded.families[name, default: LogFamily([:])].set(log.author.generation, head)
+    private mutating func updateLoadedHead(_ log: LogName, _ head: LogHead) {
+        let id = NodeLogsID(scope: log.scope, node: log.author.node)
+        loaded.logsByNode[id, default: NodeLogs([:])].set(log.author.generation, head)
         generations[log.scope, default: ScopeGenerations()][node: log.author.node] =
-            family(name).generations
+            nodeLogs(id).generations
     }
 
     /// Moves a log's head. The head may have *evidence*: signed headers that are kept to prove a
     /// fork, or to prove that the log is longer than what is stored here.
-    mutating func set(
+    mutating func setHead(
         _ log: LogName, _ head: LogHead, header: CommitHeader, signature: Signature
     ) {
         var head = head
-        if let evidence = head.evidence, evidence.forksAt == nil, evidence.through <= head.frontier
+        if let evidence = head.evidence, evidence.forkStart == nil,
+            evidence.through <= head.frontier
         {
             // The log has caught up with the evidence, which is now redundant.
             head.evidence = nil
-            changes.append(.forgetEvidence(log))
+            changes.append(.removeEvidence(log))
         }
-        let name = LogFamilyID(scope: log.scope, node: log.author.node)
-        growth.move(log, to: head.frontier, in: loaded.families[name])
-        changes.append(.head(log, head, header, signature))
-        loaded.ends[log] = (header, signature)
-        update(log, head)
+        let id = NodeLogsID(scope: log.scope, node: log.author.node)
+        logGrowth.move(log, to: head.frontier, in: loaded.logsByNode[id])
+        changes.append(.setHead(log, head, header, signature))
+        loaded.lastHeaders[log] = (header, signature)
+        updateLoadedHead(log, head)
     }
 
     /// What contradictory headers add to the known extent of a fork.
@@ -283,20 +290,20 @@ struct Workspace {
     }
 
     /// Adds contradictory headers to a log's head. Returns nil if they show nothing new.
-    mutating func recordFork(_ log: LogName, _ headers: [CommitHeader], in mesh: MeshID)
+    mutating func addForkEvidence(_ log: LogName, _ headers: [CommitHeader], in mesh: MeshID)
         -> ForkUpdate?
     {
         var head = head(log)
-        guard let evidence = LogHead.Evidence(headers, in: mesh), let first = evidence.forksAt
+        guard let evidence = LogHead.Evidence(headers, in: mesh), let forkStart = evidence.forkStart
         else {
             return nil
         }
-        let isEarlier = first < head.forksAt ?? .max
+        let isEarlier = forkStart < head.forkStart ?? .max
         // The frontier does not count as evidence, because the last commit may lose the fork.
         guard isEarlier || evidence.through > head.evidence?.through ?? 0 else { return nil }
         head.addEvidence(evidence)
-        update(log, head)
-        return isEarlier ? .began(first) : .wentFurther
+        updateLoadedHead(log, head)
+        return isEarlier ? .began(forkStart) : .wentFurther
     }
 
     /// Stores a header as proof that its author has written that far.
@@ -304,32 +311,32 @@ struct Workspace {
         var head = head(header.log)
         guard let evidence = LogHead.Evidence([header], in: mesh) else { return }
         head.addEvidence(evidence)
-        changes.append(.evidence(header.log, [SignedHeader(header, signature)]))
-        update(header.log, head)
+        changes.append(.storeEvidence(header.log, [SignedHeader(header, signature)]))
+        updateLoadedHead(header.log, head)
     }
 
     /// Copies a log's lineage, the list of earlier logs that it follows, from its first commit to
     /// the loaded head. No change is queued, because the list is stored with that commit.
-    mutating func inherit(_ first: CommitHeader) {
-        var head = head(first.log)
-        head.inherits = first.inherits
-        update(first.log, head)
+    mutating func adoptLineage(_ firstCommit: CommitHeader) {
+        var head = head(firstCommit.log)
+        head.lineage = firstCommit.inherits
+        updateLoadedHead(firstCommit.log, head)
     }
 
     /// Stores a commit. Later jobs see it if they have loaded commits of its log.
     mutating func storeCommit(
         _ header: CommitHeader, _ signature: Signature, proof: CommitProof,
-        parity: LeafParity, rows: @autoclosure () -> [UInt64: HeldCommit.Row]
+        parity: LeafParity, rows: @autoclosure () -> [UInt64: StoredCommit.Row]
     ) {
-        change(.commit(header, signature, proof, parity))
+        change(.storeCommit(header, signature, proof, parity))
         guard loaded.commits[header.log] != nil else { return }
         loaded.commits[header.log]?.put(
-            HeldCommit(
+            StoredCommit(
                 header: header, signature: signature, proof: proof, parity: parity, rows: rows()))
     }
 
     /// Replaces removed records of a commit with their hashes, and drops it if it has none left.
-    mutating func shrink(_ commit: HeldCommit, without removed: [UInt64: Digest]) {
+    mutating func shrink(_ commit: StoredCommit, without removed: [UInt64: Digest]) {
         var dropped: [Int: Digest] = [:]
         for offset in commit.proof.presentOffsets {
             dropped[offset] = removed[commit.header.sequence(at: offset)]
@@ -352,17 +359,17 @@ struct Workspace {
     }
 
     mutating func add(_ revocation: Revocation) {
-        changes.append(.revocation(revocation))
-        loaded.revoked.add(revocation)
+        changes.append(.storeRevocation(revocation))
+        loaded.revokedLogs.add(revocation)
     }
 
     mutating func setMetadata(_ name: String, to value: [UInt8]) {
-        changes.append(.metadata(name, value))
+        changes.append(.setMetadata(name, value))
         loaded.metadata[name] = value
     }
 
-    mutating func storeEntry(_ name: String, _ entry: IdempotencyEntry) {
-        changes.append(.idempotencyEntry(name, entry))
-        loaded.idempotency[name] = entry
+    mutating func storeIdempotencyEntry(_ name: String, _ entry: IdempotencyEntry) {
+        changes.append(.storeIdempotencyEntry(name, entry))
+        loaded.idempotencyEntries[name] = entry
     }
 }

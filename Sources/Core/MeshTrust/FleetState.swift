@@ -73,7 +73,7 @@ package struct FleetState: Equatable, Sendable {
     }
 
     /// A certificate with the groups that its server belongs to now.
-    package func current(_ certificate: Certificate) -> Certificate {
+    package func withCurrentGroups(_ certificate: Certificate) -> Certificate {
         let ticket = certificate.ticket
         return certificate.overriding(groups: ticket.isCentral ? [:] : groups(of: ticket.site))
     }
@@ -82,7 +82,7 @@ package struct FleetState: Equatable, Sendable {
     ///
     /// Incoming records are validated against the result. Its groups only grow, so all servers
     /// accept the same records whether they receive them before or after a removal.
-    package func cumulative(_ certificate: Certificate) -> Certificate {
+    package func withPastGroups(_ certificate: Certificate) -> Certificate {
         let ticket = certificate.ticket
         let entries = ticket.isCentral ? nil : memberships[ticket.site]
         return certificate.overriding(

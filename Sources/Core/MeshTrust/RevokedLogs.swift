@@ -10,18 +10,18 @@ package import MeshCore
 package struct RevokedLogs: Sendable {
     private var entries = ShardedDictionary<NodeID, [Entry]>()
     private var nodesByPrefix = ShardedDictionary<UInt64, [NodeID]>()
-    private var serials = ShardedDictionary<[UInt8], Void>()
-    private var logsOfLists = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
+    private var ticketSerials = ShardedDictionary<[UInt8], Void>()
+    private var logsByInventoryID = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
 
     /// One revocation. A log in `coveredLogs` without a cutoff is entirely void.
     private struct Entry: Hashable {
-        let span: Revocation.Span
-        let ends: [Revocation.Log: End]
+        let coveredLogs: Revocation.Span
+        let cutoffs: [Revocation.Log: LogCutoff]
     }
 
-    private struct End: Hashable {
+    private struct LogCutoff: Hashable {
         let through: UInt64
-        let lists: [[UInt8]]
+        let inventoryIDs: [[UInt8]]
     }
 
     package init() {}
@@ -31,21 +31,25 @@ package struct RevokedLogs: Sendable {
     package mutating func add(_ revocation: Revocation) {
         for cutoff in revocation.cutoffs {
             let author = Author(node: revocation.node, generation: cutoff.generation)
-            for name in cutoff.lists { logsOfLists.set((cutoff.scope, author), for: name) }
+            for inventoryID in cutoff.lists {
+                logsByInventoryID.set((cutoff.scope, author), for: inventoryID)
+            }
         }
         guard revocation.isTrusted else { return }
-        for serial in revocation.serials { serials.set((), for: serial) }
-        var ends: [Revocation.Log: End] = [:]
+        for serial in revocation.serials { ticketSerials.set((), for: serial) }
+        var cutoffs: [Revocation.Log: LogCutoff] = [:]
         for cutoff in revocation.cutoffs {
-            ends[cutoff.log] = End(through: cutoff.through, lists: cutoff.lists)
+            cutoffs[cutoff.log] = LogCutoff(through: cutoff.through, inventoryIDs: cutoff.lists)
         }
-        let entry = Entry(span: revocation.span, ends: ends)
+        let entry = Entry(coveredLogs: revocation.span, cutoffs: cutoffs)
         if entries[revocation.node]?.contains(entry) == true { return }
         set((entries[revocation.node] ?? []) + [entry], for: revocation.node)
     }
 
     /// Voids all logs of a node whose enrol key has been retired.
-    package mutating func retire(_ node: NodeID) { set([Entry(span: .all, ends: [:])], for: node) }
+    package mutating func retire(_ node: NodeID) {
+        set([Entry(coveredLogs: .all, cutoffs: [:])], for: node)
+    }
 
     private mutating func set(_ all: [Entry], for node: NodeID) {
         if entries[node] == nil {
@@ -64,23 +68,25 @@ package struct RevokedLogs: Sendable {
     package func contains(_ node: NodeID) -> Bool { entries[node] != nil }
 
     /// Whether the ticket is revoked, and with it every node that enrolled with it.
-    package func contains(_ ticket: Ticket) -> Bool { serials[ticket.serial] != nil }
+    package func contains(_ ticket: Ticket) -> Bool { ticketSerials[ticket.serial] != nil }
 
     /// The last valid sequence number of a log, or 0 if all of it is void. It is nil if no known
     /// revocation covers the log.
     package func end(of author: Author, in scope: Scope) -> UInt64? {
         let log = Revocation.Log(scope: scope, generation: author.generation)
-        return entries[author.node]?.filter { $0.span.contains(log) }
-            .map { $0.ends[log]?.through ?? 0 }.min()
+        return entries[author.node]?.filter { $0.coveredLogs.contains(log) }
+            .map { $0.cutoffs[log]?.through ?? 0 }.min()
     }
 
     /// The IDs of a log's inventories, in one array for each revocation.
     package func lists(of author: Author, in scope: Scope) -> [[[UInt8]]] {
         let log = Revocation.Log(scope: scope, generation: author.generation)
-        return (entries[author.node] ?? []).compactMap { $0.ends[log]?.lists }
+        return (entries[author.node] ?? []).compactMap { $0.cutoffs[log]?.inventoryIDs }
             .filter { !$0.isEmpty }
     }
 
     /// The log that an inventory describes; nil if no revocation refers to it.
-    package func log(ofList name: [UInt8]) -> (scope: Scope, author: Author)? { logsOfLists[name] }
+    package func log(ofList inventoryID: [UInt8]) -> (scope: Scope, author: Author)? {
+        logsByInventoryID[inventoryID]
+    }
 }

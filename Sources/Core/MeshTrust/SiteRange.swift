@@ -127,9 +127,9 @@ extension Ticket {
     /// Whether a client may fail over between the two servers. That requires them to be in one
     /// site, or to be central servers of the same centre, whether or not it is sharded.
     package func sharesClients(with other: Ticket) -> Bool {
-        site == other.site || (isCentral && other.isCentral && appSite == other.appSite)
+        site == other.site || (isCentral && other.isCentral && defaultSite == other.defaultSite)
     }
 
     /// The site of this server's applications: their tokens, and requests that name no site.
-    package var appSite: String { partition?.centre ?? site }
+    package var defaultSite: String { shard?.centre ?? site }
 }

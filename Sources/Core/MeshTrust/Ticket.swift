@@ -29,15 +29,15 @@ package struct Ticket: Hashable, Sendable {
     /// Whether the node is a member only once an operator has approved its certificate.
     package let needsApproval: Bool
     /// Present exactly if the node is a central server whose grants cover only a range of sites.
-    package let partition: PartitionRole?
+    package let shard: PartitionRole?
 
     /// The caller has validated the names and counts.
     package init(
         key: Bytes32, serial: [UInt8], site: String, node: String, isCentral: Bool,
         groups: [String], grants: [Grant], needsApproval: Bool = false,
-        partition: PartitionRole? = nil
+        shard: PartitionRole? = nil
     ) {
-        self.partition = partition
+        self.shard = shard
         self.needsApproval = needsApproval
         self.key = key
         self.serial = serial
@@ -83,8 +83,8 @@ package struct Ticket: Hashable, Sendable {
         for group in groups { writer.short(group.utf8) }
         writer.u8(UInt8(grants.count))
         for grant in grants { grant.encode(to: &writer) }
-        writer.u8((needsApproval ? 1 : 0) | (partition == nil ? 0 : 2))
-        partition?.encode(to: &writer)
+        writer.u8((needsApproval ? 1 : 0) | (shard == nil ? 0 : 2))
+        shard?.encode(to: &writer)
         return writer.bytes
     }
 
@@ -132,9 +132,9 @@ package struct Ticket: Hashable, Sendable {
         let flags = try reader.u8()
         guard flags <= 3 else { throw .invalid("extension") }
         needsApproval = flags & 1 != 0
-        partition = flags & 2 == 0 ? nil : try PartitionRole(from: &reader)
+        shard = flags & 2 == 0 ? nil : try PartitionRole(from: &reader)
         let ranges = Set(grants.compactMap(\.range))
-        guard partition == nil ? ranges.isEmpty : isCentral && ranges.count == 1 else {
+        guard shard == nil ? ranges.isEmpty : isCentral && ranges.count == 1 else {
             throw .invalid("partition")
         }
         try reader.finish()

@@ -32,7 +32,7 @@ public final class MeshNode: Sendable {
     package let content: ContentService
     package let siteDirectory: SiteDirectory
     package let erasures: ErasureService
-    package let partitions: PartitionService
+    package let shards: ShardService
     package let activity: ActivityService
     package let knownSites: KnownSites
     package let disk: DiskAccess
@@ -46,7 +46,7 @@ public final class MeshNode: Sendable {
     ) throws {
         parts = try NodeParts(configuration, backend: backend, key: key, logger: logger)
         let (store, engine) = (parts.store, parts.engine)
-        (fleet, partitions, activity) = (parts.fleet, parts.partitions, parts.activity)
+        (fleet, shards, activity) = (parts.fleet, parts.shards, parts.activity)
         records = RecordService(writer: store.writer, writes: parts.runtime.writes)
         let fileWriter = FileWriter(
             writer: store.writer, records: records.writer, uploads: parts.uploads,
@@ -54,13 +54,13 @@ public final class MeshNode: Sendable {
         files = FileService(writer: fileWriter, reader: records.reader, store: store.reader)
         changes = ChangeService(store: store.reader, hub: parts.changeHub)
         queries = QueryService(writer: store.writer, queryEngine: parts.queryEngine)
-        namespaces = Namespaces(writer: store.writer, partitions: partitions)
+        namespaces = Namespaces(writer: store.writer, shards: shards)
         trust = TrustService(
             tokens: TokenRegistry(writer: store.writer, clock: parts.clock),
             pairings: PairingService(writer: store.writer, clock: parts.clock),
             enrolments: EnrolmentService(store: store.reader, engine: engine, logger: parts.logger),
             revocations: RevocationRegistry(writer: store.writer),
-            fleetChanges: FleetRegistry(writer: store.writer, surveyor: parts.surveyor),
+            fleetChanges: FleetRegistry(writer: store.writer, sources: parts.sources),
             root: TrustRoot(identity: store.reader.identity, updater: parts.identity))
         backups = BackupService(
             storage: parts.storage, store: store.reader, configuration: configuration,
@@ -68,13 +68,13 @@ public final class MeshNode: Sendable {
         content = ContentService(queue: parts.content)
         siteDirectory = SiteDirectory(writer: store.writer, engine: engine)
         erasures = ErasureService(
-            writer: store.writer, surveyor: parts.surveyor, partitions: partitions)
-        knownSites = KnownSites(store: store.reader, partitions: partitions)
+            writer: store.writer, sources: parts.sources, shards: shards)
+        knownSites = KnownSites(store: store.reader, shards: shards)
         disk = DiskAccess(store: store.reader, monitor: parts.disk)
         let departure = Departure(
             storage: parts.storage, writer: store.writer, directory: configuration.directory,
             engine: engine,
-            partitions: partitions, state: parts.departureState, lifecycle: parts.lifecycle)
+            shards: shards, state: parts.departureState, lifecycle: parts.lifecycle)
         control = NodeControl(engine: engine, readiness: parts.readiness, departure: departure)
     }
 
@@ -103,13 +103,13 @@ public final class MeshNode: Sendable {
 
     package var configuration: MeshConfiguration { parts.configuration }
     package var tlsDirectory: TLSDirectory {
-        TLSDirectory(surveyor: parts.surveyor, writer: parts.store.writer)
+        TLSDirectory(sources: parts.sources, writer: parts.store.writer)
     }
     package var clients: ClientMonitor { parts.clients }
     package var meshName: String { parts.store.reader.identity.root.name }
 
     /// This node's certificate, with its current groups.
-    package var certificate: Certificate { parts.store.reader.fleet.certificate }
+    package var certificate: Certificate { parts.store.reader.fleetConfig.certificate }
 
     package func count(_ event: NodeEvent) { parts.counters.count(event) }
 

@@ -49,7 +49,7 @@ final class APIHandler: RequestHandler {
 
     private func admit(_ request: Request) -> Admission {
         let mayCache: Bool =
-            request.isReplayable && audience != .operators && !resources.isPartitioned
+            request.isReplayable && audience != .operators && !resources.mayForwardToShards
         let validity: AccessValidity? = mayCache ? gate.tokens.validity : nil
         var findings = Findings(observer: ClientObserver(monitor: clients))
         var admission: Admission
@@ -77,7 +77,7 @@ final class APIHandler: RequestHandler {
     /// which counts and explains any refusal.
     private func readmits(_ peer: Peer, as client: Access, under validity: AccessValidity) -> Bool {
         guard peer.isAuthenticated || client == .anonymous, validity.isValid(for: client),
-            !resources.isPartitioned, limits.rate.admits(peer, as: client)
+            !resources.mayForwardToShards, limits.rate.admits(peer, as: client)
         else { return false }
         meter.noteCacheHit()
         ClientObserver(monitor: clients, access: client).observeCacheHit(of: peer)
@@ -184,7 +184,8 @@ final class APIHandler: RequestHandler {
         for warning in try HeaderCheck.warnings(about: request, to: route) {
             headers.add([.warning: warning])
         }
-        if let warning = PartitionRouter(resources: resources).warning(about: request, to: route) {
+        if let warning = ShardRequestRouter(resources: resources).warning(about: request, to: route)
+        {
             headers.add([.warning: warning])
         }
     }
@@ -208,7 +209,7 @@ final class APIHandler: RequestHandler {
             ) { [self] request in
                 let call = Call(request: request, pathValues: match.pathValues, access: access)
                 let answer =
-                    try PartitionRouter(resources: resources).dispatch(call, to: match.route)
+                    try ShardRequestRouter(resources: resources).dispatch(call, to: match.route)
                     ?? disk.withoutBlocking { try match.route.handler.run(resources, call) }
                     ?? .blocking { try match.route.handler.run(self.resources, call) }
                 let audited =
@@ -227,7 +228,7 @@ final class APIHandler: RequestHandler {
         } catch var problem as Problem {
             if problem == .unauthorised, let secret = Gatekeeper.secret(of: request) {
                 let refusal = try gate.tokens.refusal(of: secret)
-                observer.rejected = refusal.caller
+                observer.anonymousCaller = refusal.caller
                 if refusal.hasExpired { problem = .tokenExpired }
             }
             try countRequest(request, of: .anonymous)

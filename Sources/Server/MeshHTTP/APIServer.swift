@@ -147,7 +147,8 @@ public struct APIServer: Sendable {
                 siteDirectory: node.siteDirectory, advertiser: node.makeAdvertiser(),
                 mesh: node.configuration, configuration: configuration)
             tasks.addTask(executorPreference: node.disk.readers) { await endpoints.advertise() }
-            let urls: URLCheck = URLCheck(own: endpoints.own, site: node.siteDirectory, tls: tls)
+            let urls: URLCheck = URLCheck(
+                addresses: endpoints.own, site: node.siteDirectory, tls: tls)
             tasks.addTask(executorPreference: node.disk.readers) {
                 await urls.run(reportingTo: node.clients)
             }
@@ -237,9 +238,9 @@ public struct APIServer: Sendable {
             audience: audience, limits: limits, resources: resources, clients: node.clients)
         if audience == .operators {
             let forwarder = ShardForwarder(resources: resources)
-            node.partitions.serve(ShardForwarder.topic) { try await forwarder.serve($0) }
+            node.shards.serve(ShardForwarder.topic) { try await forwarder.serve($0) }
         }
-        defer { if audience == .operators { node.partitions.serve(ShardForwarder.topic, by: nil) } }
+        defer { if audience == .operators { node.shards.serve(ShardForwarder.topic, by: nil) } }
         var encryption: HTTPServer.Encryption?
         if let tls { encryption = { try tls.handler() } }
         let server = HTTPServer(

@@ -27,7 +27,7 @@ struct AppEndpoints: Sendable {
             try? await siteDirectory.publish(urls)
             if round == 0, configuration.isAnnounced, mesh.discovery, let port = own.listen?.port {
                 await advertiser.advertise(
-                    port: port, at: own.hosts.compactMap { IPAddress($0) },
+                    port: port, at: own.reachableHosts.compactMap { IPAddress($0) },
                     isEncrypted: configuration.tls != nil)
             }
             round = (round + 1) % Self.roundsPerAnnouncement
@@ -37,9 +37,11 @@ struct AppEndpoints: Sendable {
     }
 
     var own: OwnAddresses {
-        OwnAddresses(configuration: configuration, shared: mesh.siteAddress)
+        OwnAddresses(configuration: configuration, virtualIP: mesh.siteAddress)
     }
 
     /// A site may have a virtual IP address. By listing it, this server offers to take it over.
-    private var urls: [String] { own.urls + (mesh.siteAddress.map { [own.url(of: $0)] } ?? []) }
+    private var urls: [String] {
+        own.advertisedURLs + (mesh.siteAddress.map { [own.url(of: $0)] } ?? [])
+    }
 }

@@ -14,20 +14,20 @@ struct Call: Sendable {
     let pathValues: [String]
     let access: Access
     /// The hash range of sites to serve, if the request is one shard's part of a `FleetFeed`.
-    var share: SiteRange?
+    var siteRange: SiteRange?
     /// The sites left out, if one shard of the centre answers a request for all sites by itself.
-    var omission: Omission?
+    var omittedSites: OmittedSites?
 
     /// The value of the path's first variable, such as a namespace.
     var name: String { pathValues.first ?? "" }
     /// The value of the path's last variable. A multi-segment one is still percent-encoded.
-    var last: String { pathValues.last ?? "" }
+    var lastPathVariable: String { pathValues.last ?? "" }
 
     var site: String? { request.parameter("site") }
 
     /// The rest of the path as a record key.
     func key() throws -> RecordKey {
-        guard let bytes = PercentEncoding.decode(last[...]) else {
+        guard let bytes = PercentEncoding.decode(lastPathVariable[...]) else {
             throw Problem(.badKey, "the key has a malformed percent escape")
         }
         return try .unambiguous(bytes)
@@ -67,7 +67,7 @@ struct Call: Sendable {
     }
 
     /// Decodes the rest of a path as the name of a server, scope or address.
-    static func subject(_ text: String) throws -> String {
+    static func decodeSubject(_ text: String) throws -> String {
         guard let subject = text.percentDecoded else {
             throw Problem(.badSubject, "'\(text)' has a malformed percent escape")
         }

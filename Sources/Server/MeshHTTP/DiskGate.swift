@@ -18,7 +18,7 @@ struct DiskGate: Sendable {
         // Health probes run outside the reader threads, and report a failed disk themselves.
         if route.isUrgent { return result }
         if route.diskUse == .writes, let refusal: MeshError = disk.refusal { throw refusal }
-        let kind: DiskWaiters.Kind = route.diskUse == .diagnostics ? .diagnostics : .data
+        let kind: DiskWaiters.Kind = route.diskUse == .respondsDespiteFailure ? .diagnostics : .data
         return .callback { reply in run(result, as: kind, reply: reply) }
     }
 

@@ -8,27 +8,29 @@ internal import NIOCore
 struct OwnAddresses: Sendable {
     let configuration: APIConfiguration
     /// The site's shared address, which moves between servers.
-    let shared: String?
+    let virtualIP: String?
 
     var listen: Address? { configuration.listen.flatMap { Address($0) } }
 
     /// `http.urls` if it is set, or else a URL for each of `hosts`.
-    var urls: [String] { configuration.urls.isEmpty ? hosts.map(url(of:)) : configuration.urls }
+    var advertisedURLs: [String] {
+        configuration.urls.isEmpty ? reachableHosts.map(url(of:)) : configuration.urls
+    }
 
     /// False while the URLs depend on interfaces that cannot be listed.
     var areKnown: Bool {
-        !urls.isEmpty || !["0.0.0.0", "::"].contains(listen?.bareHost)
+        !advertisedURLs.isEmpty || !["0.0.0.0", "::"].contains(listen?.bareHost)
             || (try? System.enumerateDevices()) != nil
     }
 
-    var hosts: [String] {
+    var reachableHosts: [String] {
         guard let host = listen?.bareHost else { return [] }
         guard ["0.0.0.0", "::"].contains(host) else {
             return Self.isReachable(host) ? [host] : []
         }
         let devices = ((try? System.enumerateDevices()) ?? []).compactMap(\.address)
         return devices.filter { host == "::" || $0.protocol == .inet }.compactMap(\.ipAddress)
-            .filter { Self.isReachable($0) && $0 != shared }
+            .filter { Self.isReachable($0) && $0 != virtualIP }
     }
 
     /// Whether other hosts can use an address, which rules out loopback and link-local IPv6.

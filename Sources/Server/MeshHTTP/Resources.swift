@@ -30,9 +30,9 @@ final class Resources: Sendable {
     let feeds: Quota
     let meter: RequestMeter
     private let passes: ContentPasses
-    let partitions: PartitionService
+    let shards: ShardService
     let writes: WriteResource
-    private let isPartition: Bool
+    private let isShard: Bool
 
     init(
         node: MeshNode, configuration: APIConfiguration, feeds: Quota, meter: RequestMeter,
@@ -43,8 +43,8 @@ final class Resources: Sendable {
         (self.feeds, self.meter, self.sharedFleet) = (feeds, meter, sharedFleet)
         self.reports = reports ?? ResponseCache(fleet: node.fleet, readers: node.disk.readers)
         let own: Certificate = node.certificate
-        isPartition = own.ticket.isCentral && own.ticket.partition != nil
-        partitions = node.partitions
+        isShard = own.ticket.isCentral && own.ticket.shard != nil
+        shards = node.shards
         writes = WriteResource(
             writer: node.records.writer, files: node.files,
             acknowledgements: AcknowledgementResource(
@@ -62,14 +62,14 @@ final class Resources: Sendable {
     }
 
     /// Whether a request may have to go to another shard of the centre.
-    var isPartitioned: Bool { isPartition || partitions.isSharded }
+    var mayForwardToShards: Bool { isShard || shards.needsOtherShards }
     var isLegacy: Bool { configuration.isLegacy }
     var sites: KnownSites { node.knownSites }
     var ticket: Ticket { node.certificate.ticket }
 
     private var freshness: SiteFreshness {
         SiteFreshness(
-            isCentral: ticket.isCentral, namespaces: node.namespaces, partitions: partitions,
+            isCentral: ticket.isCentral, namespaces: node.namespaces, shards: shards,
             reports: reports)
     }
 
@@ -93,14 +93,14 @@ final class Resources: Sendable {
     var acknowledgements: AcknowledgementResource { writes.acknowledgements }
     var feedPages: FeedPageResource { FeedPageResource(changes: node.changes, feeds: feeds) }
     var changes: ChangeResource {
-        ChangeResource(changes: node.changes, feeds: feeds, isLegacy: isLegacy)
+        ChangeResource(service: node.changes, feeds: feeds, isLegacy: isLegacy)
     }
     var queries: QueryResource {
-        QueryResource(queries: node.queries, feeds: feeds, freshness: freshness)
+        QueryResource(queries: node.queries, feedQuota: feeds, freshness: freshness)
     }
     var sql: SQLResource {
         SQLResource(
-            statements: node.queries.sql, directory: partitions.directory, freshness: freshness,
+            statements: node.queries.sql, directory: shards.directory, freshness: freshness,
             allowsPartial: configuration.allowsPartialSQL)
     }
     var schemas: SchemaResource { SchemaResource(schemas: node.records.schemas) }
@@ -117,7 +117,7 @@ final class Resources: Sendable {
     var fleetChanges: FleetChangeResource { FleetChangeResource(registry: node.trust.fleetChanges) }
     var root: RootResource { RootResource(root: node.trust.root) }
     var channels: ChannelResource {
-        ChannelResource(content: node.content, fleet: fleet.service, partitions: node.partitions)
+        ChannelResource(content: node.content, fleet: fleet.service, shards: node.shards)
     }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
     var releaseFiles: ReleaseFilesResource { ReleaseFilesResource(content: node.content) }

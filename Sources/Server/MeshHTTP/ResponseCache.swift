@@ -74,7 +74,7 @@ final class ResponseCache: Sendable {
         let (entry, began) = round.withLock { round in
             var current =
                 round.flatMap { $0.isUsable(within: .seconds(seconds)) ? $0 : nil }
-                ?? Round(fleet: service.sharingOneSurvey())
+                ?? Round(fleet: service.sharingOneSnapshot())
             let fleet = current.fleet
             let entry =
                 current.entries[key]
@@ -109,7 +109,7 @@ extension Route {
     ) -> Route {
         Route(
             .GET, path, summary: summary, permission: permission, placement: placement,
-            disk: .diagnostics, parameters: parameters + [ResponseCache.maxAge],
+            disk: .respondsDespiteFailure, parameters: parameters + [ResponseCache.maxAge],
             responses: responses,
             handler: .task { api, call in
                 try await api.reports.response(to: call) { fleet in

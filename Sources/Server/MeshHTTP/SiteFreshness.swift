@@ -13,7 +13,7 @@ struct SiteFreshness: Sendable {
 
     let isCentral: Bool
     let namespaces: Namespaces
-    let partitions: PartitionService
+    let shards: ShardService
     let reports: ResponseCache
 
     /// The sites that may hold unsent records of some namespaces. It reads the database.
@@ -22,7 +22,7 @@ struct SiteFreshness: Sendable {
             return StaleSites(total: 0, sites: [])
         }
         let report: Response = try await reports.response(named: "stale", maxAge: Self.maxAge) {
-            try .json(try await $0.staleSites(in: partitions))
+            try .json(try await $0.staleSites(in: shards))
         }
         var stale: StaleSites = try report.decoded()
         if !access.mayRead(NamespacePolicy.meshNamespace) { stale.sites = [] }

@@ -17,11 +17,11 @@ internal import NIOPosix
 struct URLCheck: Sendable {
     private typealias Failure = (url: String, cause: String)
 
-    let own: OwnAddresses
+    let addresses: OwnAddresses
     let site: SiteDirectory
     let tls: ServerTLS?
 
-    private var configuration: APIConfiguration { own.configuration }
+    private var configuration: APIConfiguration { addresses.configuration }
 
     /// Runs until the task is cancelled. Blocks on the disk.
     func run(reportingTo monitor: ClientMonitor) async {
@@ -29,14 +29,14 @@ struct URLCheck: Sendable {
         while (try? await Task.sleep(for: .seconds(hasFailed ? 5 : 10))) != nil {
             // A failure of the store or the host is reported as a separate health issue.
             let failure: Failure? = monitor.isHostFailing ? nil : try? await firstFailure()
-            monitor.note(failingURL: hasFailed ? failure : nil)
+            monitor.record(failingURL: hasFailed ? failure : nil)
             hasFailed = failure != nil
         }
     }
 
     private func firstFailure() async throws -> Failure? {
-        guard let listen: Address = own.listen else { return nil }
-        let urls: [String] = own.urls
+        guard let listen: Address = addresses.listen else { return nil }
+        let urls: [String] = addresses.advertisedURLs
         if urls.isEmpty {
             // This server listens only on loopback. The operator has probably forgotten
             // `http.listen` if it is unset, this server replaces an earlier one, and the site
@@ -47,20 +47,20 @@ struct URLCheck: Sendable {
                 }),
                 try site.isReplacement()
             else { return nil }
-            return (own.url(of: listen.bareHost), "loopback")
+            return (addresses.url(of: listen.bareHost), "loopback")
         }
         // The site's virtual IP moves between its servers. Clients reach it directly or by a
         // configured host name (`configuration.hosts`), so the certificate must cover one of those.
-        if let shared: String = own.shared, tls != nil {
-            guard (configuration.hosts + [shared]).contains(where: certificateCovers) else {
-                return (own.url(of: shared), "certificate")
+        if let virtualIP: String = addresses.virtualIP, tls != nil {
+            guard (configuration.hosts + [virtualIP]).contains(where: certificateCovers) else {
+                return (addresses.url(of: virtualIP), "certificate")
             }
             if configuration.urls.isEmpty { return nil }
         }
         // Check the URLs. If the operator configured none, they are derived from the interfaces.
         var failures: [Failure] = []
         for url in urls {
-            if let cause = try await cause(at: url, listen: listen) {
+            if let cause = try await failureCause(at: url, listen: listen) {
                 failures.append((url, cause))
             } else if configuration.urls.isEmpty {
                 // A host has addresses that are not meant for clients, so one that works is enough.
@@ -78,37 +78,38 @@ struct URLCheck: Sendable {
     }
 
     /// Returns the code of the reason why clients cannot use a URL, or nil if none is found.
-    private func cause(at url: String, listen: Address) async throws -> String? {
+    private func failureCause(at url: String, listen: Address) async throws -> String? {
         guard let address: Address = Self.address(of: url) else { return nil }
         let host: String = address.bareHost.lowercased()
         let isSecure: Bool = url.hasPrefix("https:")
         let ip: String = host == "localhost" ? listen.bareHost : host
-        let isOwn: Bool = try System.enumerateDevices().contains { $0.address?.ipAddress == ip }
+        let isLocalIP: Bool = try System.enumerateDevices().contains { $0.address?.ipAddress == ip }
         // In a container, a loopback URL names a port of the machine outside.
         let isForwarded: Bool =
-            (ConnectionLimiter.isLoopback(ip) && !own.hosts.isEmpty)
+            (ConnectionLimiter.isLoopback(ip) && !addresses.reachableHosts.isEmpty)
             || configuration.hosts.contains(ip)
-        if isOwn, !isForwarded,
+        if isLocalIP, !isForwarded,
             try await !accepts(SocketAddress(ipAddress: ip, port: Int(address.port)))
         {
             return "not_listening"
         }
         // Another port suggests a proxy, as does HTTPS on another host if this server has no TLS.
-        guard address.port == listen.port, isOwn || !isSecure || tls != nil else { return nil }
+        guard address.port == listen.port, isLocalIP || !isSecure || tls != nil else { return nil }
         // A proxy on this host may have the same port on another address.
-        if isOwn, !["0.0.0.0", "::", ip].contains(listen.bareHost) { return nil }
+        if isLocalIP, !["0.0.0.0", "::", ip].contains(listen.bareHost) { return nil }
         if isSecure != (tls != nil) { return "scheme" }
         if isSecure, !certificateCovers(host) { return "certificate" }
         do { try Gatekeeper.check("\(address)", isAmong: configuration.hosts) } catch {
             return "host_refused"
         }
-        return try !isOwn && isStale(host) ? "not_listening" : nil
+        return try !isLocalIP && isFormerAddress(host) ? "not_listening" : nil
     }
 
     /// Whether `host`, which no interface has, is probably a former address of this machine. That
     /// is assumed if it is on a local subnet, where NAT cannot explain the difference.
-    private func isStale(_ host: String) throws -> Bool {
-        guard let address = IPAddress(host), OwnAddresses.isReachable(host), host != own.shared,
+    private func isFormerAddress(_ host: String) throws -> Bool {
+        guard let address = IPAddress(host), OwnAddresses.isReachable(host),
+            host != addresses.virtualIP,
             !configuration.hosts.contains(host), address.bytes.count == 4
         else { return false }
         return try System.enumerateDevices().contains { device in

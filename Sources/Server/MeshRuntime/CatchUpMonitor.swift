@@ -28,52 +28,55 @@ final class CatchUpMonitor: Sendable {
     private static let beganEmpty: [UInt8] = Array("new\n".utf8)
 
     private let store: StoreReader
-    private let marker: any CatchUpMarker
+    private let markerFile: any CatchUpMarker
     private let hasConfiguredSeeds: Bool
     private let isPassPending: Atomic<Bool> = Atomic(false)
     private let lastFailure: Mutex<(any Error)?> = Mutex(nil)
-    private let savedNote: Mutex<[UInt8]?> = Mutex(nil)
+    private let savedCounterState: Mutex<[UInt8]?> = Mutex(nil)
     private let saving: Mutex<Void> = Mutex(())
     private let isFinished: Atomic<Bool> = Atomic(false)
     private let ticks: Atomic<Int> = Atomic(0)
-    private let isMarked: Atomic<Bool> = Atomic(false)
+    private let markerExists: Atomic<Bool> = Atomic(false)
 
-    private var note: CopyNote { CopyNote(store) }
+    private var counterState: CounterCatchUpMarker { CounterCatchUpMarker(store) }
     private var isBehind: Bool { scopes.isNewOrRestored || store.rights.directory.isCatchingUp }
     private var scopes: AccessScopes { store.accessScopes }
     private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
 
     /// Decides whether the database has to catch up. This blocks on the disk.
-    init(store: StoreReader, marker: any CatchUpMarker, hasConfiguredSeeds: Bool) {
+    init(store: StoreReader, markerFile: any CatchUpMarker, hasConfiguredSeeds: Bool) {
         self.store = store
-        self.marker = marker
+        self.markerFile = markerFile
         self.hasConfiguredSeeds = hasConfiguredSeeds
-        for step in [start, withholdRights, confirmUnsharedScopes, save] {
+        for step in [loadMarker, blockRightsIfStale, confirmUnsharedScopes, save] {
             do { try step() } catch { lastFailure.withLock { $0 = error } }
         }
     }
 
-    private func start() throws {
+    private func loadMarker() throws {
         // The server must start even if a read throws. So assume the worst first, and refine that
         // state after each successful read.
         scopes.start(isNewOrRestored: true, isEmpty: false)
-        isMarked.store(true, ordering: .relaxed)
-        let mark: [UInt8]? = try marker.read()
-        isMarked.store(mark != nil, ordering: .relaxed)
-        scopes.start(isNewOrRestored: mark != nil, isEmpty: false)
+        markerExists.store(true, ordering: .relaxed)
+        let markerContent: [UInt8]? = try markerFile.read()
+        markerExists.store(markerContent != nil, ordering: .relaxed)
+        scopes.start(isNewOrRestored: markerContent != nil, isEmpty: false)
         let isEmpty: Bool = try !scopes.hasPolicies()
-        let isBehind: Bool =
-            try (isEmpty || mark != nil) && !isOnlyHolder(of: NamespacePolicy.scope)
-        scopes.start(isNewOrRestored: isBehind, isEmpty: isEmpty || mark == Self.beganEmpty)
+        let mustCatchUp: Bool =
+            try (isEmpty || markerContent != nil) && !isOnlyReplica(of: NamespacePolicy.scope)
+        scopes.start(
+            isNewOrRestored: mustCatchUp, isEmpty: isEmpty || markerContent == Self.beganEmpty)
     }
 
     /// Blocks the use of counter rights if the database may lack decrements. An unreadable state
     /// counts as absent, so that a read error alone does not block decrements.
-    private func withholdRights() throws {
+    private func blockRightsIfStale() throws {
         var stored: [UInt8]?
-        defer { if note.mayLackSales(stored: stored) { store.rights.apply(.unconfirmed) } }
-        stored = try note.read()
-        savedNote.withLock { [stored] in $0 = stored }
+        defer {
+            if counterState.mayLackDecrements(stored: stored) { store.rights.apply(.catchUpNeeded) }
+        }
+        stored = try counterState.read()
+        savedCounterState.withLock { [stored] in $0 = stored }
     }
 
     /// Reports a saved error. The initialiser cannot do so, as the store has no observers yet.
@@ -87,7 +90,8 @@ final class CatchUpMonitor: Sendable {
         if store.rights.directory.isCatchingUp { isFinished.store(false, ordering: .relaxed) }
         if isFinished.load(ordering: .relaxed) { return nil }
         guard isBehind || !scopes.unconfirmed.isEmpty || hasUnsavedState else {
-            isFinished.store(savedNote.withLock { $0 } == note.current, ordering: .relaxed)
+            isFinished.store(
+                savedCounterState.withLock { $0 } == counterState.currentValue, ordering: .relaxed)
             return nil
         }
         // Counter rights may wait days for an absent server, so only every 25th tick checks them.
@@ -113,30 +117,31 @@ final class CatchUpMonitor: Sendable {
     }
 
     private func hasCaughtUp(with peers: SyncedPeers) throws -> Bool {
-        if try isOnlyHolder(of: NamespacePolicy.scope) { return true }
+        if try isOnlyReplica(of: NamespacePolicy.scope) { return true }
         // Matching a neighbour proves little if its database is new too. So an edge server that
         // still has unconfirmed scopes must also match the centre.
-        return peers.areEnough && (isCentral || scopes.unconfirmed.isEmpty || peers.includeCentre)
+        return peers.sufficeForCatchUp
+            && (isCentral || scopes.unconfirmed.isEmpty || peers.includeCentre)
     }
 
     /// Ends the wait for the scopes that no peer can store. Nil stands for all counter scopes.
     private func confirmUnsharedScopes() throws {
-        for scope in scopes.unconfirmed where try isOnlyHolder(of: scope) { scopes.confirm(scope) }
+        for scope in scopes.unconfirmed where try isOnlyReplica(of: scope) { scopes.confirm(scope) }
         let directory: RightsDirectory = store.rights.directory
         guard isCentral, directory.isCatchingUp else { return }
-        if try isOnlyHolder(of: NamespacePolicy.scope) { return store.rights.confirm(nil) }
-        for scope in try store.rights.counterScopes(of: store.appSite)
-        where try directory.isCatchingUp(on: scope) && isOnlyHolder(of: scope) {
-            store.rights.confirm([scope])
+        if try isOnlyReplica(of: NamespacePolicy.scope) { return store.rights.markCaughtUp(nil) }
+        for scope in try store.rights.counterScopes(of: store.defaultSite)
+        where try directory.isCatchingUp(on: scope) && isOnlyReplica(of: scope) {
+            store.rights.markCaughtUp([scope])
         }
     }
 
     /// Whether no other server can store a scope. The centre stores those of every site.
-    private func isOnlyHolder(of scope: Scope) throws -> Bool {
+    private func isOnlyReplica(of scope: Scope) throws -> Bool {
         guard isCentral else { return false }
-        let own = store.identity.certificate.node
+        let ownNode = store.identity.certificate.node
         let isShared = try store.certificates.latest().contains {
-            $0.node != own && $0.allows(.read, scope) && !store.revoked.contains($0)
+            $0.node != ownNode && $0.allows(.read, scope) && !store.revoked.contains($0)
         }
         if isShared { return false }
         // A database without policies has not learnt of the other servers yet.
@@ -147,14 +152,14 @@ final class CatchUpMonitor: Sendable {
 
     /// On a first start the marker also waits for the counters, so that its removal means "ready".
     private var needsMarker: Bool {
-        isMarked.load(ordering: .relaxed) && store.rights.directory.isFirstStart
+        markerExists.load(ordering: .relaxed) && store.rights.directory.isFirstStart
             ? isBehind : scopes.isNewOrRestored
     }
 
     private var hasUnsavedState: Bool {
         store.suspension == nil
-            && (savedNote.withLock { $0 } != note.current
-                || needsMarker != isMarked.load(ordering: .relaxed))
+            && (savedCounterState.withLock { $0 } != counterState.currentValue
+                || needsMarker != markerExists.load(ordering: .relaxed))
     }
 
     /// Brings the marker and the counter state up to date. This blocks on the disk.
@@ -162,15 +167,15 @@ final class CatchUpMonitor: Sendable {
         guard hasUnsavedState else { return }
         try saving.withLock { _ in
             let isNeeded: Bool = needsMarker
-            if isNeeded, !isMarked.load(ordering: .relaxed) {
-                try marker.write(Self.beganEmpty)
-                isMarked.store(true, ordering: .relaxed)
+            if isNeeded, !markerExists.load(ordering: .relaxed) {
+                try markerFile.write(Self.beganEmpty)
+                markerExists.store(true, ordering: .relaxed)
             }
-            let value: [UInt8] = note.current
-            if savedNote.withLock({ $0 }) != value { try note.write(value) }
-            savedNote.withLock { $0 = value }
-            if !isNeeded, try marker.read() != nil { try marker.remove() }
-            isMarked.store(isNeeded, ordering: .relaxed)
+            let value: [UInt8] = counterState.currentValue
+            if savedCounterState.withLock({ $0 }) != value { try counterState.write(value) }
+            savedCounterState.withLock { $0 = value }
+            if !isNeeded, try markerFile.read() != nil { try markerFile.remove() }
+            markerExists.store(isNeeded, ordering: .relaxed)
         }
     }
 }
@@ -178,13 +183,13 @@ final class CatchUpMonitor: Sendable {
 /// The linked servers that were seen to store nothing more than this one.
 package struct SyncedPeers: Sendable {
     /// True if a server of this site is in sync, or if every linked server is.
-    package let areEnough: Bool
+    package let sufficeForCatchUp: Bool
     let includeCentre: Bool
 
     package init(_ peers: [PeerStatus], exchanges: [NodeID: PeerSyncState], site: String) {
         let synced: [Ticket] = peers.filter { exchanges[$0.certificate.node]?.lastInSync != nil }
             .map(\.certificate.ticket)
-        areEnough =
+        sufficeForCatchUp =
             !synced.isEmpty && synced.count == peers.count || synced.contains { $0.site == site }
         includeCentre = synced.contains(where: \.isCentral)
     }

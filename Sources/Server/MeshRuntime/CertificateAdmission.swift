@@ -10,6 +10,6 @@ extension Input {
     package static func admitting(_ certificate: Certificate, to store: StoreReader) throws -> Input
     {
         try store.certificates.add(certificate)
-        return .known([KnownNode(certificate)])
+        return .knownNodes([KnownNode(certificate)])
     }
 }

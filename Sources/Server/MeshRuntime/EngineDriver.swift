@@ -19,17 +19,17 @@ package struct EngineDriver {
     private let writes: WriteCoordinator
     private let rebalancer: RightsRebalancer
     private let catchUp: CatchUpMonitor
-    private let shares: ShareMover
+    private let handover: HandoverWriter
     private let incidents: IncidentPublisher
 
     init(
         _ engine: Engine, writer: StoreWriter, scheduler: any RuntimeScheduler,
         requests: StoreRequestQueue, writes: WriteCoordinator, rebalancer: RightsRebalancer,
-        catchUp: CatchUpMonitor, shares: ShareMover
+        catchUp: CatchUpMonitor, handover: HandoverWriter
     ) {
         incidents = IncidentPublisher(writer: writer)
         self.catchUp = catchUp
-        self.shares = shares
+        self.handover = handover
         self.rebalancer = rebalancer
         (self.engine, self.writer, self.scheduler) = (engine, writer, scheduler)
         (self.requests, self.writes) = (requests, writes)
@@ -40,15 +40,15 @@ package struct EngineDriver {
         let effects: [Effect] = engine.step(input, at: scheduler.now)
         var rest: ArraySlice<Effect> = effects[...]
         while let effect = rest.popFirst() { perform(effect, followedBy: &rest, on: host) }
-        if case .duplicateBeaconReceived = input { incidents.noteDuplicateBeacon() }
+        if case .cloneBeaconReceived = input { incidents.countCloneBeacon() }
         if case .tick = input, incidents.detectClone(of: engine, now: scheduler.now) {
             scheduler.post(.cloneDetected)
         }
-        if case .tick = input, let pass = incidents.nextPass(of: engine, now: scheduler.now) {
-            scheduler.runStoreWork(mayBlock: true, pass)
+        if case .tick = input, let work = incidents.nextPass(of: engine, now: scheduler.now) {
+            scheduler.runStoreWork(mayBlock: true, work)
         }
-        if case .tick = input, let pass = catchUp.nextPass(of: engine) {
-            scheduler.runStoreWork(mayBlock: true, pass)
+        if case .tick = input, let work = catchUp.nextPass(of: engine) {
+            scheduler.runStoreWork(mayBlock: true, work)
         }
     }
 
@@ -78,43 +78,43 @@ package struct EngineDriver {
         case .beacon(let counter): host.sendBeacon(counter: counter)
         case .ingest(let link, let incoming): requests.ingest(incoming, from: link)
         case .store(let request): requests.add(request)
-        case .transfer(let link, let request):
+        case .transferRights(let link, let request):
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
-                writer.transfer(request) { scheduler.post(.transferred(link)) }
+                writer.transfer(request) { scheduler.post(.rightsTransferred(link)) }
             }
         // A neighbour has refused a client's request, and this server promises never to apply it.
-        case .storeFence(let link, let number, let fence):
+        case .storeFence(let link, let requestID, let fence):
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
                 writer.retries.fence(fence) {
-                    scheduler.post(.fenceDecided(link, number, isStored: $0))
+                    scheduler.post(.fenceDecided(link, requestID, isStored: $0))
                 }
             }
-        case .fenceRoundEnded(let number, let isComplete):
-            writes.fenceRoundEnded(number, isComplete: isComplete)
+        case .fenceRoundEnded(let requestID, let isComplete):
+            writes.fenceRoundEnded(requestID, isComplete: isComplete)
         case .rightsChanged(let update):
             store.rights.apply(update)
-            rebalancer.note(update, now: scheduler.now)
+            rebalancer.directoryChanged(update, now: scheduler.now)
             // Rights taken over from a former neighbour must survive a restart.
-            guard case .inherited = update else { break }
+            guard case .caughtUpWithFormer = update else { break }
             scheduler.runStoreWork(mayBlock: true) { [store] in
-                store.attempt("save the inherited counter rights", store.rights.saveInherited)
+                store.attempt("save the inherited counter rights", store.rights.saveFormerServers)
             }
-        case .moveShares(let moves): for move in moves { shares.perform(move) }
-        case .readyToStop: shares.resumeStop()
+        case .changeCustody(let changes): for change in changes { handover.perform(change) }
+        case .readyToStop: handover.continueShutdown()
         case .correctClock(let offset):
             host.report(.clockCorrected(by: offset))
             writer.correctClock(by: offset.nanoseconds / 1_000_000)
         case .setWriteTimer(let delay):
             _ = scheduler.post(.writeTimerFired, after: delay, repeating: nil)
-        case .acknowledged(let number, let status): writes.acknowledged(number, status)
-        case .rightsSought(let number, let holder):
-            writes.rightsSearchEnded(number, hasRights: holder != nil)
-        case .adopt(let bytes): host.save(.secret(bytes))
-        case .enrol(let bytes): host.save(.approval(bytes))
+        case .acknowledged(let requestID, let status): writes.acknowledged(requestID, status)
+        case .rightsSearchEnded(let requestID, let holder):
+            writes.rightsSearchEnded(requestID, mayHaveRights: holder != nil)
+        case .saveMeshSecret(let bytes): host.save(.secret(bytes))
+        case .saveApproval(let bytes): host.save(.approval(bytes))
         case .saveKeyHolder(let address): if let address { host.save(.escrowAddress(address)) }
-        case .fleetApplied(let receipt, let seeds): host.save(.fleet(receipt, seeds))
+        case .saveFleetReceipt(let receipt, let seeds): host.save(.fleet(receipt, seeds))
         case .handedOver(let decision): host.report(.handOverDecided(decision))
-        case .note(let notice, let link): host.report(.notice(notice, link))
+        case .log(let notice, let link): host.report(.notice(notice, link))
         }
     }
 }

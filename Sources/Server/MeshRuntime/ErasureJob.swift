@@ -42,9 +42,9 @@ package struct ErasureJob: Sendable {
         let outcome: ErasureReceipt.Outcome
     }
 
-    private static let noticePeriod: Duration = .seconds(2)
+    private static let consumerWait: Duration = .seconds(2)
     /// After this many runs, withheld receipts are reported once as a failure.
-    private static let quietRuns: Int = 10
+    private static let runsBeforeFailure: Int = 10
 
     /// Set while this host's files may hold data that another host erased from a shared database.
     package var withholdsReceipts: Bool = false
@@ -54,7 +54,7 @@ package struct ErasureJob: Sendable {
     /// Set while the data is erased but the receipts are withheld. It counts the runs so far.
     private var withheld: (goal: Goal, runs: Int)?
     private var running: (goal: Goal, phase: Phase)?
-    private var reached: Goal?
+    private var completedGoal: Goal?
 
     package init(writer: StoreWriter) { self.writer = writer }
 
@@ -67,7 +67,7 @@ package struct ErasureJob: Sendable {
         let goal = Goal(count: count, outcome: outcome())
         if withheld?.goal != goal { withheld = nil }
         let phase: Phase = withheld == nil ? .removeRows : .publishReceipts
-        running = goal == reached ? nil : (goal, phase)
+        running = goal == completedGoal ? nil : (goal, phase)
         return running != nil
     }
 
@@ -91,12 +91,12 @@ package struct ErasureJob: Sendable {
                 }
             }
             running = (goal, .updateIndex(batch, feedEnd: store.lastPosition))
-            return .awaitConsumers(Self.noticePeriod)
+            return .awaitConsumers(Self.consumerWait)
         case .updateIndex(let batch, let feedEnd):
             running = (goal, .forgetKeys(batch, feedEnd: feedEnd))
             return .updateIndex
         case .forgetKeys(let batch, let feedEnd):
-            try store.purging.exclusively { try writer.purges.forgetNotices(through: feedEnd) }
+            try store.purging.exclusively { try writer.purges.removeFeedNotices(through: feedEnd) }
             running = (goal, .confirm(batch))
             return .scrubFiles(batch)
         case .confirm(let batch):
@@ -115,7 +115,7 @@ package struct ErasureJob: Sendable {
     private mutating func finish(_ goal: Goal) throws {
         running = nil
         let mayPublish: Bool =
-            try !withholdsReceipts && (store.leased?.haveStandbysErased() ?? true)
+            try !withholdsReceipts && (store.leasedStore?.haveStandbysErased() ?? true)
         if mayPublish {
             for (scope, receipt) in try dueReceipts(goal.outcome) {
                 try receipts.publish(receipt, for: scope, using: writer)
@@ -123,17 +123,17 @@ package struct ErasureJob: Sendable {
         } else if try withheld != nil || !dueReceipts(goal.outcome).isEmpty {
             let runs: Int = (withheld?.runs ?? 0) + 1
             withheld = (goal, runs)
-            guard runs == Self.quietRuns, !withholdsReceipts else { return }
+            guard runs == Self.runsBeforeFailure, !withholdsReceipts else { return }
             throw StoreError.unusable(
                 "the rows are deleted, but a standby is stopped or has not yet erased its query index; if it is gone for good, wipe its disk and lower store.standbys"
             )
         }
-        reached = goal
+        completedGoal = goal
         withheld = nil
     }
 
     private var receipts: ErasureReceipts {
-        ErasureReceipts(of: store.fleet.certificate, in: store)
+        ErasureReceipts(of: store.fleetConfig.certificate, in: store)
     }
 
     /// Replaces a receipt with an empty one if it confirms erasures that are pending again. That

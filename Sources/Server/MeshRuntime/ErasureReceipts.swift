@@ -12,19 +12,20 @@ internal import Synchronization
 /// Reads and writes the records in which one server confirms that it has destroyed the data that an
 /// operator ordered it to erase. Its methods block on the disk.
 package struct ErasureReceipts {
-    package let home: Scope
+    package let statusScope: Scope
     private let author: NodeID
     private let store: StoreReader
 
     package init(of server: Certificate, in store: StoreReader) {
         (author, self.store) = (server.node, store)
-        home = Scope(
+        statusScope = Scope(
             namespace: ContentSpecification.statusNamespace, audience: .site(server.ticket.site))
     }
 
     /// Only a receipt that the server wrote itself counts.
     package func receipt(for scope: Scope) throws -> ErasureReceipt? {
-        let versions = try store.get(ErasureReceipt.key(of: author, for: scope), in: home)?.versions
+        let versions = try store.get(ErasureReceipt.key(of: author, for: scope), in: statusScope)?
+            .versions
         return versions?.filter { $0.dot.author.node == author }
             .max { $0.record.stamp < $1.record.stamp }
             .flatMap { try? ErasureReceipt(decoding: $0.record.body) }
@@ -38,7 +39,7 @@ package struct ErasureReceipts {
             contentType: ErasureReceipt.contentType, body: receipt.encoded)
         let done = DispatchSemaphore(value: 0)
         let failure = Mutex<StoreError?>(nil)
-        writer.write(WriteRequest(scope: home, writes: [write])) { result in
+        writer.write(WriteRequest(scope: statusScope, writes: [write])) { result in
             if case .failure(let error) = result { failure.withLock { $0 = error } }
             done.signal()
         }

@@ -7,22 +7,22 @@ package import MeshRules
 package import MeshStore
 internal import MeshTrust
 
-extension ExpiryDuty {
+extension ExpiryTurns {
     /// Decides when this server may delete expired keys, from which other servers are alive and how
     /// recently it was in sync with them.
     package init(
-        of store: StoreReader, members: [NodeID: Member], exchanges: [NodeID: PeerSyncState],
+        of store: StoreReader, members: [NodeID: Member], syncStates: [NodeID: PeerSyncState],
         uptime: Duration,
         now: Instant
     ) {
-        let own: NodeID = store.identity.certificate.node
+        let ownNode: NodeID = store.identity.certificate.node
         var peers: [String: [Peer]] = [:]
         for (node, member) in members
-        where node != own && member.state != .left && member.state != .revoked {
-            let age: Duration? = exchanges[node]?.lastInSync.map { now.since($0) }
+        where node != ownNode && member.state != .left && member.state != .revoked {
+            let age: Duration? = syncStates[node]?.lastInSync.map { now.since($0) }
             peers[member.site, default: []].append(
                 Peer(node, isAlive: member.state == .alive, syncAge: age))
         }
-        self.init(of: own, at: store.site, uptime: uptime, peers: peers)
+        self.init(of: ownNode, at: store.site, uptime: uptime, peers: peers)
     }
 }

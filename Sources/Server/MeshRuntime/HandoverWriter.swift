@@ -12,7 +12,7 @@ internal import Synchronization
 /// A handover takes two `RightsCustody` records. The `giver` stops using the rights and writes an
 /// offer, and the new `holder` writes an acceptance. The giver is the rights' `owner`, unless it
 /// returns or passes on rights that it has borrowed.
-final class ShareMover: Sendable {
+final class HandoverWriter: Sendable {
     /// A shutdown examines this many counters. If there are more, it assumes that it has rights.
     private static let examinedMax: Int = 500
     private static let operation: String = "hand over counter rights"
@@ -21,8 +21,8 @@ final class ShareMover: Sendable {
     private var store: StoreReader { writer.reader }
     private let scheduler: any RuntimeScheduler
     /// The servers whose rights have a change in progress.
-    private let busy: Mutex<Set<NodeID>> = Mutex([])
-    private let waiter: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
+    private let busyOwners: Mutex<Set<NodeID>> = Mutex([])
+    private let onReadyToStop: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
 
     init(writer: StoreWriter, scheduler: any RuntimeScheduler) {
         self.writer = writer
@@ -33,74 +33,80 @@ final class ShareMover: Sendable {
         guard store.rights.directory.members.count > 1, store.writeRefusal == nil else {
             return done()
         }
-        waiter.withLock { $0 = done }
+        onReadyToStop.withLock { $0 = done }
         scheduler.runStoreWork(mayBlock: true) { [self] in
             let isNeeded: Bool = store.attempt(Self.operation, hasRightsToGive) ?? false
-            if !isNeeded || !scheduler.post(.stopping) { resumeStop() }
+            if !isNeeded || !scheduler.post(.stopping) { continueShutdown() }
         }
     }
 
-    func resumeStop() { waiter.withLock { $0.take() }?() }
+    func continueShutdown() { onReadyToStop.withLock { $0.take() }?() }
 
     private func hasRightsToGive() throws -> Bool {
         guard !store.rights.directory.isCatchingUp else { return false }
-        let own: NodeID = store.author.node
-        let isInvolved: Bool = store.rights.directory.shares.contains {
-            !$0.isWithOwner && ($0.holder == own || $0.giver == own)
+        let ownNode: NodeID = store.author.node
+        let isInvolved: Bool = store.rights.directory.memberCustodies.contains {
+            !$0.isWithOwner && ($0.holder == ownNode || $0.giver == ownNode)
         }
         if isInvolved { return true }
-        let ownID: UInt64 = CounterCell.Transfer.shortID(of: own)
+        let ownID: UInt64 = CounterCell.Transfer.shortID(of: ownNode)
         // Look for any counter to which this server has rights.
-        let found = try store.rights.countCounters(by: [ownID: ownID], examining: Self.examinedMax)
-        return !found.counts.isEmpty || !found.isComplete
+        let scan = try store.rights.countCounters(
+            groupedBy: [ownID: ownID], examining: Self.examinedMax)
+        return !scan.counts.isEmpty || !scan.isComplete
     }
 
-    func perform(_ move: ShareMove) {
-        guard store.writeRefusal == nil, busy.withLock({ $0.insert(move.next.owner).inserted })
+    func perform(_ change: CustodyChange) {
+        guard store.writeRefusal == nil,
+            busyOwners.withLock({ $0.insert(change.next.owner).inserted })
         else { return }
-        step(move) { [self] in
-            if move.next.isAccepted { return try write(move) }
-            store.rights.apply(.surrendered(move.previous))
+        runIfCurrent(change) { [self] in
+            if change.next.isAccepted { return try write(change) }
+            store.rights.apply(.givingAway(change.previous))
             // This empty job is a barrier: any write that still used the rights commits before it.
             writer.rebalanceRights([]) { [self] result in
-                step(move) { [self] in
+                runIfCurrent(change) { [self] in
                     try result.get()
-                    try write(move)
+                    try write(change)
                 }
             }
         }
     }
 
     /// Runs blocking work unless the change is outdated. The work must lead to `finish`, or throw.
-    private func step(_ move: ShareMove, _ work: @escaping @Sendable () throws -> Void) {
+    private func runIfCurrent(
+        _ change: CustodyChange, _ work: @escaping @Sendable () throws -> Void
+    ) {
         scheduler.runStoreWork(mayBlock: true) { [self] in
             do {
-                guard store.rights.directory.custody(of: move.next.owner) == move.previous,
+                guard store.rights.directory.custody(of: change.next.owner) == change.previous,
                     !store.rights.directory.isCatchingUp
-                else { return finish(move) }
+                else { return finish(change) }
                 try work()
             } catch {
                 store.report(operation: Self.operation, error: error)
-                finish(move)
+                finish(change)
             }
         }
     }
 
     /// Stores a record. An offer states how long the counter logs are at the giver. An acceptance
     /// is checked against those lengths, so that the new holder misses no decrement.
-    private func write(_ move: ShareMove) throws {
+    private func write(_ change: CustodyChange) throws {
         let members: Set<NodeID> = Set(store.rights.directory.members.map(\.node))
-        let progress: ShareCustody.Progress = try store.rights.progress(of: members)
-        var next: ShareCustody = move.next
-        if !next.isAccepted { next.progress = progress }
-        guard next != move.previous, move.isAllowed(at: progress, members: members) else {
-            return finish(move)
+        let logLengths: RightsCustody.LogLengths = try store.rights.logLengths(of: members)
+        var next: RightsCustody = change.next
+        if !next.isAccepted { next.logLengths = logLengths }
+        guard next != change.previous, change.isAllowed(given: logLengths, members: members) else {
+            return finish(change)
         }
         writer.write(try store.rights.request(recording: next)) { [self] result in
             store.report(result, of: Self.operation)
-            finish(move)
+            finish(change)
         }
     }
 
-    private func finish(_ move: ShareMove) { busy.withLock { _ = $0.remove(move.next.owner) } }
+    private func finish(_ change: CustodyChange) {
+        busyOwners.withLock { _ = $0.remove(change.next.owner) }
+    }
 }

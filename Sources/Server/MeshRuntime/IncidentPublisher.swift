@@ -15,7 +15,7 @@ internal import Synchronization
 final class IncidentPublisher: Sendable {
     private struct State {
         var clones: CloneWatch = CloneWatch()
-        var duplicateBeacons: UInt64 = 0
+        var cloneBeacons: UInt64 = 0
         var nextPass: Instant?
         var isRunning: Bool = false
         var negativeSince: [KeyName: Instant] = [:]
@@ -23,7 +23,7 @@ final class IncidentPublisher: Sendable {
 
     private static let interval: Duration = .seconds(2)
     /// A negative counter is reported only after this delay, as increments may still be in transit.
-    private static let settlingTime: Duration = .seconds(15)
+    private static let gracePeriod: Duration = .seconds(15)
     private static let operation: String = "record an incident"
 
     private let writer: StoreWriter
@@ -36,50 +36,51 @@ final class IncidentPublisher: Sendable {
         log = IncidentLog(writer.reader)
     }
 
-    func noteDuplicateBeacon() { state.withLock { $0.duplicateBeacons += 1 } }
+    func countCloneBeacon() { state.withLock { $0.cloneBeacons += 1 } }
 
     /// Returns whether there is new evidence of a running clone.
     func detectClone(of engine: Engine, now: Instant) -> Bool {
         // Membership counts the gossip that has this node's signature but is not from this process.
         let superseded: UInt64 = engine.membership.counters[.superseded]
         let isCloned: Bool = state.withLock {
-            $0.clones.seesClone(sightings: superseded &+ $0.duplicateBeacons, now: now)
+            $0.clones.seesClone(sightings: superseded &+ $0.cloneBeacons, now: now)
         }
         guard isCloned else { return false }
-        let incident: Incident = Incident(cloneOf: store.author.node, at: store.milliseconds)
+        let incident: Incident = Incident(cloneOf: store.author.node, at: store.nowMs)
         log.changeFindings { $0.add(incident) }
         return true
     }
 
     /// Returns the next blocking step, if there is anything to publish.
     func nextPass(of engine: Engine, now: Instant) -> (@Sendable () -> Void)? {
-        let findings: Findings = log.findings
-        guard !findings.incidents.isEmpty || !findings.counters.isEmpty, !engine.isRevoked,
+        let unpublished: Findings = log.findings
+        guard !unpublished.incidents.isEmpty || !unpublished.negativeCounters.isEmpty,
+            !engine.isRevoked,
             store.writeRefusal == nil, !store.statistics.isDiskFull.load(ordering: .relaxed)
         else { return nil }
         let lagging: Set<Scope> = Set(engine.missing.keys)
         let rights: RightsDirectory = store.rights.directory
-        let settled: Set<KeyName>? = state.withLock { state in
+        let overdue: Set<KeyName>? = state.withLock { state in
             guard !state.isRunning, state.nextPass ?? now <= now else { return nil }
             state.isRunning = true
             state.nextPass = now.advanced(by: Self.interval)
-            return findings.counters.filter { counter in
+            return unpublished.negativeCounters.filter { counter in
                 let since: Instant = state.negativeSince[counter] ?? now
-                let isSettled: Bool =
-                    now.since(since) >= Self.settlingTime && !lagging.contains(counter.scope)
+                let isOverdue: Bool =
+                    now.since(since) >= Self.gracePeriod && !lagging.contains(counter.scope)
                     && !rights.isCatchingUp(on: counter.scope)
-                state.negativeSince[counter] = isSettled ? nil : since
-                return isSettled
+                state.negativeSince[counter] = isOverdue ? nil : since
+                return isOverdue
             }
         }
-        guard let settled else { return nil }
+        guard let overdue else { return nil }
         return { [self] in
-            log.changeFindings { $0.counters.subtract(settled) }
-            for counter in settled.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
+            log.changeFindings { $0.negativeCounters.subtract(overdue) }
+            for counter in overdue.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
                 store.attempt(Self.operation) { try checkFloor(of: counter) }
             }
-            for found in log.findings.sorted {
-                store.attempt(Self.operation) { try publish(found) }
+            for incident in log.findings.sorted {
+                store.attempt(Self.operation) { try publish(incident) }
             }
             state.withLock { $0.isRunning = false }
         }
@@ -88,30 +89,31 @@ final class IncidentPublisher: Sendable {
     /// Reports the servers that took a counter below its floor. It checks only this site's servers,
     /// because the increments that covered another site's decrements may not have arrived yet.
     private func checkFloor(of counter: KeyName) throws {
-        let live: [HeldVersion] = try store.read { try $0.versions(of: counter).map(\.held) }
-        for dot in FloorBreach.oversellers(among: live)
+        let live: [RecordVersion] = try store.read { try $0.versions(of: counter).map(\.version) }
+        for dot in FloorBreach.overdrawnCells(among: live)
         where try log.ticket(of: dot.author.node)?.site == store.site {
             var incident: Incident = Incident(.floorBreached, of: dot.author.node)
             incident.add(counter.key, in: counter.scope, at: dot)
-            incident.noticed = store.milliseconds
+            incident.detectedAt = store.nowMs
             log.changeFindings { $0.add(incident) }
         }
     }
 
-    private func publish(_ found: Incident) throws {
-        let home: String = try log.ticket(of: found.server)?.site ?? store.site
-        var report: Incident = found
+    private func publish(_ incident: Incident) throws {
+        let serverSite: String = try log.ticket(of: incident.server)?.site ?? store.site
+        var report: Incident = incident
         report.reporters = [store.author.node]
         // An incident is filed at the site of the server concerned. If we may not write there, we
         // drop it: the proof of a fork replicates to that site, which then reports it. Discarded
         // records may be known only here, so they are filed at our own site instead.
-        guard log.isWritable(home) || found.kind == .discarded,
+        guard log.isWritable(serverSite) || incident.kind == .discarded,
             let request = try log.request(
-                changing: found, at: log.isWritable(home) ? home : store.site, report.updating)
-        else { return forget(found) }
+                changing: incident, at: log.isWritable(serverSite) ? serverSite : store.site,
+                report.updating)
+        else { return removeFromPending(incident) }
         writer.write(request) { [self] result in
             switch result {
-            case .success: forget(found)
+            case .success: removeFromPending(incident)
             // The next pass merges with the version that came first.
             case .failure(.preconditionFailed), .failure(.exists): break
             case .failure: store.report(result, of: Self.operation)
@@ -119,7 +121,9 @@ final class IncidentPublisher: Sendable {
         }
     }
 
-    private func forget(_ found: Incident) {
-        log.changeFindings { if $0.incidents[found.key] == found { $0.incidents[found.key] = nil } }
+    private func removeFromPending(_ incident: Incident) {
+        log.changeFindings {
+            if $0.incidents[incident.key] == incident { $0.incidents[incident.key] = nil }
+        }
     }
 }

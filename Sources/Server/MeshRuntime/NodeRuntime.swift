@@ -38,7 +38,7 @@ package final class NodeRuntime: Sendable {
     private let catchUp: CatchUpMonitor
     private let republisher: Republisher
     private let rebalancer: RightsRebalancer
-    private let shares: ShareMover
+    private let handover: HandoverWriter
     private let wasDiskFailing = Atomic<Bool>(false)
 
     /// This blocks on the disk. It must return before the store takes a request.
@@ -47,13 +47,13 @@ package final class NodeRuntime: Sendable {
         hasConfiguredSeeds: Bool = false
     ) {
         catchUp = CatchUpMonitor(
-            store: store.reader, marker: marker, hasConfiguredSeeds: hasConfiguredSeeds)
+            store: store.reader, markerFile: marker, hasConfiguredSeeds: hasConfiguredSeeds)
         (self.store, self.scheduler) = (store, scheduler)
         writes = WriteCoordinator(writer: store.writer, scheduler: scheduler)
         requests = StoreRequestQueue(writer: store.writer, scheduler: scheduler)
         republisher = Republisher(writer: store.writer)
         rebalancer = RightsRebalancer(writer: store.writer)
-        shares = ShareMover(writer: store.writer, scheduler: scheduler)
+        handover = HandoverWriter(writer: store.writer, scheduler: scheduler)
     }
 
     /// Connects the store to the engine, and posts what earlier processes have stored.
@@ -75,7 +75,7 @@ package final class NodeRuntime: Sendable {
         }
         observers.rightsChanged = { [scheduler] in scheduler.post(.rightsChanged($0)) }
         observers.fleetChanged = { [scheduler] state in
-            scheduler.post(.fleet(state))
+            scheduler.post(.fleetChanged(state))
             host.fleetChanged(state)
         }
         // Until it is fetched again, a corrupt record may have only one copy left.
@@ -92,7 +92,7 @@ package final class NodeRuntime: Sendable {
         store.reader.attempt(
             "read the unpublished incidents", IncidentLog(store.reader).loadFindings)
         if let scopes = store.reader.rights.directory.confirmedScopes {
-            scheduler.post(.rightsChanged(.unconfirmed))
+            scheduler.post(.rightsChanged(.catchUpNeeded))
             scheduler.post(.rightsChanged(.confirmed(scopes)))
         }
     }
@@ -113,7 +113,7 @@ package final class NodeRuntime: Sendable {
             tuning: settings.tuning, seed: random(), now: now)
         return EngineDriver(
             engine, writer: store.writer, scheduler: scheduler, requests: requests, writes: writes,
-            rebalancer: rebalancer, catchUp: catchUp, shares: shares)
+            rebalancer: rebalancer, catchUp: catchUp, handover: handover)
     }
 
     /// Advances the timers of the store and the engine.
@@ -150,7 +150,7 @@ package final class NodeRuntime: Sendable {
     ///
     /// - Parameter done: is called at most once, on any thread.
     package func prepareToStop(done: @escaping @Sendable () -> Void) {
-        shares.prepareToStop(done: done)
+        handover.prepareToStop(done: done)
     }
 
     /// Responds to every waiting write, and drops the store requests that have not begun.

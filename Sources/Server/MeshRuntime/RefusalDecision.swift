@@ -21,7 +21,7 @@ enum RefusalDecision {
         var needsFence: Bool = request.isRetry
         switch error.cause {
         // The counter is high enough, so a server with more rights could still apply the decrement.
-        case .floor(let shortage) where !shortage.isSoldOut:
+        case .floor(let shortage) where !shortage.isValueTooLow:
             self = .respond(.outcomeUnknown(.rightsElsewhere(shortage)))
             return
         case .floor: reason = .floor

@@ -20,9 +20,9 @@ final class RightsRebalancer: Sendable {
     }
 
     private struct State {
-        var seen: [String: Set<NodeID>] = [:]
-        var due: [String: Instant] = [:]
-        var scans: [Scan] = []
+        var seenServers: [String: Set<NodeID>] = [:]
+        var dueBySite: [String: Instant] = [:]
+        var scanStack: [Scan] = []
         /// When the next page may begin; nil while one is being processed.
         var next: Instant? = Instant(nanoseconds: 0)
     }
@@ -38,7 +38,7 @@ final class RightsRebalancer: Sendable {
 
     init(writer: StoreWriter) { self.writer = writer }
 
-    func note(_ update: RightsDirectory.Update, now: Instant) {
+    func directoryChanged(_ update: RightsDirectory.Update, now: Instant) {
         let own: Certificate = store.identity.certificate
         let due: Instant = now.advanced(by: Self.delay)
         state.withLock { state in
@@ -46,13 +46,15 @@ final class RightsRebalancer: Sendable {
             case .site(let site, let servers)
             where site == own.ticket.site || own.ticket.serves(site: site):
                 let alive = Set(servers.filter { $0.state == .alive }.map(\.node))
-                let seen: Set<NodeID> = state.seen[site] ?? [own.node]
-                if !alive.isSubset(of: seen) { state.due[site] = due }
+                let seen: Set<NodeID> = state.seenServers[site] ?? [own.node]
+                if !alive.isSubset(of: seen) { state.dueBySite[site] = due }
                 // The centre gives rights to offline servers too, so it rescans only for new ones.
-                state.seen[site] = site == own.ticket.site ? alive : seen.union(alive)
-            case .partitions where own.ticket.isCentral:
+                state.seenServers[site] = site == own.ticket.site ? alive : seen.union(alive)
+            case .shardMap where own.ticket.isCentral:
                 // This server may have taken over the rights of another central server.
-                for (site, seen) in state.seen where seen.count > 1 { state.due[site] = due }
+                for (site, seen) in state.seenServers where seen.count > 1 {
+                    state.dueBySite[site] = due
+                }
             default: break
             }
         }
@@ -62,7 +64,7 @@ final class RightsRebalancer: Sendable {
     func nextPass(now: Instant) -> (@Sendable () -> Void)? {
         let isDue: Bool = state.withLock { state in
             guard let next = state.next, next <= now,
-                !state.scans.isEmpty || state.due.values.contains(where: { $0 <= now })
+                !state.scanStack.isEmpty || state.dueBySite.values.contains(where: { $0 <= now })
             else { return false }
             state.next = nil
             return true
@@ -78,7 +80,7 @@ final class RightsRebalancer: Sendable {
 
     /// Pushes the due sites' scans onto the stack, so that a new site does not wait for others.
     private func planScans(now: Instant) throws {
-        let due: [String: Instant] = state.withLock { $0.due.filter { $0.value <= now } }
+        let due: [String: Instant] = state.withLock { $0.dueBySite.filter { $0.value <= now } }
         if due.isEmpty { return }
         let counters = try store.policies.all().filter { $0.policy.merge == .counter }
         let namespaces: Set<String> = Set(counters.map(\.namespace))
@@ -91,9 +93,9 @@ final class RightsRebalancer: Sendable {
             return due[site] != nil && namespaces.contains(scope.namespace)
         }
         state.withLock { state in
-            state.scans.removeAll { scopes.contains($0.scope) }
-            state.scans += scopes.sorted().map { Scan(scope: $0) }
-            state.due = state.due.filter { due[$0.key] != $0.value }
+            state.scanStack.removeAll { scopes.contains($0.scope) }
+            state.scanStack += scopes.sorted().map { Scan(scope: $0) }
+            state.dueBySite = state.dueBySite.filter { due[$0.key] != $0.value }
         }
     }
 
@@ -101,15 +103,15 @@ final class RightsRebalancer: Sendable {
         let directory: RightsDirectory = store.rights.directory
         // Pause while this server cannot write or is unsure of its rights: another may be using
         // them, or the last decrements of a removed neighbour may be missing.
-        guard let scan = state.withLock({ $0.scans.last }), !directory.isSuspended,
-            !directory.isAwaitingLastSales, store.writeRefusal == nil
+        guard let scan = state.withLock({ $0.scanStack.last }), !directory.areRightsSuspended,
+            !directory.awaitsFormerServers, store.writeRefusal == nil
         else { return state.withLock { $0.next = now } }
         // Postpone a scope that may lack records, because it could show rights that are used up.
-        guard !store.accessScopes.missing.mayAffect(scan.scope),
+        guard !store.accessScopes.missingRecords.mayAffect(scan.scope),
             !directory.isCatchingUp(on: scan.scope)
         else {
             return state.withLock { state in
-                state.scans = [scan] + state.scans.dropLast()
+                state.scanStack = [scan] + state.scanStack.dropLast()
                 state.next = now
             }
         }
@@ -122,8 +124,8 @@ final class RightsRebalancer: Sendable {
         let page: [KeyState] = try store.states(scan.scope, after: scan.after, limit: Self.pageSize)
         let uneven: [KeyState] = page.filter { counter in
             let rights = CounterRights(counter.cells, succession: succession)
-            let own: Int64 = rights.of(store.identity.certificate.node)
-            return !spread.rebalancing(own, of: rights, key: counter.key).isEmpty
+            let ownRights: Int64 = rights.of(store.identity.certificate.node)
+            return !spread.rebalancing(ownRights, of: rights, key: counter.key).isEmpty
         }
         let last: RecordKey? = page.count < Self.pageSize ? nil : page.last?.key
         if uneven.isEmpty { return advance(to: last, now: now) }
@@ -138,8 +140,8 @@ final class RightsRebalancer: Sendable {
     /// - Parameter key: nil ends the current scan.
     private func advance(to key: RecordKey?, now: Instant) {
         state.withLock { state in
-            if let scan = state.scans.popLast(), let key {
-                state.scans.append(Scan(scope: scan.scope, after: key))
+            if let scan = state.scanStack.popLast(), let key {
+                state.scanStack.append(Scan(scope: scan.scope, after: key))
             }
             state.next = now
         }

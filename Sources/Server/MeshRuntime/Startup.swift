@@ -24,7 +24,7 @@ struct Startup {
 
     func run() throws(StartupError) -> [Input] {
         // Load the records that must never be lost, before the root document can remove their logs.
-        store.permanent.recover()
+        store.permanentRecords.loadCopiesAndSaved()
         var inputs: [Input] = []
         do {
             // The root document may have retired keys since the last start.
@@ -33,15 +33,15 @@ struct Startup {
         } catch { throw StartupError(cause: StoreError(error)) }
         store.attempt("republish revocations") { try writer.revocations.republishMissing() }
         if let nodes = store.attempt("load the known servers", { try KnownNode.all(in: store) }) {
-            inputs.append(.known(nodes))
+            inputs.append(.knownNodes(nodes))
         }
-        inputs.append(.fleet(store.fleet.state))
-        if let logs = store.attempt("load the delivery to the centre", storedDelivery) {
-            inputs.append(.restoredDelivery(logs))
+        inputs.append(.fleetChanged(store.fleetConfig.state))
+        if let logs = store.attempt("load the delivery to the centre", loadConfirmations) {
+            inputs.append(.restoredConfirmations(logs))
         }
         if let cipher = store.cipher { inputs.append(.encrypted(under: cipher)) }
         if let authors = store.attempt(
-            "load the losing commits of forks", store.logs.nodesWithLosers)
+            "load the losing commits of forks", store.logs.nodesWithLosingCommits)
         {
             inputs.append(.hasLosingCommits(of: authors))
         }
@@ -53,7 +53,7 @@ struct Startup {
     private func suspendRights() -> [Input] {
         // Load which servers' rights an operator has reassigned, and which this one has taken over.
         store.attempt("read the releases of counter rights", store.rights.load)
-        store.attempt("read the inherited counter rights", store.rights.loadInherited)
+        store.attempt("read the inherited counter rights", store.rights.loadFormerServers)
         let hasNeighbours: Bool? = store.attempt("load the neighbours") {
             try store.certificates.latest().contains {
                 $0.ticket.site == store.site && $0.node != store.author.node
@@ -66,15 +66,15 @@ struct Startup {
 
     /// Returns this site's logs, each with the position that the centre has confirmed. Unsent
     /// records are counted from the logs themselves, so a crash cannot hide any.
-    private func storedDelivery() throws -> [StoredDelivery] {
+    private func loadConfirmations() throws -> [StoredDelivery] {
         let ticket: Ticket = store.identity.certificate.ticket
         guard !ticket.isCentral else { return [] }
-        let site = Set(
+        let siteNodes = Set(
             try store.certificates.latest().filter { $0.ticket.site == ticket.site }.map(\.node))
         let confirmed: [LogName: UInt64] =
             store.attempt("load the centre's confirmations", store.deliveries.all) ?? [:]
-        let now: UInt64 = store.milliseconds
-        let logs = try store.logs.userLogs { site.contains($0) }
+        let now: UInt64 = store.nowMs
+        let logs = try store.logs.userLogs { siteNodes.contains($0) }
         // A log is "spent" if the store no longer has it.
         store.attempt("delete the confirmations of spent logs") {
             try store.deliveries.remove(Set(confirmed.keys).subtracting(logs.map(\.log)))

@@ -21,16 +21,19 @@ package struct StoreRequestHandler {
     /// - Returns: the response for the engine, if it expects one.
     package func respond(to request: StoreRequest) -> Input? {
         switch request {
-        case .compare(let link, var session, let turn):
-            let result: SyncTurnResult = compare(&session, turn)
-            return .compared(link, session, result)
+        case .computeSync(let link, var session, let peerMessage):
+            let result: SyncStepResult = computeSync(&session, peerMessage)
+            return .syncComputed(link, session, result)
         case .readStream(let link, let stream):
-            let chunk = store.attempt("read commits for a peer") { try store.streams.next(stream) }
-            return .chunk(link, chunk?.messages ?? [], rest: chunk?.rest)
-        case .saveCertificate(let link, let bytes): return .certificate(link, save(bytes))
+            let page = store.attempt("read commits for a peer") { try store.streams.next(stream) }
+            return .streamRead(link, page?.messages ?? [], rest: page?.rest)
+        case .saveCertificate(let link, let bytes):
+            return .certificateVerified(link, saveCertificate(bytes))
         case .findCertificates(let link, let node):
-            let found = store.attempt("read a certificate") { try store.certificates.all(of: node) }
-            return .certificatesFound(link, found?.map(\.encoded) ?? [])
+            let certificates = store.attempt("read a certificate") {
+                try store.certificates.all(of: node)
+            }
+            return .certificatesFound(link, certificates?.map(\.encoded) ?? [])
         case .verifyRevocation(let link, let bytes):
             return .revocationVerified(link, isValid: revoke(bytes))
         case .escrowKey(let link, let node, let key):
@@ -46,11 +49,11 @@ package struct StoreRequestHandler {
             return .escrowedKeyFound(link, key ?? nil)
         case .findCommit(let link, let log, let sequence):
             // Sequence number 0 asks for the log's last commit.
-            let run = store.attempt("read a log's position") {
+            let range = store.attempt("read a log's position") {
                 try sequence == 0
                     ? store.logs.end(of: log) : store.logs.storedRange(sequence, of: log)
             }
-            return .commitFound(link, log, run ?? nil)
+            return .commitFound(link, log, range ?? nil)
         case .countRecords:
             return store.attempt("count the records", recordCounts).map(Input.storeCounted)
         case .saveAddress(let node, let address):
@@ -59,8 +62,8 @@ package struct StoreRequestHandler {
             store.attempt("save a peer's departure") {
                 try store.peers.recordDeparture(of: node, message: message)
             }
-        case .endRightsRelease(let node): writer.restoreRights(of: node)
-        case .rewriteUnproven(let sites): writer.rewriteUnproven(exceptOf: sites)
+        case .restoreRights(let node): writer.restoreRights(of: node)
+        case .rewriteUnsigned(let sites): writer.rewriteUnsigned(exceptOf: sites)
         case .saveReports(let reports, let delivered):
             store.attempt("save the peers' reports") {
                 if !reports.isEmpty { try store.peers.save(reports: reports) }
@@ -73,13 +76,15 @@ package struct StoreRequestHandler {
     }
 
     /// Computes the reply to a peer's anti-entropy message, or for nil the opening of a round.
-    private func compare(_ session: inout SyncSession, _ turn: SyncTurn?) -> SyncTurnResult {
-        let result: SyncTurnResult? = store.attempt("compare digests with a peer") {
+    private func computeSync(_ session: inout SyncSession, _ peerMessage: SyncMessage?)
+        -> SyncStepResult
+    {
+        let result: SyncStepResult? = store.attempt("compare digests with a peer") {
             do {
-                if let turn {
-                    var outcome: SyncSession.Outcome = try store.answer(turn, in: &session)
+                if let peerMessage {
+                    var outcome: SyncSession.Outcome = try store.answer(peerMessage, in: &session)
                     // A restored server may decrement bounded counters only once it has caught up.
-                    outcome.counters = try store.rights.compare(outcome.scopes, of: session)
+                    outcome.counters = try store.rights.compare(outcome.scopeAgreement, of: session)
                     return .outcome(outcome)
                 }
                 var outcome = SyncSession.Outcome()
@@ -91,7 +96,7 @@ package struct StoreRequestHandler {
     }
 
     /// - Returns: nil if the certificate is invalid, or could not be saved.
-    private func save(_ bytes: [UInt8]) -> Certificate? {
+    private func saveCertificate(_ bytes: [UInt8]) -> Certificate? {
         // The engine counts an invalid certificate against the peer that sent it.
         guard let certificate = try? Certificate(decoding: bytes, root: store.identity.root) else {
             return nil

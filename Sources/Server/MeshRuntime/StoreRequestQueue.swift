@@ -167,7 +167,7 @@ final class StoreRequestQueue: Sendable {
                 store.attempt("store a peer's commits", result.get)
                 ?? ingests.map { _ in .unavailable }
             for (ingest, outcome) in zip(ingests, outcomes) {
-                state.withLock { $0.plan.note(outcome, of: ingest.incoming.message) }
+                state.withLock { $0.plan.correct(outcome, of: ingest.incoming.message) }
                 scheduler.post(.ingested(ingest.link, ingest.incoming, outcome))
             }
             let isBusy: Bool = state.withLock { state in

@@ -14,7 +14,7 @@ struct VerificationPlan {
     /// Returns the sequence number after which the message's commits are worth verifying.
     mutating func start(of message: CommitsMessage) -> UInt64 {
         // A message that only supplies individual commits is verified in full.
-        guard message.isRun else { return 0 }
+        guard message.advancesLog else { return 0 }
         let frontier: UInt64 = frontiers[message.log] ?? message.after
         // After a gap the store keeps only the message's last header, so verify only that.
         guard message.after <= frontier else { return message.through - 1 }
@@ -23,7 +23,7 @@ struct VerificationPlan {
     }
 
     /// Corrects the prediction by the store's result.
-    mutating func note(_ outcome: IngestOutcome, of message: CommitsMessage) {
+    mutating func correct(_ outcome: IngestOutcome, of message: CommitsMessage) {
         if outcome.refusal != nil {
             frontiers[message.log] = nil
         } else if outcome.frontier < message.through {

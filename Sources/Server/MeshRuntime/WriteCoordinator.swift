@@ -39,7 +39,7 @@ package final class WriteCoordinator: Sendable {
     package func write(_ request: WriteRequest, within wait: Duration, reply: @escaping Reply) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
         writer.write(request) { [self] result in
-            handleResult(request, result, deadline: deadline, maySeek: true, reply: reply)
+            handleResult(request, result, deadline: deadline, maySeekRights: true, reply: reply)
         }
     }
 
@@ -65,8 +65,8 @@ package final class WriteCoordinator: Sendable {
         acknowledgements.withLock { $0.remove(number) }?(status)
     }
 
-    func rightsSearchEnded(_ number: UInt64, hasRights: Bool) {
-        rightsSearches.withLock { $0.remove(number) }?(hasRights)
+    func rightsSearchEnded(_ number: UInt64, mayHaveRights: Bool) {
+        rightsSearches.withLock { $0.remove(number) }?(mayHaveRights)
     }
 
     func fenceRoundEnded(_ number: UInt64, isComplete: Bool) {
@@ -87,20 +87,21 @@ package final class WriteCoordinator: Sendable {
     /// retries once even after a failed search, to learn whether the counter itself is too low.
     private func handleResult(
         _ request: WriteRequest, _ result: Result<[Receipt], StoreError>, deadline: Instant,
-        maySeek: Bool, reply: @escaping Reply
+        maySeekRights: Bool, reply: @escaping Reply
     ) {
         guard case .failure(let error) = result else { return reply(result) }
         // `.floor` means that a decrement exceeds this server's rights.
-        guard case .floor(let shortage) = error, !shortage.isSoldOut, maySeek,
+        guard case .floor(let shortage) = error, !shortage.isValueTooLow, maySeekRights,
             scheduler.now < deadline
         else { return refuse(request, with: error, deadline: deadline, reply: reply) }
         countWaiting(request, by: 1)
-        seekRights(shortage, deadline: deadline) { [self] hasRights in
+        seekRights(shortage, deadline: deadline) { [self] mayHaveRights in
             scheduler.runStoreWork(mayBlock: false) {
                 self.writer.write(request) { result in
                     self.countWaiting(request, by: -1)
                     self.handleResult(
-                        request, result, deadline: deadline, maySeek: hasRights, reply: reply)
+                        request, result, deadline: deadline, maySeekRights: mayHaveRights,
+                        reply: reply)
                 }
             }
         }
@@ -121,8 +122,8 @@ package final class WriteCoordinator: Sendable {
         // The shortage is uncertain while this server is catching up on the counter's records. It
         // may also be about to inherit rights, once a removed neighbour's last decrements arrive.
         if case .floor(let shortage) = error.cause,
-            store.rights.directory.isCatchingUp(on: shortage.lacking.scope)
-                || (store.rights.directory.isAwaitingLastSales && !shortage.isSoldOut)
+            store.rights.directory.isCatchingUp(on: shortage.missingRights.scope)
+                || (store.rights.directory.awaitsFormerServers && !shortage.isValueTooLow)
         {
             return reply(.failure(.outcomeUnknown(.rightsUnconfirmed)))
         }
@@ -168,9 +169,10 @@ package final class WriteCoordinator: Sendable {
             return reply(false)
         }
         let waiting = RightsSearch.WaitingWrite(
-            number: number, shortage.lacking, holders: shortage.holders, further: shortage.further,
+            number: number, shortage.missingRights, holders: shortage.holders,
+            laterNeeds: shortage.laterNeeds,
             until: deadline)
-        if !scheduler.post(.seekRights(waiting)) { rightsSearchEnded(number, hasRights: false) }
+        if !scheduler.post(.seekRights(waiting)) { rightsSearchEnded(number, mayHaveRights: false) }
     }
 }
 

@@ -15,14 +15,14 @@ internal import MeshSQL
 struct IndexWriter {
     /// The key of one statistics counter: a position in `IndexTables.allFields`, and the kind of
     /// JSON value found in that field (a `Cell.Shape`, such as null or list).
-    private struct Tally: Hashable {
+    private struct StatisticKey: Hashable {
         let field: UInt8
         let shape: UInt8
     }
 
     private let tables: IndexTables
     private let db: Database
-    private var changes: [Tally: Int] = [:]
+    private var countDeltas: [StatisticKey: Int] = [:]
 
     init(_ tables: IndexTables, _ db: Database) {
         self.tables = tables
@@ -51,13 +51,13 @@ struct IndexWriter {
     }
 
     func finish() throws {
-        for (tally, change) in changes where change != 0 {
+        for (statistic, delta) in countDeltas where delta != 0 {
             try run(
                 """
                 INSERT INTO \(tables.shapes) VALUES(?, ?, ?)
                 ON CONFLICT DO UPDATE SET count = count + excluded.count
                 """,
-                [.int(Int64(tally.field)), .int(Int64(tally.shape)), .int(Int64(change))])
+                [.int(Int64(statistic.field)), .int(Int64(statistic.shape)), .int(Int64(delta))])
         }
     }
 
@@ -70,7 +70,7 @@ struct IndexWriter {
             // `counted` lists the (field, shape) pairs that the row added to the statistics.
             var counted = row.counted[...]
             while let field = counted.popFirst(), let shape = counted.popFirst() {
-                changes[Tally(field: field, shape: shape), default: 0] -= 1
+                countDeltas[StatisticKey(field: field, shape: shape), default: 0] -= 1
             }
             try run("DELETE FROM \(tables.rows) WHERE id = ?", id)
             for table in [tables.members] + tables.extractor.lists.indices.map(tables.elements) {
@@ -83,13 +83,14 @@ struct IndexWriter {
     }
 
     private mutating func add(_ extract: ExtractedFields, _ rowKey: [SQLValue]) throws {
-        let tallies = Self.tallies(of: extract, tables.extractor)
-        for tally in tallies { changes[tally, default: 0] += 1 }
-        let counted: [UInt8] = tallies.flatMap { [$0.field, $0.shape] }
-        let last: SQLValue = counted.isEmpty ? .null : .bytes(counted)
-        try insert(tables.rows, [.null] + rowKey + extract.fields.flatMap(Self.columns) + [last])
+        let countedKeys = Self.statisticKeys(of: extract, tables.extractor)
+        for statistic in countedKeys { countDeltas[statistic, default: 0] += 1 }
+        let counted: [UInt8] = countedKeys.flatMap { [$0.field, $0.shape] }
+        let countedColumn: SQLValue = counted.isEmpty ? .null : .bytes(counted)
+        try insert(
+            tables.rows, [.null] + rowKey + extract.fields.flatMap(Self.columns) + [countedColumn])
         let id = SQLValue.int(db.lastInsertedRowID)
-        for (field, cell) in extract.members {
+        for (field, cell) in extract.implicitListValues {
             try insert(tables.members, [id, .int(Int64(field))] + Self.columns(cell))
         }
         for (list, elements) in extract.elements.enumerated() {
@@ -106,24 +107,27 @@ struct IndexWriter {
             [id] + texts.map { SQLValue.text($0) })
     }
 
-    private static func tallies(of extract: ExtractedFields, _ extractor: FieldExtractor) -> Set<
-        Tally
-    > {
-        var tallies: Set<Tally> = []
+    private static func statisticKeys(of extract: ExtractedFields, _ extractor: FieldExtractor)
+        -> Set<
+            StatisticKey
+        >
+    {
+        var countedKeys: Set<StatisticKey> = []
         func count(_ cell: Cell, _ field: Int) {
             guard cell.shape.isCounted else { return }
-            tallies.insert(Tally(field: UInt8(clamping: field), shape: cell.shape.rawValue))
+            countedKeys.insert(
+                StatisticKey(field: UInt8(clamping: field), shape: cell.shape.rawValue))
         }
         for (field, cell) in extract.fields.enumerated() { count(cell, field) }
-        for (field, cell) in extract.members { count(cell, field) }
-        var first = extract.fields.count
+        for (field, cell) in extract.implicitListValues { count(cell, field) }
+        var firstField = extract.fields.count
         for (list, elements) in zip(extractor.lists, extract.elements) {
             for cells in elements {
-                for (field, cell) in cells.enumerated() { count(cell, first + field) }
+                for (field, cell) in cells.enumerated() { count(cell, firstField + field) }
             }
-            first += list.fields.count
+            firstField += list.fields.count
         }
-        return tallies
+        return countedKeys
     }
 
     private static func columns(_ cell: Cell) -> [SQLValue] {
@@ -131,8 +135,8 @@ struct IndexWriter {
     }
 
     private func insert(_ table: String, _ values: [SQLValue]) throws {
-        let others = String(repeating: ",?", count: values.count - 1)
-        try run("INSERT INTO \(table) VALUES(?\(others))", values)
+        let morePlaceholders = String(repeating: ",?", count: values.count - 1)
+        try run("INSERT INTO \(table) VALUES(?\(morePlaceholders))", values)
     }
 
     private func run(_ sql: String, _ values: [SQLValue]) throws {

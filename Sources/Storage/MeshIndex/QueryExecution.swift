@@ -39,7 +39,7 @@ extension FieldIndex {
             }.value
         } catch let error as SQLError where error.primaryCode == SQLITE_FULL {
             throw QueryError(
-                "the scan needs more than \(Shortlist.bytesMax >> 20) MiB; lower the limit, or index its fields"
+                "the scan needs more than \(PageCandidates.bytesMax >> 20) MiB; lower the limit, or index its fields"
             )
         }
     }

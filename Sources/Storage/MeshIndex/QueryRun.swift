@@ -42,7 +42,7 @@ package struct ResultPage: Sendable {
 /// Finds a query's matches in the SQLite index, and then loads those records from the store. In the
 /// SQL, `d` is a row of the queried namespace, `s` one of a joined namespace, and `x` a match.
 struct QueryRun {
-    private typealias Address = (name: KeyName, entry: Int)
+    private typealias RecordLocation = (name: KeyName, entry: Int)
 
     /// The most joined records that are shown with one record.
     private static let joinedMax = 50
@@ -54,23 +54,25 @@ struct QueryRun {
     private let db: Database
     private let store: StoreReader
     private var query: Query { sql.query }
-    private var tables: IndexTables { sql.own.tables }
+    private var tables: IndexTables { sql.primary.tables }
 
     init(
         _ query: Query, _ tables: IndexTables, joined: IndexTables?, db: Database,
         store: StoreReader
     ) throws {
         (self.db, self.store) = (db, store)
-        let own = ConditionSQL(
+        let primary = ConditionSQL(
             tables: tables, statistics: try tables.statistics(of: query.namespace, db), row: "d")
-        var (other, warnings): (ConditionSQL?, _) = (nil, own.statistics.warnings(for: query.uses))
+        var (joinedSide, warnings): (ConditionSQL?, _) = (
+            nil, primary.statistics.warnings(for: query.uses)
+        )
         if let join = query.join, let joined {
             let statistics = try joined.statistics(of: join.namespace, db)
-            other = ConditionSQL(tables: joined, statistics: statistics, row: "s")
+            joinedSide = ConditionSQL(tables: joined, statistics: statistics, row: "s")
             warnings += statistics.warnings(for: join.condition.uses)
         }
         self.warnings = warnings
-        sql = try QuerySQL(query, own: own, joined: other)
+        sql = try QuerySQL(query, primary: primary, joined: joinedSide)
     }
 
     func execute(_ meter: StepMeter) throws -> ResultPage {
@@ -78,19 +80,19 @@ struct QueryRun {
         let search = try PageSearch(sql, db: db, meter: meter)
         let rows: [IndexRow]
         if query.wantsTotal || !query.facets.isEmpty || query.join != nil {
-            result.total = try collect()
-            result.facets = try query.facets.map { ($0, try counts(of: $0)) }
+            result.total = try storeMatches()
+            result.facets = try query.facets.map { ($0, try facetCounts(of: $0)) }
             rows = try search.rows(
                 from: "FROM temp.hit x CROSS JOIN \(tables.rows) d WHERE d.id = x.id")
         } else {
             (rows, result.indexUse) = try search.run()
         }
-        let taken: Int = try load(rows.prefix(query.limit), into: &result)
+        let rowsUsed: Int = try load(rows.prefix(query.limit), into: &result)
         result.steps = meter.steps
-        guard rows.count > taken else { return result }
-        let byOffset = PageToken(after: query.page.cursor, offset: query.page.offset + taken)
+        guard rows.count > rowsUsed else { return result }
+        let byOffset = PageToken(after: query.page.cursor, offset: query.page.offset + rowsUsed)
         result.nextByOffset = byOffset
-        result.next = token(after: rows[taken - 1]) ?? byOffset
+        result.next = token(after: rows[rowsUsed - 1]) ?? byOffset
         return result
     }
 
@@ -104,7 +106,7 @@ struct QueryRun {
     }
 
     /// Stores the matches in a temporary table for counting and sorting, and returns their number.
-    private func collect() throws -> Int {
+    private func storeMatches() throws -> Int {
         if try db.integer("SELECT 1 FROM temp.sqlite_master WHERE name = 'hit'") == 0 {
             // Without statistics, SQLite assumes a million matches. It then reads all records into
             // a Bloom filter before each join with them.
@@ -117,23 +119,23 @@ struct QueryRun {
         }
         try db.run("DELETE FROM temp.hit")
         var bind = Bindings()
-        let (matches, rank) = (sql.matches(bind: &bind), sql.isRanked ? "x.rank" : "0")
+        let (fromClause, rank) = (sql.matches(bind: &bind), sql.isRanked ? "x.rank" : "0")
         try db.run(
-            "INSERT OR IGNORE INTO temp.hit SELECT d.id, \(rank) \(matches)", list: bind.values)
+            "INSERT OR IGNORE INTO temp.hit SELECT d.id, \(rank) \(fromClause)", list: bind.values)
         return db.changesCount
     }
 
     /// Counts a facet's values. `CROSS JOIN` keeps SQLite from reading the field's whole index.
-    private func counts(of path: FieldPath) throws -> [(value: Scalar, count: Int)] {
+    private func facetCounts(of path: FieldPath) throws -> [(value: Scalar, count: Int)] {
         guard let column = tables.column(of: path, in: "v") else { return [] }
-        let table = tables.list(path.list).map { "\(tables.elements($0)) v ON v.doc" }
+        let elementJoin = tables.list(path.list).map { "\(tables.elements($0)) v ON v.doc" }
         var values = """
             SELECT hit.id, \(column.value) AS value
-            FROM temp.hit CROSS JOIN \(table ?? "\(tables.rows) v ON v.id") = hit.id
+            FROM temp.hit CROSS JOIN \(elementJoin ?? "\(tables.rows) v ON v.id") = hit.id
             """
-        var count = table == nil ? "count(*)" : "count(DISTINCT id)"
+        var count = elementJoin == nil ? "count(*)" : "count(DISTINCT id)"
         // Where a record has a list in a plain field, count the list's items (`m.f`) too.
-        if table == nil, let number = column.number, sql.own.statistics[path, .list] > 0 {
+        if elementJoin == nil, let number = column.number, sql.primary.statistics[path, .list] > 0 {
             values += """
                  UNION ALL SELECT hit.id, m.f FROM temp.hit CROSS JOIN \(tables.members) m
                 ON m.doc = hit.id AND +m.field = \(number)
@@ -141,7 +143,7 @@ struct QueryRun {
             count = "count(DISTINCT id)"
         }
         // Booleans equal 0 and 1, but have another storage class.
-        let type = sql.own.statistics[path, .boolean] > 0 ? ", typeof(value)" : ""
+        let type = sql.primary.statistics[path, .boolean] > 0 ? ", typeof(value)" : ""
         let statement = """
             SELECT value, \(count) FROM (\(values)) WHERE value IS NOT NULL
             GROUP BY value COLLATE BINARY\(type) ORDER BY 2 DESC, 1 LIMIT \(Query.facetValuesMax)
@@ -153,43 +155,46 @@ struct QueryRun {
     ///
     /// - Returns: how many of the rows fit into the page.
     private func load(_ rows: ArraySlice<IndexRow>, into result: inout ResultPage) throws -> Int {
-        let groups = Array(zip(try addresses(of: rows, in: query.namespace), try joined(to: rows)))
+        let groups = Array(zip(try locations(of: rows, in: query.namespace), try joined(to: rows)))
         var names: [KeyName] = []
-        for case (let own?, let others) in groups { names += [own.name] + others.map(\.name) }
+        for case (let primary?, let joinedLocations) in groups {
+            names += [primary.name] + joinedLocations.map(\.name)
+        }
         var batch = KeyBatch(names, in: store)
-        func hit(at address: Address) throws -> ResultPage.Hit? {
+        func hit(at location: RecordLocation) throws -> ResultPage.Hit? {
             guard let state: KeyState = try batch.next(),
-                let version = state.listed.dropFirst(max(address.entry, 0)).first
+                let version = state.listed.dropFirst(max(location.entry, 0)).first
             else { return nil }
             return .init(
-                scope: address.name.scope, state: state, version: version, entry: address.entry)
+                scope: location.name.scope, state: state, version: version, entry: location.entry)
         }
-        var (bytes, taken) = (0, 0)
-        for (own, others) in groups where bytes <= Self.bytesMax {
-            taken += 1
-            result.joinedKeys.formUnion(others.map { "\($0.name.key)" })
-            guard let own else { continue }
-            let (found, joined) = (try hit(at: own), try others.compactMap(hit))
-            guard let found else { continue }
-            bytes += joined.reduce(found.version.record.body.count) {
+        var (bytes, rowsUsed) = (0, 0)
+        for (primary, joinedLocations) in groups where bytes <= Self.bytesMax {
+            rowsUsed += 1
+            result.joinedKeys.formUnion(joinedLocations.map { "\($0.name.key)" })
+            guard let primary else { continue }
+            let (primaryHit, joined) = (try hit(at: primary), try joinedLocations.compactMap(hit))
+            guard let primaryHit else { continue }
+            bytes += joined.reduce(primaryHit.version.record.body.count) {
                 $0 + $1.version.record.body.count
             }
-            result.hits.append((found, joined))
+            result.hits.append((primaryHit, joined))
         }
-        return taken
+        return rowsUsed
     }
 
-    private func joined(to rows: ArraySlice<IndexRow>) throws -> [[Address]] {
+    private func joined(to rows: ArraySlice<IndexRow>) throws -> [[RecordLocation]] {
         guard let namespace = query.join?.namespace else { return rows.map { _ in [] } }
         var bind = Bindings()
         let statement: String = sql.joinedRecords(bind: &bind) + " LIMIT \(Self.joinedMax)"
         return try rows.map { row in
-            let found = try db.rows(statement, list: bind.values + [row[0]]) { $0.indexRow }
-            return try addresses(of: found[...], in: namespace).compactMap { $0 }
+            let joinedRows = try db.rows(statement, list: bind.values + [row[0]]) { $0.indexRow }
+            return try locations(of: joinedRows[...], in: namespace).compactMap { $0 }
         }
     }
 
-    private func addresses(of rows: ArraySlice<IndexRow>, in namespace: String) throws -> [Address?]
+    private func locations(of rows: ArraySlice<IndexRow>, in namespace: String) throws
+        -> [RecordLocation?]
     {
         let policy = try store.policies.current(of: namespace)
         return try rows.map { row in

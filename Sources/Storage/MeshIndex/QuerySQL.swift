@@ -6,16 +6,16 @@ internal import MeshQuery
 /// of one of its lists, and `s` a joined record.
 struct QuerySQL {
     let query: Query
-    let own: ConditionSQL
+    let primary: ConditionSQL
     private let other: ConditionSQL?
     private let search: TextSearch?
     private var condition: Condition
     /// If the join's key comes from a list element, the condition that the same element must meet.
     private var element = Condition.matchAll
 
-    init(_ query: Query, own: ConditionSQL, joined: ConditionSQL?) throws {
-        (self.query, self.own, other, condition) = (query, own, joined, query.condition)
-        search = try query.text.map { try TextSearch($0, own.tables.definition.tokenizer) }
+    init(_ query: Query, primary: ConditionSQL, joined: ConditionSQL?) throws {
+        (self.query, self.primary, other, condition) = (query, primary, joined, query.condition)
+        search = try query.text.map { try TextSearch($0, primary.tables.definition.tokenizer) }
         guard let list = query.join?.key.path.list else { return }
         var parts = if case .all(let all) = condition { all } else { [condition] }
         for (index, part) in parts.enumerated() {
@@ -31,12 +31,12 @@ struct QuerySQL {
 
     /// `FROM … WHERE …`. With a join, a record appears once for each record that is joined to it.
     func matches(bind: inout Bindings) -> String {
-        var (sources, terms) = (["\(own.tables.rows) d"], [own.sql(condition, bind: &bind)])
+        var (sources, terms) = (["\(primary.tables.rows) d"], [primary.sql(condition, bind: &bind)])
         if let search {
-            sources.append("\(own.tables.texts) x ON x.rowid = d.id")
+            sources.append("\(primary.tables.texts) x ON x.rowid = d.id")
             terms += self.terms(of: search, bind: &bind)
         }
-        if case .one(let site) = query.sites, own.tables.isPerSite {
+        if case .one(let site) = query.sites, primary.tables.isPerSite {
             terms.append("d.site = \(bind.add(.text(site)))")
         }
         addJoin(to: &sources, terms: &terms, bind: &bind)
@@ -46,7 +46,7 @@ struct QuerySQL {
 
     /// Selects the records that are joined to the row whose id is the last argument.
     func joinedRecords(bind: inout Bindings) -> String {
-        var (sources, terms) = (["\(own.tables.rows) d"], [String]())
+        var (sources, terms) = (["\(primary.tables.rows) d"], [String]())
         addJoin(to: &sources, terms: &terms, bind: &bind)
         terms.append("d.id = ?\(bind.values.count + 1)")
         return """
@@ -58,11 +58,11 @@ struct QuerySQL {
     private func terms(of search: TextSearch, bind: inout Bindings) -> [String] {
         var terms = search.fragments.map { fragment in
             let placeholder = bind.add(.text(fragment))
-            let tests = own.tables.textColumns.map { "instr(x.\($0), \(placeholder))" }
+            let tests = primary.tables.textColumns.map { "instr(x.\($0), \(placeholder))" }
             return "(\(tests.joined(separator: " OR ")))"
         }
         if let expression = search.expression {
-            terms.append("\(own.tables.texts) MATCH \(bind.add(.text(expression)))")
+            terms.append("\(primary.tables.texts) MATCH \(bind.add(.text(expression)))")
         }
         return terms.isEmpty ? ["0"] : terms
     }
@@ -71,19 +71,19 @@ struct QuerySQL {
     private func addJoin(to sources: inout [String], terms: inout [String], bind: inout Bindings) {
         guard let join = query.join, let other else { return }
         let path = join.key.path
-        if let list = own.tables.list(path.list) {
-            sources.append("\(own.tables.elements(list)) e ON e.doc = d.id")
-            terms.append(own.sql(element, list: path.list, bind: &bind))
+        if let list = primary.tables.list(path.list) {
+            sources.append("\(primary.tables.elements(list)) e ON e.doc = d.id")
+            terms.append(primary.sql(element, list: path.list, bind: &bind))
         }
-        let column = own.tables.column(of: path, in: path.list == nil ? "d" : "e")
+        let column = primary.tables.column(of: path, in: path.list == nil ? "d" : "e")
         var key = "CAST(\(column?.value ?? "NULL") AS TEXT)"
-        if !join.key.head.isEmpty { key = "\(bind.add(.text(join.key.head))) || \(key)" }
-        if !join.key.tail.isEmpty { key = "\(key) || \(bind.add(.text(join.key.tail)))" }
+        if !join.key.prefix.isEmpty { key = "\(bind.add(.text(join.key.prefix))) || \(key)" }
+        if !join.key.suffix.isEmpty { key = "\(key) || \(bind.add(.text(join.key.suffix)))" }
         sources.append("\(other.tables.rows) s ON s.key = \(key)")
         if other.tables.isPerSite {
             switch query.sites {
             case .one(let site): terms.append("s.site = \(bind.add(.text(site)))")
-            case .all: if own.tables.isPerSite { terms.append("s.site = d.site") }
+            case .all: if primary.tables.isPerSite { terms.append("s.site = d.site") }
             }
         }
         terms.append(other.sql(join.condition, bind: &bind))

@@ -68,10 +68,10 @@ package struct PostgresBackend: StorageBackend {
     package func open(
         _ request: StorageRequest, notify: (StorageEvent) -> Void
     ) throws -> any NodeStorage {
-        let cipher = NoteCipher(nodeKey: request.identity.nodeKey, warn: warn)
+        let cipher = LocalStateCipher(nodeKey: request.identity.nodeKey, warn: warn)
         let shared = try PostgresFailure.translating {
             try Transaction.run(.read, on: ConnectionPool(settings, size: 1)) {
-                try cipher.read(.identity, limit: StoreLimits.notesPerPrefix, in: $0)
+                try cipher.read(.identity, limit: StoreLimits.localRowsPerPrefix, in: $0)
             }
         }
         let identity = try SharedIdentity.adopt(shared, into: request.directory)
@@ -81,7 +81,7 @@ package struct PostgresBackend: StorageBackend {
             // Every start begins a new writer generation. Continuing the last one needs proof that
             // no write was lost, and state on this host cannot prove that of a remote database.
             let store = try Store(
-                records: records, notes: PostgresNotes(records.lease, cipher: cipher),
+                records: records, localState: PostgresLocalState(records.lease, cipher: cipher),
                 identity: identity, lock: request.lock, cipher: request.cipher,
                 wallMilliseconds: request.wallMilliseconds)
             identifyCopy(of: store)
@@ -123,7 +123,7 @@ private final class PostgresStorage: NodeStorage {
     }
 
     let store: Store
-    let journal: any RecoveryStatus = NeverRebuilt()
+    let recoveryStatus: any RecoveryStatus = NeverRebuilt()
     private let records: PostgresRecords
     private let directory: DataDirectory
     private let isIdentityUnsaved = Mutex(false)
@@ -144,7 +144,7 @@ private final class PostgresStorage: NodeStorage {
     func identityChanged() {
         isIdentityUnsaved.withLock { isUnsaved in
             do {
-                try store.reader.notes.put(.identity, SharedIdentity.notes(of: directory))
+                try store.reader.localState.put(.identity, SharedIdentity.notes(of: directory))
                 isUnsaved = false
             } catch { isUnsaved = true }
         }

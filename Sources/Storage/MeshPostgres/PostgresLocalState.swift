@@ -9,17 +9,17 @@ internal import Synchronization
 ///
 /// It includes other servers' encryption keys and the mesh secret, so every value is encrypted
 /// with a key derived from the node key, which the database never sees.
-final class PostgresNotes: NoteStore {
+final class PostgresLocalState: LocalStateStore {
     typealias Note = (name: [UInt8], value: [UInt8])
 
     private let lease: Lease
-    private let cipher: NoteCipher
+    private let cipher: LocalStateCipher
     /// Rows that are known to exist. This saves a write for every known node at startup.
-    private let existing = Mutex<[NoteKind: Set<[UInt8]>]>([:])
+    private let existing = Mutex<[LocalStateKind: Set<[UInt8]>]>([:])
 
-    init(_ lease: Lease, cipher: NoteCipher) { (self.lease, self.cipher) = (lease, cipher) }
+    init(_ lease: Lease, cipher: LocalStateCipher) { (self.lease, self.cipher) = (lease, cipher) }
 
-    func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+    func put(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]?) throws {
         if let value { return try put(kind, [(name, value)]) }
         existing.withLock { _ = $0[kind]?.remove(name) }
         try lease.write {
@@ -31,23 +31,24 @@ final class PostgresNotes: NoteStore {
         }
     }
 
-    func put(_ kind: NoteKind, _ notes: [Note]) throws {
+    func put(_ kind: LocalStateKind, _ notes: [Note]) throws {
         try insert(kind, notes, onConflict: "UPDATE SET value = excluded.value")
     }
 
-    func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+    func putIfAbsent(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]) throws {
         if existing.withLock({ $0[kind]?.contains(name) }) == true { return }
         try insert(kind, [(name, value)], onConflict: "NOTHING")
         cacheExisting([name], of: kind)
     }
 
-    func update(_ kind: NoteKind, removing names: [[UInt8]], putting notes: [Note]) throws {
+    func update(_ kind: LocalStateKind, removing names: [[UInt8]], putting notes: [Note]) throws {
         existing.withLock { $0[kind]?.subtract(names) }
         try insert(kind, notes, onConflict: "UPDATE SET value = excluded.value", removing: names)
     }
 
     private func insert(
-        _ kind: NoteKind, _ notes: [Note], onConflict action: SQL, removing names: [[UInt8]] = []
+        _ kind: LocalStateKind, _ notes: [Note], onConflict action: SQL,
+        removing names: [[UInt8]] = []
     ) throws {
         let latest = Dictionary(notes.map { ($0.name, $0.value) }) { $1 }
         let values = latest.map { cipher.encrypt(($0.key, $0.value), of: kind) }
@@ -68,20 +69,20 @@ final class PostgresNotes: NoteStore {
         }
     }
 
-    func all(_ kind: NoteKind) throws -> [Note] {
+    func all(_ kind: LocalStateKind) throws -> [Note] {
         let notes = try lease.read { try cipher.read(kind, limit: .max, in: $0) }
         if kind == .ticket { cacheExisting(notes.map(\.name), of: kind) }  // Join tickets
         return notes
     }
 
-    func all(_ kind: NoteKind, of prefix: [UInt8]) throws -> [Note] {
+    func all(_ kind: LocalStateKind, of prefix: [UInt8]) throws -> [Note] {
         try lease.read {
-            try cipher.read(kind, from: prefix, limit: StoreLimits.notesPerPrefix, in: $0)
+            try cipher.read(kind, from: prefix, limit: StoreLimits.localRowsPerPrefix, in: $0)
         }
         .filter { $0.name.starts(with: prefix) }
     }
 
-    func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [Note] {
+    func all(_ kind: LocalStateKind, named names: [[UInt8]]) throws -> [Note] {
         try lease.read { transaction in
             let rows: [Row] = try transaction.rows(
                 """
@@ -92,13 +93,13 @@ final class PostgresNotes: NoteStore {
         }
     }
 
-    func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [Note] {
+    func page(_ kind: LocalStateKind, from first: [UInt8], limit: Int) throws -> [Note] {
         try lease.read { try cipher.read(kind, from: first, limit: limit, in: $0) }
     }
 
-    private func cacheExisting(_ names: [[UInt8]], of kind: NoteKind) {
+    private func cacheExisting(_ names: [[UInt8]], of kind: LocalStateKind) {
         existing.withLock { existing in
-            if existing[kind]?.count ?? 0 >= StoreLimits.notesCached { existing[kind] = nil }
+            if existing[kind]?.count ?? 0 >= StoreLimits.localNamesCached { existing[kind] = nil }
             existing[kind, default: []].formUnion(names)
         }
     }
@@ -109,10 +110,10 @@ final class PostgresNotes: NoteStore {
 
 /// Encrypts rows. The plaintext starts with a hash of the kind and the name, which binds a value
 /// to its row.
-final class NoteCipher: Sendable {
+final class LocalStateCipher: Sendable {
     private let cipher: StorageCipher
     private let warn: @Sendable (String) -> Void
-    private let warnedKinds: Mutex<Set<NoteKind>> = Mutex([])
+    private let warnedKinds: Mutex<Set<LocalStateKind>> = Mutex([])
 
     /// - Parameter warn: Called once for each kind that has unreadable rows.
     init(nodeKey: SigningKey, warn: @escaping @Sendable (String) -> Void) {
@@ -120,18 +121,18 @@ final class NoteCipher: Sendable {
         cipher = StorageCipher(Blake2b.hash(Array("MESH1 notes".utf8) + nodeKey.seed.array).bytes)
     }
 
-    private static func label(_ kind: NoteKind, _ name: [UInt8]) -> [UInt8] {
+    private static func label(_ kind: LocalStateKind, _ name: [UInt8]) -> [UInt8] {
         Blake2b.hash(Array(kind.rawValue.utf8) + [0] + name).array
     }
 
-    func encrypt(_ note: PostgresNotes.Note, of kind: NoteKind) -> [UInt8] {
+    func encrypt(_ note: PostgresLocalState.Note, of kind: LocalStateKind) -> [UInt8] {
         cipher.encrypt(Self.label(kind, note.name) + note.value)
     }
 
     /// The readable rows of a kind, by name.
     func read(
-        _ kind: NoteKind, from first: [UInt8] = [], limit: Int, in transaction: Transaction
-    ) throws -> [PostgresNotes.Note] {
+        _ kind: LocalStateKind, from first: [UInt8] = [], limit: Int, in transaction: Transaction
+    ) throws -> [PostgresLocalState.Note] {
         let rows: [Row] = try transaction.rows(
             """
             SELECT name, value FROM holdfast.note WHERE store = \(transaction.store)
@@ -140,8 +141,8 @@ final class NoteCipher: Sendable {
         return decrypt(rows, of: kind)
     }
 
-    func decrypt(_ rows: [Row], of kind: NoteKind) -> [PostgresNotes.Note] {
-        let notes: [PostgresNotes.Note] = rows.compactMap { row in
+    func decrypt(_ rows: [Row], of kind: LocalStateKind) -> [PostgresLocalState.Note] {
+        let notes: [PostgresLocalState.Note] = rows.compactMap { row in
             let label = Self.label(kind, row.bytes(0))
             guard let plain = cipher.decrypt(row.bytes(1)), plain.starts(with: label) else {
                 return nil

@@ -15,11 +15,11 @@ enum SharedIdentity {
     private static let secretsName = Array("secrets".utf8)
     private static let leftName = Array("left".utf8)
 
-    static func notes(of directory: DataDirectory) throws -> [PostgresNotes.Note] {
+    static func notes(of directory: DataDirectory) throws -> [PostgresLocalState.Note] {
         let identity = try directory.identity()
         var secrets = WireWriter()
         for change in identity.secrets.changes { secrets.medium(change.encoded) }
-        let left: [PostgresNotes.Note] = directory.hasLeft ? [(leftName, [1])] : []
+        let left: [PostgresLocalState.Note] = directory.hasLeft ? [(leftName, [1])] : []
         return left + [
             (rootName, identity.root.bundle), (certificateName, identity.certificate.encoded),
             (secretsName, secrets.bytes),
@@ -31,13 +31,13 @@ enum SharedIdentity {
         try !transaction.rows(
             """
             SELECT 1 FROM holdfast.note WHERE store = \(transaction.store)
-            AND kind = \(NoteKind.identity.rawValue) AND name = \(leftName)
+            AND kind = \(LocalStateKind.identity.rawValue) AND name = \(leftName)
             """
         ).isEmpty
     }
 
     /// The root document in `notes`, if it is a valid one of this mesh.
-    static func root(in notes: [PostgresNotes.Note], of mesh: MeshID) -> RootDocument? {
+    static func root(in notes: [PostgresLocalState.Note], of mesh: MeshID) -> RootDocument? {
         notes.first { $0.name == rootName }.flatMap {
             try? RootDocument(bundle: $0.value, of: mesh)
         }
@@ -45,7 +45,7 @@ enum SharedIdentity {
 
     /// Updates the files with whatever is newer in `notes`, and returns the resulting identity.
     static func adopt(
-        _ notes: [PostgresNotes.Note], into directory: DataDirectory
+        _ notes: [PostgresLocalState.Note], into directory: DataDirectory
     ) throws -> DataDirectory.Identity {
         func value(_ name: [UInt8]) -> [UInt8] { notes.first { $0.name == name }?.value ?? [] }
         guard value(leftName).isEmpty else {

@@ -36,7 +36,7 @@ package enum StoreRemoval {
 
     /// Deletes in batches, so that no statement outlasts the connection's timeout.
     private static func delete(from table: String, in transaction: Transaction) throws -> Int {
-        let filter: SQL = table == "note" ? "AND kind <> \(NoteKind.identity.rawValue)" : ""
+        let filter: SQL = table == "note" ? "AND kind <> \(LocalStateKind.identity.rawValue)" : ""
         let cursor = RowCursor(
             """
             SELECT ctid::text FROM holdfast.\(identifier: table)

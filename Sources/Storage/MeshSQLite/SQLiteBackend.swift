@@ -31,17 +31,19 @@ package struct SQLiteBackend: StorageBackend {
         return try RecoveringStore.open(
             path: request.directory.database, identity: request.identity, cipher: request.cipher,
             host: host, notify: notify
-        ) { records, notes in
-            let copy: String = try request.directory.copyFingerprint()
+        ) { records, localState in
+            let fingerprint: String = try request.directory.copyFingerprint()
             let store = try Store(
-                records: records, notes: notes, identity: request.identity, lock: request.lock,
+                records: records, localState: localState, identity: request.identity,
+                lock: request.lock,
                 cipher: request.cipher, wallMilliseconds: request.wallMilliseconds,
-                markStore: request.markStore, suspension: request.writeRefusal)
+                watermarkStore: request.watermarkStore, suspension: request.writeRefusal)
             // A copied directory must not reuse serial numbers or overdraw bounded counters. The
             // fingerprint guards the numbers, but changes even with a `chown`. Counters use
             // `origin`, which changes only with a real copy, because they must then wait for peers.
-            store.identifyCopy(as: copy)
-            CopyNote(store.reader).identify(origin: origin.establish(), isFirstStart: isFirstStart)
+            store.identifyCopy(as: fingerprint)
+            CounterCatchUpMarker(store.reader).identifyDirectory(
+                origin: origin.establish(), isFirstStart: isFirstStart)
             return store
         }
     }
@@ -55,13 +57,14 @@ extension Store {
         cipher: StorageCipher? = nil,
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
-        machine: (any StartMarkStore)? = nil, memory: StoredStart? = nil
+        watermarkStore: (any WatermarkStore)? = nil, resumedState: StoredStart? = nil
     ) throws(StoreError) {
-        let trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        let trust = TrustDirectory(root: identity.root, ownCertificate: identity.certificate)
         try self.init(
             records: try SQLiteRecords(path: path, trust: trust, cipher: cipher),
-            notes: try SQLiteNotes(path: path + "-notes"), identity: identity, lock: lock,
+            localState: try SQLiteLocalState(path: path + "-notes"), identity: identity, lock: lock,
             cipher: cipher,
-            random: random, wallMilliseconds: wallMilliseconds, markStore: machine, memory: memory)
+            random: random, wallMilliseconds: wallMilliseconds, watermarkStore: watermarkStore,
+            resumedState: resumedState)
     }
 }

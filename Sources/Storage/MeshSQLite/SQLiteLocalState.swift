@@ -5,7 +5,7 @@ internal import MeshSQL
 package import MeshStore
 
 /// Stores a node's unreplicated key-value state in the table `note` of a separate SQLite file.
-package final class SQLiteNotes: NoteStore {
+package final class SQLiteLocalState: LocalStateStore {
     private let pool: DatabasePool
     /// Why a corrupt file could not be replaced.
     let replacementFailure: StoreError?
@@ -18,7 +18,7 @@ package final class SQLiteNotes: NoteStore {
         path: String, on disk: any DatabaseDisk, notify: (StorageEvent) -> Void = { _ in }
     ) throws(StoreError) {
         let opened: (pool: DatabasePool, failure: StoreError?)
-        do { opened = try NotesFile(path: path, disk: disk).open(notify: notify) } catch {
+        do { opened = try LocalStateFile(path: path, disk: disk).open(notify: notify) } catch {
             throw StoreError(translating: error)
         }
         pool = opened.pool
@@ -26,21 +26,21 @@ package final class SQLiteNotes: NoteStore {
     }
 
     init(readOnly path: String, on disk: any DatabaseDisk) throws {
-        pool = try NotesFile(path: path, disk: disk).openReadOnly()
+        pool = try LocalStateFile(path: path, disk: disk).openReadOnly()
         replacementFailure = nil
     }
 
-    package func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+    package func put(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]?) throws {
         guard let value else { return try update(kind, removing: [name], putting: []) }
         try put(kind, [(name, value)])
     }
 
-    package func put(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws {
+    package func put(_ kind: LocalStateKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws {
         try update(kind, removing: [], putting: notes)
     }
 
     package func update(
-        _ kind: NoteKind, removing names: [[UInt8]],
+        _ kind: LocalStateKind, removing names: [[UInt8]],
         putting notes: [(name: [UInt8], value: [UInt8])]
     ) throws {
         try withPool { pool in
@@ -59,7 +59,7 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    package func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+    package func putIfAbsent(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]) throws {
         try withPool { pool in
             try pool.write { db in
                 try db.run(
@@ -69,7 +69,7 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    package func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])] {
+    package func all(_ kind: LocalStateKind) throws -> [(name: [UInt8], value: [UInt8])] {
         try withPool { pool in
             try pool.read { db in
                 guard try db.tableExists("note") else { return [] }
@@ -82,7 +82,7 @@ package final class SQLiteNotes: NoteStore {
     }
 
     package func all(
-        _ kind: NoteKind, of prefix: [UInt8]
+        _ kind: LocalStateKind, of prefix: [UInt8]
     ) throws -> [(name: [UInt8], value: [UInt8])] {
         try withPool { pool in
             try pool.read { db in
@@ -92,13 +92,13 @@ package final class SQLiteNotes: NoteStore {
                     SELECT name, value FROM note WHERE kind = ?1 AND name >= ?2
                     AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4
                     """, .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
-                    .int(Int64(StoreLimits.notesPerPrefix))
+                    .int(Int64(StoreLimits.localRowsPerPrefix))
                 ) { ($0.bytes(0), $0.bytes(1)) }
             }
         }
     }
 
-    package func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [(
+    package func all(_ kind: LocalStateKind, named names: [[UInt8]]) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
         try withPool { pool in
@@ -116,7 +116,7 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    package func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [(
+    package func page(_ kind: LocalStateKind, from first: [UInt8], limit: Int) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
         try withPool { pool in

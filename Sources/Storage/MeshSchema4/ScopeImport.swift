@@ -78,7 +78,7 @@ struct ScopeImport {
                 }
         }
         return scope == NamespacePolicy.scope
-            ? records.compactMap(translation.signingPolicy) : records
+            ? records.compactMap(translation.withSignedPolicy) : records
     }
 
     private func mayWrite(_ dot: Dot) -> Bool {

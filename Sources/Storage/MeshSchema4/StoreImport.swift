@@ -22,9 +22,9 @@ struct StoreImport {
         let servers = try source.certificates() + [store.identity.certificate]
         let translation = Translation(servers: servers, keys: keys)
         for server in servers { try store.certificates.add(server) }
-        for kind in [NoteKind.address, .departure] {
+        for kind in [LocalStateKind.address, .departure] {
             for (node, value) in try source.hints(from: kind.rawValue) {
-                try store.notes.put(kind, node, value: value)
+                try store.localState.put(kind, node, value: value)
             }
         }
         // Copy the tokens first: if this server is among the revoked, it cannot write afterwards.

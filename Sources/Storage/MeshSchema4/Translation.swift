@@ -33,7 +33,7 @@ struct Translation {
         archives[node] ?? ArchiveIdentity(of: node, keys: keys)
     }
 
-    private func position(of old: Dot) -> Dot {
+    private func convertedDot(of old: Dot) -> Dot {
         let author = Author(
             node: archive(of: old.author.node).node,
             generation: WriterGeneration(random: old.author.generation.value))
@@ -47,28 +47,30 @@ struct Translation {
         merge: MergeKind
     ) -> CommitsMessage? {
         guard let last = records.last?.dot else { return nil }
-        let (end, key) = (position(of: last), archive(of: last.author.node).key)
+        let (end, key) = (convertedDot(of: last), archive(of: last.author.node).key)
         let opening = CommitHeader(
             scope: scope, author: end.author, first: 1, count: 1, previous: .zero,
             root: Blake2b.hash([]), policy: policy)
         let openingID = opening.id(in: mesh)
         // A record must supersede its key's versions in the server's earlier logs. Naming its own
         // log in its causal context does so, because `summaries` orders those logs before it.
-        let own = merge == .log ? [] : [Dot(author: end.author, sequence: 1)]
+        let ownLogStart = merge == .log ? [] : [Dot(author: end.author, sequence: 1)]
         let commits = records.map { old in
             let bytes = Record(
                 kind: old.kind, stamp: old.stamp, key: old.key,
-                context: Context(own + old.context.map(position)), contentType: old.contentType,
+                context: Context(ownLogStart + old.context.map(convertedDot)),
+                contentType: old.contentType,
                 body: old.body
             ).encoded
             return Commit(
                 signing: [bytes], ids: [Record.id(of: bytes, in: mesh)], scope: scope,
-                author: end.author, first: position(of: old.dot).sequence, previous: openingID,
+                author: end.author, first: convertedDot(of: old.dot).sequence, previous: openingID,
                 policy: policy, key: key, mesh: mesh)
         }
         return CommitsMessage(
-            scope: scope, author: end.author, after: previous.map(position)?.sequence ?? 0,
-            through: end.sequence, commits: (previous == nil ? [empty(opening, key)] : []) + commits
+            scope: scope, author: end.author, after: previous.map(convertedDot)?.sequence ?? 0,
+            through: end.sequence,
+            commits: (previous == nil ? [emptyCommit(opening, key)] : []) + commits
         )
     }
 
@@ -80,8 +82,8 @@ struct Translation {
     func summaries(of ends: [Dot], in scope: Scope, policy: PolicyID) -> [CommitsMessage] {
         guard let node = ends.first?.author.node else { return [] }
         let archive = archive(of: node)
-        let lineage = ends.sorted().map(position).map {
-            Inheritance(generation: $0.author.generation, through: $0.sequence)
+        let lineage = ends.sorted().map(convertedDot).map {
+            LineageEntry(generation: $0.author.generation, through: $0.sequence)
         }
         return Self.pairings(of: lineage).map { part in
             // A summary's author depends on its content. A revocation must name the same author
@@ -95,13 +97,13 @@ struct Translation {
                 policy: policy, inherits: part)
             return CommitsMessage(
                 scope: scope, author: author, after: 0, through: 1,
-                commits: [empty(header, archive.key)])
+                commits: [emptyCommit(header, archive.key)])
         }
     }
 
     /// Splits the logs into lists that each fit into one summary. Order is not transitive across
     /// summaries, so every pair of logs must appear together in some list.
-    private static func pairings(of lineage: [Inheritance]) -> [[Inheritance]] {
+    private static func pairings(of lineage: [LineageEntry]) -> [[LineageEntry]] {
         if lineage.count <= CommitHeader.inheritsMax { return [lineage] }
         let half = CommitHeader.inheritsMax / 2
         let blocks = stride(from: 0, to: lineage.count, by: half).map {
@@ -110,7 +112,7 @@ struct Translation {
         return blocks.indices.flatMap { later in blocks[..<later].map { $0 + blocks[later] } }
     }
 
-    private func empty(_ header: CommitHeader, _ key: SigningKey) -> Commit {
+    private func emptyCommit(_ header: CommitHeader, _ key: SigningKey) -> Commit {
         Commit(
             header: header, signature: key.sign(header.encoded, for: .commit, in: mesh),
             proof: CommitProof(noneOf: header), records: [])
@@ -120,11 +122,11 @@ struct Translation {
     func revocations(for old: LegacyRevocation) -> [Revocation] {
         let cutoffs = old.ends.flatMap { scope, ends in
             let summaries = summaries(of: ends, in: scope, policy: .builtIn)
-            return (ends.map(position) + summaries.map { Dot(author: $0.author, sequence: 1) }).map
-            {
-                Revocation.Cutoff(
-                    scope: scope, generation: $0.author.generation, through: $0.sequence)
-            }
+            return (ends.map(convertedDot) + summaries.map { Dot(author: $0.author, sequence: 1) })
+                .map {
+                    Revocation.Cutoff(
+                        scope: scope, generation: $0.author.generation, through: $0.sequence)
+                }
         }
         func sign(_ node: NodeID, _ cutoffs: [Revocation.Cutoff]) -> [Revocation] {
             Revocation.parts(of: cutoffs, reason: old.reason).map {
@@ -137,7 +139,7 @@ struct Translation {
     }
 
     /// Signs the policy in a record of `_mesh`; nil if malformed. Other records are unchanged.
-    func signingPolicy(in old: LegacyRecord) -> LegacyRecord? {
+    func withSignedPolicy(in old: LegacyRecord) -> LegacyRecord? {
         guard let namespace = NamespacePolicy.namespace(of: old.key) else { return old }
         guard let policy = try? NamespacePolicy(decoding: old.body) else { return nil }
         // In schema 4 the earliest definition wins, and here the latest, so time is reversed.

@@ -53,7 +53,7 @@ package struct TicketOrder {
             serial: Ticket.serial(milliseconds: time, random: Sodium.random(10)),
             site: site, node: node, isCentral: isCentral, groups: Array(Set(groups)),
             grants: isCentral ? central ?? Grant.central : Grant.edge(site: site, groups: groups),
-            needsApproval: needsApproval, partition: partition?.role)
+            needsApproval: needsApproval, shard: partition?.role)
         guard ticket.fits else {
             throw SetupError(
                 "\(site)/\(node): the site, server and group names are too long in total; shorten them"

@@ -12,7 +12,7 @@ package final class CommitNotifier: Sendable {
     package struct Notice: Equatable, Sendable {
         /// The number of the writer's lease.
         package let lease: UInt64
-        package let feed: FeedPosition
+        package let feedEnd: FeedPosition
         package let epoch: [UInt8]
     }
 
@@ -32,8 +32,8 @@ package final class CommitNotifier: Sendable {
         let notice = last.withLock { last in
             let lastEpoch = last?.lease == lease.number ? last?.epoch : nil
             let notice = Notice(
-                lease: lease.number, feed: committed.feed,
-                epoch: committed.outcome.epoch ?? lastEpoch ?? lease.start.epoch)
+                lease: lease.number, feedEnd: committed.feedEnd,
+                epoch: committed.outcome.newFeedEpoch ?? lastEpoch ?? lease.start.epoch)
             last = notice
             return notice
         }

@@ -29,29 +29,29 @@ package struct CommitStreams: Sendable {
             // After a rebuild, this shows which of this server's lost writes the peer lacks too.
             guard author.node == store.identity.certificate.node else { break }
             let log = LogName(scope: scope, author: author)
-            try store.recovery.withLock { $0 }?.noteUnreplicated(log, after: after)
+            try store.recovery.withLock { $0 }?.peerLacks(log, after: after)
         case .backfill, .dots, .commits, .evidence, .losers: break
         }
-        var missing: Set<CorruptItem> = []
+        var missingRows: Set<CorruptItem> = []
         let chunk = try store.read { snapshot in
             var reader = StreamReader(snapshot: snapshot)
-            defer { missing = reader.missing }
+            defer { missingRows = reader.missingRows }
             switch request {
             // The live records of a log after a sequence number.
             case .tail(let scope, let author, let after):
                 let log = LogName(scope: scope, author: author)
-                return try reader.withEvidence(try reader.tail(log, after), of: log)
+                return try reader.addingForkEvidence(try reader.tail(log, after), of: log)
             // The same, plus superseded records if a client could retry their writes at the peer.
             case .history(let scope, let author, let after):
                 let log = LogName(scope: scope, author: author)
                 let certificates = try snapshot.fetch(.certificates(of: author.node)).certificates
-                reader.includesHistory =
+                reader.includesSuperseded =
                     certificates[author.node]?.first?.ticket
                     .sharesClients(with: store.identity.certificate.ticket) ?? false
-                return try reader.withEvidence(try reader.tail(log, after), of: log)
+                return try reader.addingForkEvidence(try reader.tail(log, after), of: log)
             // A range of that history, which a relaying server had left out.
             case .backfill(let scope, let author, let after, let through):
-                reader.includesHistory = true
+                reader.includesSuperseded = true
                 var chunk = try reader.tail(LogName(scope: scope, author: author), after)
                 if case .tail(_, _, let next) = chunk.rest {
                     chunk.rest =
@@ -62,22 +62,24 @@ package struct CommitStreams: Sendable {
             // Individual records that anti-entropy found missing.
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
-                return try reader.withEvidence(try reader.dots(log, entries), of: log)
+                return try reader.addingForkEvidence(
+                    try reader.selectedRecords(log, entries), of: log)
             // The commits at given sequence numbers.
             case .commits(let scope, let author, let sequences, let withRecords):
-                return try reader.withDependencies(
+                return try reader.addingDependencyHeaders(
                     try reader.commits(
                         LogName(scope: scope, author: author), sequences,
-                        keeping: withRecords ? nil : []))
+                        onlyRecords: withRecords ? nil : []))
             // The headers that show a fork of the log.
             case .evidence(let scope, let author):
                 return try reader.evidence(LogName(scope: scope, author: author))
             // The peer's own commits that lost a fork, so that it can write their records again.
             case .losers(let node, let number):
-                return try reader.withDependencies(try reader.losers(of: node, after: number))
+                return try reader.addingDependencyHeaders(
+                    try reader.losingCommits(of: node, after: number))
             }
         }
-        store.quarantine(missing)
+        store.quarantine(missingRows)
         return chunk
     }
 }
@@ -89,10 +91,10 @@ package struct CommitStreams: Sendable {
 struct StreamReader {
     let snapshot: any RecordSnapshot
     /// Rows that are absent although their commit's proof includes them.
-    private(set) var missing: Set<CorruptItem> = []
+    private(set) var missingRows: Set<CorruptItem> = []
 
     /// Whether superseded records are read too if they carry idempotency keys.
-    var includesHistory = false
+    var includesSuperseded = false
 
     init(snapshot: any RecordSnapshot) { self.snapshot = snapshot }
 
@@ -110,7 +112,7 @@ struct StreamReader {
         var bytes = 0
         var examined = 0
         for candidate in stored {
-            let commit = try load(candidate, keeping: nil)
+            let commit = try load(candidate, onlyRecords: nil)
             // Sizes are estimated with 256 bytes of overhead per commit and 4 per record.
             let size = commit.records.reduce(256) { $0 + $1.count + 4 }
             if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
@@ -148,7 +150,7 @@ struct StreamReader {
         return chunk
     }
 
-    mutating func dots(
+    mutating func selectedRecords(
         _ log: LogName, _ entries: [SyncPart.LeafEntry]
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
@@ -170,21 +172,21 @@ struct StreamReader {
             }
             let inCommit = Set(wanted.prefix { $0 <= stored.header.last })
             wanted = wanted.dropFirst(inCommit.count)
-            let commit = try load(stored, keeping: inCommit)
+            let commit = try load(stored, onlyRecords: inCommit)
             if commit.records.isEmpty { continue }
             bytes += commit.records.reduce(256) { $0 + $1.count + 4 }
-            chunk.messages.append(backfill(log, commit))
+            chunk.messages.append(standaloneMessage(log, commit))
         }
         return chunk
     }
 
     mutating func commits(
-        _ log: LogName, _ sequences: [UInt64], keeping wanted: Set<UInt64>?
+        _ log: LogName, _ sequences: [UInt64], onlyRecords wanted: Set<UInt64>?
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
         for sequence in sequences.prefix(StoreLimits.commitsPerRead) {
             if let stored = try snapshot.commit(of: log, containing: sequence) {
-                chunk.messages.append(backfill(log, try load(stored, keeping: wanted)))
+                chunk.messages.append(standaloneMessage(log, try load(stored, onlyRecords: wanted)))
             } else if let end = try snapshot.end(of: log), end.header.range.contains(sequence) {
                 // All its records are superseded, so only the header is stored.
                 chunk.messages.append(headerOnly(log, end.header, signature: end.signature))
@@ -193,14 +195,15 @@ struct StreamReader {
         return chunk
     }
 
-    func losers(of node: NodeID, after number: UInt64) throws -> StreamChunk {
+    func losingCommits(of node: NodeID, after number: UInt64) throws -> StreamChunk {
         var chunk = StreamChunk()
         var (bytes, last) = (0, number)
-        let page = try snapshot.losers(of: node, after: number, limit: StoreLimits.losersPerRead)
-        for loser in page where bytes < SyncTuning.commitsBytes {
-            last = loser.number
-            guard let message = loser.message else { continue }
-            let before = try forkProof(before: message)
+        let page = try snapshot.losingCommits(
+            of: node, after: number, limit: StoreLimits.losingCommitsPerRead)
+        for losingCommit in page where bytes < SyncTuning.commitsBytes {
+            last = losingCommit.number
+            guard let message = losingCommit.message else { continue }
+            let before = try headersShowingFork(before: message)
             chunk.messages += before + [message]
             bytes += before.reduce(0) { $0 + $1.encoded.count }
             bytes += message.commits.reduce(256) { $0 + $1.records.reduce(0) { $0 + $1.count } }
@@ -212,8 +215,9 @@ struct StreamReader {
     /// Returns the headers with which an author can see that its commit lost: the log's first and
     /// last, and the winners. They are needed only if the log has no live records, because the
     /// author may then have dropped the log, and anti-entropy does not resend it.
-    private func forkProof(before loser: CommitsMessage) throws -> [CommitsMessage] {
-        let log = loser.log
+    private func headersShowingFork(before losingCommit: CommitsMessage) throws -> [CommitsMessage]
+    {
+        let log = losingCommit.log
         guard try snapshot.firstFeedPosition(of: log, after: 0, limit: 1).position == nil,
             let first = try snapshot.commit(of: log, containing: 1),
             let end = try snapshot.end(of: log)
@@ -223,12 +227,12 @@ struct StreamReader {
             ends += headerOnly(log, end.header, signature: end.signature).commits
         }
         guard ends.last?.header.last == end.frontier else { return [] }
-        let run = CommitsMessage(
+        let wholeLog = CommitsMessage(
             scope: log.scope, author: log.author, after: 0, through: end.frontier, commits: ends)
         var reads = ReadSet()
-        reads.proofs[log] = loser.commits.map(\.header.range)
+        reads.commitsWithoutRows[log] = losingCommit.commits.map(\.header.range)
         let winners = try snapshot.fetch(reads).commits[log] ?? []
-        return [run] + winners.map { headerOnly(log, $0.header, signature: $0.signature) }
+        return [wholeLog] + winners.map { headerOnly(log, $0.header, signature: $0.signature) }
     }
 
     func evidence(_ log: LogName) throws -> StreamChunk {
@@ -242,7 +246,7 @@ struct StreamReader {
     private func headerOnly(
         _ log: LogName, _ header: CommitHeader, signature: Signature
     ) -> CommitsMessage {
-        backfill(
+        standaloneMessage(
             log,
             Commit(
                 header: header, signature: signature, proof: CommitProof(noneOf: header),
@@ -250,9 +254,9 @@ struct StreamReader {
     }
 
     /// Appends the log's evidence, after applying `addingDependencyHeaders`.
-    func withEvidence(_ chunk: StreamChunk, of log: LogName) throws -> StreamChunk {
+    func addingForkEvidence(_ chunk: StreamChunk, of log: LogName) throws -> StreamChunk {
         if chunk.messages.isEmpty { return chunk }
-        var chunk = try withDependencies(chunk)
+        var chunk = try addingDependencyHeaders(chunk)
         chunk.messages += try evidence(log).messages
         return chunk
     }
@@ -262,9 +266,9 @@ struct StreamReader {
     /// shows that the record exists, so the peer need not wait for a lost or delayed commit.
     ///
     /// The first records' dependencies come first, so that the peer progresses despite the limit.
-    func withDependencies(_ chunk: StreamChunk) throws -> StreamChunk {
-        var proofs: [CommitsMessage] = []
-        var seen: Set<LogName> = []
+    func addingDependencyHeaders(_ chunk: StreamChunk) throws -> StreamChunk {
+        var headers: [CommitsMessage] = []
+        var addedLogs: Set<LogName> = []
         var authorsWithEvidence: [Scope: Set<Author>] = [:]
         // Skip summaries, the commits that list where a node's earlier logs end. They have no
         // dependencies, and prepending their own evidence would cause an endless exchange.
@@ -281,24 +285,25 @@ struct StreamReader {
             for summary in authors.filter(\.generation.isSummary).sorted()
             where referenced.contains(where: { $0.author.node == summary.node }) {
                 let log = LogName(scope: scope, author: summary)
-                guard proofs.count < StoreLimits.evidencePerRead, seen.insert(log).inserted else {
+                guard headers.count < StoreLimits.evidencePerRead, addedLogs.insert(log).inserted
+                else {
                     continue
                 }
-                proofs += try evidence(log).messages
+                headers += try evidence(log).messages
             }
             for dot in referenced where authors.contains(dot.author) {
                 let log = LogName(scope: scope, author: dot.author)
-                guard proofs.count < StoreLimits.evidencePerRead,
+                guard headers.count < StoreLimits.evidencePerRead,
                     try snapshot.end(of: log)?.frontier ?? 0 < dot.sequence,
-                    seen.insert(log).inserted,
+                    addedLogs.insert(log).inserted,
                     let furthest = try snapshot.evidence(of: log)
                         .max(by: { $0.header.last < $1.header.last })
                 else { continue }
-                proofs.append(headerOnly(log, furthest.header, signature: furthest.signature))
+                headers.append(headerOnly(log, furthest.header, signature: furthest.signature))
             }
         }
         var chunk = chunk
-        chunk.messages = proofs + chunk.messages
+        chunk.messages = headers + chunk.messages
         return chunk
     }
 
@@ -310,13 +315,13 @@ struct StreamReader {
     }
 
     /// Wraps a commit that does not extend the peer's log, which the empty range 0 to 0 signals.
-    private func backfill(_ log: LogName, _ commit: Commit) -> CommitsMessage {
+    private func standaloneMessage(_ log: LogName, _ commit: Commit) -> CommitsMessage {
         CommitsMessage(
             scope: log.scope, author: log.author, after: 0, through: 0, commits: [commit])
     }
 
     /// Loads a commit with its live records, or only those in `wanted` if that is given.
-    mutating func load(_ stored: HeldCommit, keeping wanted: Set<UInt64>?) throws -> Commit {
+    mutating func load(_ stored: StoredCommit, onlyRecords wanted: Set<UInt64>?) throws -> Commit {
         let header = stored.header
         var records: [[UInt8]] = []
         var dropped: [Int: Digest] = [:]
@@ -326,7 +331,7 @@ struct StreamReader {
             guard missingOffsets.remove(offset) != nil else { continue }
             let isSent =
                 row.isLive
-                || includesHistory
+                || includesSuperseded
                     && (try? Record(decoding: row.bytes))?.carriesIdempotencyKeys == true
             if isSent, wanted?.contains(row.sequence) ?? true {
                 records.append(row.bytes)
@@ -337,7 +342,7 @@ struct StreamReader {
         guard missingOffsets.isEmpty else {
             // Rows are lost or corrupt. Until they are repaired, the others have no Merkle proof.
             for offset in missingOffsets {
-                missing.insert(.record(header.log, header.sequence(at: offset)))
+                missingRows.insert(.record(header.log, header.sequence(at: offset)))
             }
             return Commit(
                 header: header, signature: stored.signature, proof: CommitProof(noneOf: header),

@@ -15,50 +15,51 @@ package struct EscrowedKeys: Sendable {
     /// attacker with a copy of the server's disk cannot evict the real one.
     package static let perNodeMax = 4
 
-    private let notes: any NoteStore
+    private let localState: any LocalStateStore
     private let cipher: StorageCipher?
 
-    init(_ notes: any NoteStore, _ cipher: StorageCipher?) {
-        (self.notes, self.cipher) = (notes, cipher)
+    init(_ localState: any LocalStateStore, _ cipher: StorageCipher?) {
+        (self.localState, self.cipher) = (localState, cipher)
     }
 
     package func save(_ key: Bytes32, of node: NodeID) throws {
         let hash = StorageCipher.keyID(of: key)
         // A corrupt copy does not match, so it is rewritten.
         if try self.key(hash, of: node) == key { return }
-        let stored = try notes.all(.deposit, of: node.array)
+        let stored = try localState.all(.deposit, of: node.array)
             .filter { $0.name != node.array + hash.array }
             .sorted { Self.serial($0.value) < Self.serial($1.value) }
         var writer = WireWriter()
         writer.u64((stored.last.map { Self.serial($0.value) } ?? 0) &+ 1)
         writer.append(cipher?.encrypt(key.array) ?? key.array)
-        try notes.put(.deposit, node.array + hash.array, value: writer.bytes)
-        for note in stored.dropFirst(Self.perNodeMax - 1) {
-            try notes.put(.deposit, note.name, value: nil)
+        try localState.put(.deposit, node.array + hash.array, value: writer.bytes)
+        for row in stored.dropFirst(Self.perNodeMax - 1) {
+            try localState.put(.deposit, row.name, value: nil)
         }
     }
 
     package func hasKey(for node: NodeID) throws -> Bool {
-        try !notes.all(.deposit, of: node.array).isEmpty
+        try !localState.all(.deposit, of: node.array).isEmpty
     }
 
     /// The servers that have a key in escrow here.
     package func owners() throws -> Set<NodeID> {
-        Set(try notes.all(.deposit).compactMap { NodeID(Array($0.name.prefix(32))) })
+        Set(try localState.all(.deposit).compactMap { NodeID(Array($0.name.prefix(32))) })
     }
 
     /// A server's intact keys, the oldest first.
     package func keys(of node: NodeID) throws -> [Bytes32] {
-        let stored = try notes.all(.deposit, of: node.array)
+        let stored = try localState.all(.deposit, of: node.array)
         return try stored.sorted { Self.serial($0.value) < Self.serial($1.value) }.compactMap {
-            note in
-            try Digest(Array(note.name.dropFirst(32))).flatMap { try key($0, of: node) }
+            row in
+            try Digest(Array(row.name.dropFirst(32))).flatMap { try key($0, of: node) }
         }
     }
 
     /// A server's key with the given hash; nil if it is absent or corrupt.
     package func key(_ hash: Digest, of node: NodeID) throws -> Bytes32? {
-        guard let value = try notes.all(.deposit, of: node.array + hash.array).first?.value else {
+        guard let value = try localState.all(.deposit, of: node.array + hash.array).first?.value
+        else {
             return nil
         }
         let bytes = Array(value.dropFirst(8))

@@ -47,5 +47,5 @@ extension StoreReader: IndexSource {
         try policies.current(of: namespace)?.scope(of: namespace, site: site)
     }
 
-    package func erasureMarks() throws -> ErasureMarks { try leased?.erasureMarks() ?? [:] }
+    package func erasureMarks() throws -> ErasureMarks { try leasedStore?.erasureMarks() ?? [:] }
 }

@@ -28,12 +28,13 @@ extension RecordSnapshot {
 
     /// Loads the inventories that a transaction has requested, and the commits that they omit.
     package func addInventories(_ reads: ReadSet, _ results: inout ReadResults) throws {
-        for log in reads.inventories where results.revoked.contains(log.author.node) {
-            results.inventories[log] = try inventory(of: log, results.revoked)
+        for log in reads.inventories where results.revokedLogs.contains(log.author.node) {
+            results.inventories[log] = try inventory(of: log, results.revokedLogs)
         }
-        for log in reads.unlisted {
-            guard let inventory = try inventory(of: log, results.revoked) else { continue }
-            results.unlisted[log] = try headers(of: log).unlisted(by: inventory, in: mesh)
+        for log in reads.revokedCommits {
+            guard let inventory = try inventory(of: log, results.revokedLogs) else { continue }
+            results.revokedCommits[log] = try headers(of: log).revokedCommits(
+                by: inventory, in: mesh)
         }
     }
 
@@ -45,14 +46,14 @@ extension RecordSnapshot {
             try inventories.find(names) {
                 try names.compactMap { name in
                     try versions(of: KeyName(scope: scope, key: Inventory.key(of: name)))
-                        .first?.held.record.body
+                        .first?.version.record.body
                 }
             }
         }
         return lists.isEmpty ? nil : Inventory(lists.flatMap(\.self))
     }
 
-    func headers(of log: LogName) throws -> HeldHeaders {
+    func headers(of log: LogName) throws -> StoredHeaders {
         var all: [CommitHeader] = []
         var after: UInt64? = 0
         while let sequence = after {
@@ -60,8 +61,8 @@ extension RecordSnapshot {
             all += page.commits.map(\.header)
             after = page.next
         }
-        return HeldHeaders(
-            commits: all, end: try end(of: log)?.header,
+        return StoredHeaders(
+            commits: all, lastHeader: try end(of: log)?.header,
             evidence: try evidence(of: log).map { SignedHeader($0.header, $0.signature) })
     }
 }

@@ -25,7 +25,9 @@ package struct KeyBatch {
         guard let name: KeyName = names.first else { return nil }
         defer { names.removeFirst() }
         if ready.isEmpty {
-            if let known = store.caches.keys.lookUp(name.key, in: name.scope).value { return known }
+            if let cached = store.caches.keys.lookUp(name.key, in: name.scope).value {
+                return cached
+            }
             ready = try readAhead()[...]
         }
         return ready.removeFirst()
@@ -38,7 +40,7 @@ package struct KeyBatch {
             var (states, bytes): ([KeyState?], Int) = ([], 0)
             for (name, entry) in entries {
                 let state: KeyState? =
-                    if let known = entry.value { known } else { try snapshot.state(of: name) }
+                    if let cached = entry.value { cached } else { try snapshot.state(of: name) }
                 states.append(state)
                 for version in state?.versions ?? [] { bytes += version.record.body.count }
                 if bytes > Self.bytesMax { break }

@@ -73,7 +73,7 @@ package struct KeyWalk: Sendable {
                 states.append(state)
                 budget.bytes -= state.versions.reduce(0) { $0 + $1.record.body.count }
             }
-            pass(key)
+            advancePast(key)
         }
         if entries.count < StoreLimits.keysPerRead { high = low }
         return states
@@ -92,10 +92,12 @@ package struct KeyWalk: Sendable {
         }
         return try snapshot.statesSkippingTombstones(
             in: scope, from: low, including: true, limit: limit
-        ).map { bytes, versions in (bytes, clientKey(bytes).map { KeyState($0, held: versions) }) }
+        ).map { bytes, versions in
+            (bytes, clientKey(bytes).map { KeyState($0, positioned: versions) })
+        }
     }
 
-    private mutating func pass(_ key: [UInt8]) {
+    private mutating func advancePast(_ key: [UInt8]) {
         let isPart: Bool = key.starts(with: FilePart.prefix)
         if descends {
             narrow(before: isPart ? FilePart.prefix : key)

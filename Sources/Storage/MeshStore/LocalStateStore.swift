@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The categories of a `LocalStateStore`. The raw values are stored on disk.
-package enum NoteKind: String, CaseIterable, Sendable {
+package enum LocalStateKind: String, CaseIterable, Sendable {
     /// A node's last known address.
     case address
     /// A node's leave message.
@@ -33,33 +33,35 @@ package enum NoteKind: String, CaseIterable, Sendable {
 }
 
 /// Unreplicated key-value rows, such as peer addresses. An unreadable row counts as absent.
-package protocol NoteStore: Sendable {
+package protocol LocalStateStore: Sendable {
     /// Stores a row; nil deletes it.
-    func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws
+    func put(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]?) throws
 
     /// Stores several rows in one transaction.
-    func put(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws
+    func put(_ kind: LocalStateKind, _ entries: [(name: [UInt8], value: [UInt8])]) throws
 
-    func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws
+    func putIfAbsent(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]) throws
 
     /// Every row of a kind, ordered by name. There are a few for each known server or log.
-    func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])]
+    func all(_ kind: LocalStateKind) throws -> [(name: [UInt8], value: [UInt8])]
 
     /// The rows of a kind whose names start with `prefix`.
-    func all(_ kind: NoteKind, of prefix: [UInt8]) throws -> [(name: [UInt8], value: [UInt8])]
+    func all(_ kind: LocalStateKind, of prefix: [UInt8]) throws -> [(name: [UInt8], value: [UInt8])]
 
     /// Those of the named rows that exist, in any order.
-    func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [(name: [UInt8], value: [UInt8])]
+    func all(_ kind: LocalStateKind, named names: [[UInt8]]) throws -> [(
+        name: [UInt8], value: [UInt8]
+    )]
 
     /// The rows of a kind from a name on, ordered by name.
-    func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [(
+    func page(_ kind: LocalStateKind, from first: [UInt8], limit: Int) throws -> [(
         name: [UInt8], value: [UInt8]
     )]
 
     /// Deletes some rows and stores others, in one transaction.
     func update(
-        _ kind: NoteKind, removing names: [[UInt8]],
-        putting notes: [(name: [UInt8], value: [UInt8])]) throws
+        _ kind: LocalStateKind, removing names: [[UInt8]],
+        putting entries: [(name: [UInt8], value: [UInt8])]) throws
 
     /// Later calls throw `StoreError.closed`.
     func close()

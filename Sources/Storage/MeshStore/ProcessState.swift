@@ -17,7 +17,7 @@ final class ProcessState: Sendable {
 
     struct Values {
         var generation: WriterGeneration
-        var written: UInt64
+        var recordsWritten: UInt64
         /// The random ID of the current stretch of the change feed. Cursors include it.
         var epoch: [UInt8]
         /// Whether the disk or the machine was restored, and no transaction has committed since.
@@ -26,14 +26,14 @@ final class ProcessState: Sendable {
         var jumpDetector: ClockJumpDetector = ClockJumpDetector()
         var vmClock: VMClock?
         /// Whether the hypervisor has reported a restore since the last transaction began.
-        var isRestored: Bool = false
+        var isVMRestorePending: Bool = false
         /// Fingerprints of the database and of the data directory. Each differs in a copy.
         var copyID: UInt64 = 0
-        var originID: UInt64?
-        var stamp: HybridTime = HybridTime(0)
+        var directoryID: UInt64?
+        var lastTimestamp: HybridTime = HybridTime(0)
         var clockCorrection: Int64 = 0
         /// Retried increments that two servers have counted, and this one has yet to cancel.
-        var deferredClaims: DeferredClaims = DeferredClaims()
+        var deferredDuplicates: DeferredDuplicates = DeferredDuplicates()
         /// Ranges of counter logs that their authors have to send again.
         var historyGaps: HistoryGaps = HistoryGaps()
         var ruleCache: RuleCache = RuleCache()
@@ -44,19 +44,20 @@ final class ProcessState: Sendable {
 
     let random: @Sendable (Int) -> [UInt8]
     private let wall: @Sendable () -> UInt64
-    private let markStore: (any StartMarkStore)?
+    private let watermarkStore: (any WatermarkStore)?
     private let values: Mutex<Values>
 
     init(
-        _ start: StartDecision, wasRolledBack: Bool, markStore: (any StartMarkStore)?,
+        _ start: StartDecision, wasRolledBack: Bool, watermarkStore: (any WatermarkStore)?,
         random: @escaping @Sendable (Int) -> [UInt8], wall: @escaping @Sendable () -> UInt64
     ) {
         self.random = random
         self.wall = wall
-        self.markStore = markStore
+        self.watermarkStore = watermarkStore
         values = Mutex(
             Values(
-                generation: start.generation, written: start.written, epoch: start.epoch,
+                generation: start.generation, recordsWritten: start.recordsWritten,
+                epoch: start.epoch,
                 wasRolledBack: wasRolledBack))
     }
 
@@ -64,7 +65,7 @@ final class ProcessState: Sendable {
         values.withLock { select($0) }
     }
 
-    var milliseconds: UInt64 {
+    var nowMs: UInt64 {
         UInt64(max(0, Int64(clamping: wall()) &- values.withLock { $0.clockCorrection }))
     }
 
@@ -72,7 +73,7 @@ final class ProcessState: Sendable {
     func setEpoch(_ epoch: [UInt8]) { values.withLock { $0.epoch = epoch } }
     func setHistoryGaps(_ gaps: HistoryGaps) { values.withLock { $0.historyGaps = gaps } }
     func setCopyID(_ id: UInt64) { values.withLock { $0.copyID = id } }
-    func setOriginID(_ id: UInt64?) { values.withLock { $0.originID = id } }
+    func setDirectoryID(_ id: UInt64?) { values.withLock { $0.directoryID = id } }
 
     func changeFindings(_ change: (inout Findings) -> Void) {
         values.withLock { change(&$0.findings) }
@@ -81,78 +82,82 @@ final class ProcessState: Sendable {
     // MARK: Transactions
 
     func beginTransaction(after feedEnd: FeedPosition, rights: RightsRegistry) -> RuleInput {
-        let now = milliseconds
+        let now = nowMs
         // Draw the IDs that the transaction may need: for a new generation, feed epoch, series of
         // receipt numbers or transfer of counter rights. If they were drawn in advance, two clones
         // of a virtual machine would share them.
         let bits = random(16)
         // Mix in the time, because a machine that is restored twice may draw the same bits twice.
-        let spare = WriterGeneration(random: UInt64(littleEndianBytes: bits) ^ now)
+        let nextGeneration = WriterGeneration(random: UInt64(littleEndianBytes: bits) ^ now)
         return values.withLock { values in
-            if values.isRestored { values.wasRolledBack = true }
-            values.isRestored = false
+            if values.isVMRestorePending { values.wasRolledBack = true }
+            values.isVMRestorePending = false
             var input = RuleInput(
                 generation: values.generation, earlierGenerations: values.earlierGenerations,
                 hasClockJumped: values.jumpDetector.beginTransaction(at: wall()),
-                isFeedAhead: feedEnd >= FeedPosition(at: now), spareGeneration: spare,
-                spareEpoch: Array(bits.suffix(8)), stamp: values.stamp, wall: now,
-                rights: rights.directory)
-            input.deferredClaims = values.deferredClaims
+                isFeedAhead: feedEnd >= FeedPosition(at: now), spareGeneration: nextGeneration,
+                spareEpoch: Array(bits.suffix(8)), lastTimestamp: values.lastTimestamp,
+                wallMilliseconds: now,
+                rightsDirectory: rights.directory)
+            input.deferredDuplicates = values.deferredDuplicates
             input.historyGaps = values.historyGaps
             input.copyID = values.copyID
             input.wasRolledBack = values.wasRolledBack
             input.cache = values.ruleCache
-            input.findings = values.findings
+            input.unpublishedFindings = values.findings
             return input
         }
     }
 
-    func adopt(_ outcome: TransactionResult) {
+    func didCommit(_ outcome: TransactionResult) {
         values.withLock { values in
             if outcome.generation != values.generation {
                 // Remember the old generation, unless a clock jump ended it.
-                if !values.jumpDetector.endGeneration() {
+                if !values.jumpDetector.acknowledgeJump() {
                     values.earlierGenerations = (values.earlierGenerations + [values.generation])
                         .suffix(Self.generationsMax)
                 }
                 values.generation = outcome.generation
-                values.written = 0
+                values.recordsWritten = 0
             }
             for message in outcome.committed where message.author.generation == values.generation {
                 // Bounded: the sum counts records that this node wrote, which stays far below 2^64.
-                values.written += message.through - message.after
+                values.recordsWritten += message.through - message.after
             }
-            values.epoch = outcome.epoch ?? values.epoch
-            values.stamp = outcome.stamp
+            values.epoch = outcome.newFeedEpoch ?? values.epoch
+            values.lastTimestamp = outcome.lastTimestamp
             values.wasRolledBack = false
-            values.deferredClaims = outcome.deferredClaims
+            values.deferredDuplicates = outcome.deferredDuplicates
             values.historyGaps = outcome.historyGaps
             values.ruleCache = outcome.cache
             values.findings.add(outcome.findings)
-            values.incidentRevisions.note(outcome.touched)
+            values.incidentRevisions.didCommit(outcome.touchedKeys)
         }
     }
 
     // MARK: Detecting rollbacks
 
-    func saveStartMark(at position: FeedPosition) {
+    func saveWatermark(at position: FeedPosition) {
         values.withLock {
-            let mark = StartMark(epoch: $0.epoch, position: position, written: $0.written)
-            markStore?.write($0.jumpDetector.hasClockJumped ? .none : mark)
+            let watermark = WriteWatermark(
+                epoch: $0.epoch, position: position, recordsWritten: $0.recordsWritten)
+            watermarkStore?.write($0.jumpDetector.hasClockJumped ? .none : watermark)
         }
     }
 
     /// Clears the watermark if a clock jump or the hypervisor suggests a pause or a restore.
     func heartbeat(at wall: UInt64) {
         values.withLock {
-            if $0.jumpDetector.tick(at: wall) || $0.isRestored { markStore?.write(.none) }
+            if $0.jumpDetector.tick(at: wall) || $0.isVMRestorePending {
+                watermarkStore?.write(.none)
+            }
         }
     }
 
     func attach(_ clock: VMClock) {
         values.withLock {
             $0.vmClock = clock
-            _ = $0.jumpDetector.observe(machineGeneration: clock.generation)
+            _ = $0.jumpDetector.observe(restoreCount: clock.restoreCount)
         }
     }
 
@@ -161,10 +166,10 @@ final class ProcessState: Sendable {
     /// - Parameter onRestore: runs under the lock, so that no transaction begins in between.
     func observeRestore(_ onRestore: () -> Void) -> Bool {
         values.withLock {
-            guard $0.jumpDetector.observe(machineGeneration: $0.vmClock?.generation) else {
+            guard $0.jumpDetector.observe(restoreCount: $0.vmClock?.restoreCount) else {
                 return false
             }
-            $0.isRestored = true
+            $0.isVMRestorePending = true
             onRestore()
             return true
         }

@@ -22,7 +22,7 @@ package struct StoredChange: Sendable {
 extension RecordSnapshot {
     func state(of key: KeyName) throws -> KeyState? {
         let versions = try versions(of: key)
-        return versions.isEmpty ? nil : KeyState(key.key, held: versions)
+        return versions.isEmpty ? nil : KeyState(key.key, positioned: versions)
     }
 
     /// Keys that hold values, in key order. See `StoreReader.list`.
@@ -39,9 +39,9 @@ extension RecordSnapshot {
         while states.count < limit {
             if isAtParts { (start, including, isAtParts) = (FilePart.end, true, false) }
             let count = min(StoreLimits.keysPerRead, limit - states.count)
-            let found = try statesSkippingTombstones(
+            let page = try statesSkippingTombstones(
                 in: scope, from: start, including: including, limit: count)
-            for (bytes, versions) in found {
+            for (bytes, versions) in page {
                 guard bytes.starts(with: prefix) else { return states }
                 start = bytes
                 isAtParts = bytes.starts(with: FilePart.prefix)
@@ -49,13 +49,13 @@ extension RecordSnapshot {
                 guard let key = try? RecordKey(validating: bytes), !versions.isEmpty else {
                     continue
                 }
-                let state = KeyState(key, held: versions)
+                let state = KeyState(key, positioned: versions)
                 guard state.value != nil else { continue }
                 states.append(state)
                 if isLast(state) { return states }
             }
             including = false
-            if found.count < count { break }
+            if page.count < count { break }
         }
         return states
     }
@@ -68,7 +68,7 @@ extension RecordSnapshot {
         var states: [KeyName: KeyState?] = [:]
         func state(of name: KeyName) throws -> KeyState? {
             guard includesState(name.scope) else { return nil }
-            if let known = states[name] { return known }
+            if let cachedValue = states[name] { return cachedValue }
             let state = try self.state(of: name)
             states[name] = .some(state)
             return state
@@ -100,7 +100,7 @@ extension RecordSnapshot {
     /// The default implementation looks up each key separately.
     package func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
-    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] {
+    ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])] {
         try keys(in: scope, from: start, including: including, limit: limit).map { bytes in
             let key = try? RecordKey(validating: bytes)
             return (
@@ -112,7 +112,7 @@ extension RecordSnapshot {
     /// The default implementation skips nothing, which is slow if there are many tombstones.
     package func statesSkippingTombstones(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
-    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] {
+    ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])] {
         try states(in: scope, from: start, including: including, limit: limit)
     }
 }
@@ -160,7 +160,7 @@ extension StoreReader {
     package func get(_ key: RecordKey, in scope: Scope) throws -> KeyState? {
         let name = KeyName(scope: scope, key: key)
         let entry = caches.keys.lookUp(key, in: scope)
-        if let known = entry.value { return known }
+        if let cachedValue = entry.value { return cachedValue }
         let (state, isIntact) = try read { (try $0.state(of: name), $0.corruptItems.isEmpty) }
         // A key that corruption hides is read again, so that its scope counts as under repair.
         if state != nil || isIntact { caches.keys.fill(entry, with: state, for: key, in: scope) }
@@ -178,7 +178,7 @@ extension StoreReader {
     {
         let type = ObjectIdentifier(Value.self)
         let entry = caches.derived.lookUp(type, in: scope)
-        if let known = entry.value, let value = known as? Value { return value }
+        if let cachedValue = entry.value, let value = cachedValue as? Value { return value }
         let value: Value = try load()
         caches.derived.fill(entry, with: value, for: type, in: scope)
         return value
@@ -273,6 +273,6 @@ extension StoreReader {
 
     /// The number of lost records that must be fetched again.
     package func lostRecordCount(in scope: Scope? = nil) throws -> Int {
-        try read { try $0.holeCount(in: scope) }
+        try read { try $0.lostRecordCount(in: scope) }
     }
 }

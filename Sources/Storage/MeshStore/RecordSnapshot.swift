@@ -9,7 +9,7 @@ package import MeshTrust
 /// One entry of the change feed.
 package enum FeedEntry: Sendable {
     /// A version became live.
-    case added(Scope, HeldVersion, at: FeedPosition)
+    case added(Scope, RecordVersion, at: FeedPosition)
     /// A key lost versions without a successor, for example by a revocation, a fork or corruption.
     case removed(KeyName, at: FeedPosition)
 
@@ -38,7 +38,7 @@ package protocol RecordSnapshot: RecordIndex {
     func fetch(_ reads: ReadSet) throws -> ReadResults
 
     /// The live versions of a key, with their feed positions.
-    func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)]
+    func versions(of key: KeyName) throws -> [(version: RecordVersion, position: FeedPosition)]
 
     /// Keys of a scope that have live versions and sort before `end`, in descending order.
     func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]]
@@ -49,12 +49,12 @@ package protocol RecordSnapshot: RecordIndex {
     /// Like `keys(in:from:including:limit:)`, with the live versions of each key.
     func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
-    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
+    ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])]
 
     /// Like `states`, but may leave out keys whose live records are all tombstones.
     func statesSkippingTombstones(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
-    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
+    ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])]
 
     /// Keys after `start` that have several live versions, in ascending order.
     ///
@@ -74,7 +74,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// The live records of a log after a sequence number, ascending.
     func liveRecords(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) throws -> [(held: HeldVersion, position: FeedPosition)]
+    ) throws -> [(version: RecordVersion, position: FeedPosition)]
 
     /// The last sequence number of each log that the scope's lineage summaries list.
     func summarisedLogs(in scope: Scope) throws -> [Author: UInt64]
@@ -100,10 +100,10 @@ package protocol RecordSnapshot: RecordIndex {
     /// - Returns: the commits, and the next call's `sequence`, which is nil at the end.
     func commits(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) throws -> (commits: [HeldCommit], next: UInt64?)
+    ) throws -> (commits: [StoredCommit], next: UInt64?)
 
     /// The commit that contains a sequence number, without its rows.
-    func commit(of log: LogName, containing sequence: UInt64) throws -> HeldCommit?
+    func commit(of log: LogName, containing sequence: UInt64) throws -> StoredCommit?
 
     /// Records of a range of a log, ascending.
     func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow]
@@ -118,7 +118,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// - Returns: the commits, and the next cursor, which is nil at the end.
     func commits(
         afterScrub cursor: ScrubCursor, limit: Int
-    ) throws -> (commits: [HeldCommit], next: ScrubCursor?)
+    ) throws -> (commits: [StoredCommit], next: ScrubCursor?)
 
     /// The number of known records in each scope, including superseded ones. This is the sum of the
     /// frontiers of its logs, including those that only lineage summaries list.
@@ -128,7 +128,7 @@ package protocol RecordSnapshot: RecordIndex {
     func liveCount(in scope: Scope) throws -> Int
 
     /// The number of lost records that must be fetched again. A nil scope means all scopes.
-    func holeCount(in scope: Scope?) throws -> Int
+    func lostRecordCount(in scope: Scope?) throws -> Int
 
     /// The logs for which `evidence(of:)` has headers. A nil scope means all scopes.
     func logsWithEvidence(in scope: Scope?) throws -> [LogName]
@@ -136,13 +136,13 @@ package protocol RecordSnapshot: RecordIndex {
     /// Signed headers that prove a log's length, or that it has forked.
     func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)]
 
-    func nodesWithLosers() throws -> [NodeID]
+    func nodesWithLosingCommits() throws -> [NodeID]
 
     /// A node's commits that lost a fork, in order of arrival. They are retained so that the node
     /// can rewrite their records. The message of a corrupt one is nil.
     ///
     /// - Parameter number: the last number of the previous page, or 0.
-    func losers(
+    func losingCommits(
         of node: NodeID, after number: UInt64, limit: Int
     ) throws -> [(number: UInt64, message: CommitsMessage?)]
 

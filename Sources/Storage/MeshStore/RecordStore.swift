@@ -78,28 +78,28 @@ package struct WriterLease: Hashable, Sendable {
     /// The writer generation and feed epoch with which this process starts.
     package let start: StartDecision
     /// The end of the change feed when the lease was taken.
-    package let feed: FeedPosition
+    package let feedEnd: FeedPosition
 
-    package init(number: UInt64, start: StartDecision, feed: FeedPosition) {
+    package init(number: UInt64, start: StartDecision, feedEnd: FeedPosition) {
         self.number = number
         self.start = start
-        self.feed = feed
+        self.feedEnd = feedEnd
     }
 }
 
 package struct CommittedTransaction: Sendable {
     package let outcome: TransactionResult
-    package let feed: FeedPosition
+    package let feedEnd: FeedPosition
     package let hasChanged: Bool
     /// The corruption that the transaction's reads found.
     package let corruptItems: Set<CorruptItem>
 
     package init(
-        outcome: TransactionResult, feed: FeedPosition, hasChanged: Bool,
+        outcome: TransactionResult, feedEnd: FeedPosition, hasChanged: Bool,
         corruptItems: Set<CorruptItem>
     ) {
         self.outcome = outcome
-        self.feed = feed
+        self.feedEnd = feedEnd
         self.hasChanged = hasChanged
         self.corruptItems = corruptItems
     }

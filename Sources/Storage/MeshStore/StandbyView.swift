@@ -83,11 +83,11 @@ package final class StandbyView: IndexSource {
 
     private func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         if let error: StoreError = failure.withLock({ $0 }) { throw error }
-        return try store.read { snapshot, found in
-            guard found.epoch == epoch, found.position >= lastPosition else {
+        return try store.read { snapshot, feedEnd in
+            guard feedEnd.epoch == epoch, feedEnd.position >= lastPosition else {
                 throw StoreError.unavailable("the store was taken over or restored")
             }
-            end.withLock { $0 = found.position }
+            end.withLock { $0 = feedEnd.position }
             return try body(snapshot)
         }
     }

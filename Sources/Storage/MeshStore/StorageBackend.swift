@@ -19,21 +19,21 @@ package struct StorageRequest: Sendable {
     package let lock: DataDirectory.Lock
     package let cipher: StorageCipher?
     /// Passes the write progress to the next process, so that it can detect a restored disk.
-    package let markStore: (any StartMarkStore)?
+    package let watermarkStore: (any WatermarkStore)?
     package let wallMilliseconds: @Sendable () -> UInt64
     /// Why the directory cannot be written. A backend with files there opens them read-only.
     package var writeRefusal: StoreError?
 
     package init(
         directory: DataDirectory, identity: DataDirectory.Identity, lock: DataDirectory.Lock,
-        cipher: StorageCipher?, markStore: (any StartMarkStore)?,
+        cipher: StorageCipher?, watermarkStore: (any WatermarkStore)?,
         wallMilliseconds: @escaping @Sendable () -> UInt64
     ) {
         self.directory = directory
         self.identity = identity
         self.lock = lock
         self.cipher = cipher
-        self.markStore = markStore
+        self.watermarkStore = watermarkStore
         self.wallMilliseconds = wallMilliseconds
     }
 }
@@ -70,13 +70,13 @@ package protocol StorageMaintenance: Sendable {
     var corruption: Corruption? { get }
 
     /// Why a corrupt file of local state could not be replaced when the storage opened.
-    var notesFailure: StoreError? { get }
+    var localStateFailure: StoreError? { get }
 
     /// Whether closing and reopening the storage would repair it.
     var needsRestart: Bool { get }
 
     /// What recent rebuilds saved and lost.
-    var journal: any RecoveryStatus { get }
+    var recoveryStatus: any RecoveryStatus { get }
 
     /// Wipes the traces of deleted rows from the files. Nil if a database server owns the files.
     var residueRemoval: (any ResidueRemoval)? { get }
@@ -97,7 +97,7 @@ extension NodeStorage {
     package var backups: (any BackupSource)? { nil }
 
     /// Nil by default, for a backend that has no separate file of local state.
-    package var notesFailure: StoreError? { nil }
+    package var localStateFailure: StoreError? { nil }
 
     /// Does nothing by default, because only shared storage has standbys to inform.
     package func identityChanged() {}
@@ -112,10 +112,10 @@ package protocol RecoveryStatus: Sendable {
     var missing: MissingRecords { get }
 
     /// Call this when a peer turns out to lack one of this server's logs beyond a sequence number.
-    func noteUnreplicated(_ log: LogName, after sequence: UInt64) throws
+    func peerLacks(_ log: LogName, after sequence: UInt64) throws
 
     /// Call this after anti-entropy. `isEqual` says whether the peer has the same in a scope.
-    func noteAgreement(on isEqual: (Scope) throws -> Bool) throws
+    func peerAgrees(on isEqual: (Scope) throws -> Bool) throws
 
     /// Lines for `meshctl status`.
     var warnings: [String] { get }
@@ -134,7 +134,7 @@ extension RecoveryStatus {
     /// These defaults are for a database that is never rebuilt, and so loses nothing.
     package var missing: MissingRecords { MissingRecords() }
 
-    package func noteUnreplicated(_ log: LogName, after sequence: UInt64) {}
+    package func peerLacks(_ log: LogName, after sequence: UInt64) {}
 
-    package func noteAgreement(on isEqual: (Scope) throws -> Bool) {}
+    package func peerAgrees(on isEqual: (Scope) throws -> Bool) {}
 }

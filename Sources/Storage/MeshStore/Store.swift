@@ -21,7 +21,7 @@ package final class Store: Sendable {
     package let reader: StoreReader
     package let writer: StoreWriter
     private let queue: WriterQueue
-    private let markStore: (any StartMarkStore)?
+    private let watermarkStore: (any WatermarkStore)?
     private let isClosed: Atomic<Bool> = Atomic(false)
 
     /// Opens the store of a joined node, wherever its records are kept.
@@ -35,43 +35,45 @@ package final class Store: Sendable {
     ///   - cipher: the encryption at rest; nil for none.
     ///   - suspension: the error for every job, if the records were opened read-only.
     package init(
-        records: any RecordStore, notes: any NoteStore, identity: DataDirectory.Identity,
+        records: any RecordStore, localState: any LocalStateStore, identity: DataDirectory.Identity,
         lock: DataDirectory.Lock?, cipher: StorageCipher? = nil,
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
-        markStore: (any StartMarkStore)? = nil, memory: StoredStart? = nil,
+        watermarkStore: (any WatermarkStore)? = nil, resumedState: StoredStart? = nil,
         lineageLengthMax: Int = RuleLimits.lineageLengthMax, suspension: StoreError? = nil
     ) throws(StoreError) {
         let statistics = StoreStatistics()
         let lease: WriterLease
-        self.markStore = markStore
-        queue = WriterQueue(leased: records as? any LeasedStore, statistics: statistics)
+        self.watermarkStore = watermarkStore
+        queue = WriterQueue(leasedStore: records as? any LeasedStore, statistics: statistics)
         do {
             let bits = random(24)
             let now = wallMilliseconds()
             let node = identity.certificate.node
-            let mark = markStore?.read()
+            let watermark = watermarkStore?.read()
             lease = try records.acquireLease { stored in
                 StartDecision(
-                    stored, mark: mark, node: node, random: bits, wall: now, memory: memory)
+                    stored, watermark: watermark, node: node, random: bits, wall: now,
+                    resumedState: resumedState)
             }
             let process = ProcessState(
-                lease.start, wasRolledBack: mark.map { $0.position > lease.feed } ?? false,
-                markStore: markStore, random: random, wall: wallMilliseconds)
+                lease.start, wasRolledBack: watermark.map { $0.position > lease.feedEnd } ?? false,
+                watermarkStore: watermarkStore, random: random, wall: wallMilliseconds)
             reader = try StoreReader(
-                records: records, notes: notes, identity: identity, lock: lock, cipher: cipher,
+                records: records, localState: localState, identity: identity, lock: lock,
+                cipher: cipher,
                 lease: lease, process: process, queue: queue, statistics: statistics)
         } catch { throw StoreError(error) }
         writer = StoreWriter(
             reader: reader, queue: queue, lease: lease, lineageLengthMax: lineageLengthMax)
         do {
-            try reader.fleet.load()
-            try reader.permanent.loadStored()
+            try reader.fleetConfig.load()
+            try reader.permanentRecords.loadFromLogs()
             try writer.retries.loadHistoryGaps()
         } catch { throw StoreError(error) }
-        reader.process.saveStartMark(at: lease.feed)
-        records.notifier.listen { [weak reader, own = lease.number] notice in
-            if notice.lease != own { reader?.reload(after: notice) }
+        reader.process.saveWatermark(at: lease.feedEnd)
+        records.notifier.listen { [weak reader, ownLease = lease.number] notice in
+            if notice.lease != ownLease { reader?.reload(after: notice) }
         }
         queue.suspend(with: suspension)
         statistics.isDiskFull.store(suspension == .diskFull, ordering: .relaxed)
@@ -103,18 +105,18 @@ package final class Store: Sendable {
     /// - Parameter wall: milliseconds since 1970 by the host's clock.
     package func heartbeat(at wall: UInt64) {
         // A restored machine has forgotten decrements of bounded counters, so it must pause them.
-        reader.rights.withholdIfRestored()
+        reader.rights.blockIfVMRestored()
         reader.process.heartbeat(at: wall)
     }
 
     /// The state of this process, as a snapshot of its virtual machine would retain it. It includes
     /// the IDs of its logs (generation), its membership (incarnation) and its feed (epoch).
-    package var memory: StoredStart {
+    package var resumedState: StoredStart {
         StoredStart(
             node: reader.author.node, generation: reader.author.generation,
             incarnation: reader.incarnation,
             epoch: reader.epoch, position: reader.lastPosition,
-            written: reader.process.read { $0.written })
+            recordsWritten: reader.process.read { $0.recordsWritten })
     }
 
     /// Finishes the waiting jobs, and checkpoints.
@@ -123,7 +125,7 @@ package final class Store: Sendable {
         queue.close()
         writer.waitUntilIdle()
         reader.records.close()
-        reader.notes.close()
-        markStore?.unlock()
+        reader.localState.close()
+        watermarkStore?.unlock()
     }
 }

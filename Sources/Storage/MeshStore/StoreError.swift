@@ -98,7 +98,7 @@ extension StoreError {
         case .idempotencyMismatch: self = .idempotencyMismatch
         case .wrongMerge(let message): self = .wrongMerge(message)
         case .notFields(let message): self = .notFields(message)
-        case .unnamed(let key): self = .missingIdempotencyKey(key)
+        case .missingIdempotencyKey(let key): self = .missingIdempotencyKey(key)
         case .amount(let message): self = .amount(message)
         case .counterFull(let message): self = .counterFull(message)
         case .floor(let shortage): self = .floor(shortage)

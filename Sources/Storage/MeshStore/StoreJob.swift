@@ -26,7 +26,7 @@ enum StoreJob {
     case reconcileRetries
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
     /// Rewrites the records whose signed commit is lost, except at the given sites.
-    case rewriteUnproven(exceptOf: Set<String>)
+    case rewriteUnsigned(exceptOf: Set<String>)
 
     /// Whether a server that is leaving the mesh refuses the job. This includes transfers, because
     /// the server that takes over its rights would miss a late one, and use those rights again.
@@ -45,12 +45,13 @@ enum StoreJob {
         case .transfer(let request, _): [.transfer(request)]
         case .rebalanceRights(let counters, _): [.rebalanceRights(counters)]
         case .quarantine(let corruptItems): [.quarantine(corruptItems)]
-        case .revalidate(let nodes, let list, _): [.revalidate(retired: nodes, revocations: list)]
+        case .revalidate(let nodes, let list, _):
+            [.applyRootChange(retired: nodes, revocations: list)]
         case .fence(let fence, _): [.fence(fence)]
         case .trim: [.trim]
         case .reconcileRetries: []
         case .purge(let job, _): [.purge(job)]
-        case .rewriteUnproven(let sites): [.rewriteUnproven(exceptOf: sites)]
+        case .rewriteUnsigned(let sites): [.rewriteUnsigned(exceptOf: sites)]
         }
     }
 
@@ -76,7 +77,7 @@ enum StoreJob {
         case .purge(_, let done), .rebalanceRights(_, let done), .revalidate(_, _, let done):
             _ = results.popFirst()
             done(.success(()))
-        case .quarantine, .trim, .rewriteUnproven: _ = results.popFirst()
+        case .quarantine, .trim, .rewriteUnsigned: _ = results.popFirst()
         case .fence(_, let done):
             guard case .fenced(let isStored)? = results.popFirst() else {
                 preconditionFailure("the rules respond to jobs in order")
@@ -94,7 +95,7 @@ enum StoreJob {
         case .purge(_, let done), .rebalanceRights(_, let done), .revalidate(_, _, let done):
             done(.failure(error))
         case .transfer(_, let done): done()
-        case .quarantine, .trim, .rewriteUnproven, .reconcileRetries: break
+        case .quarantine, .trim, .rewriteUnsigned, .reconcileRetries: break
         }
     }
 }

@@ -20,7 +20,7 @@ package enum StoreLimits {
     /// Commits that one read for a peer examines.
     static let commitsPerRead = 256
     /// Commits that lost a fork, per read that returns them to their author.
-    static let losersPerRead = 16
+    static let losingCommitsPerRead = 16
     /// Records after which a scrub step ends, regardless of the number of commits.
     package static let recordsPerScrub = 256
     /// Logs per scope that a change-feed checkpoint can cover.
@@ -29,7 +29,7 @@ package enum StoreLimits {
     static let checkpointLogsListed = 96
     /// Unread records per log with which a feed consumer can resume at another server. A consumer
     /// that is further behind must list the records again.
-    static let changesResumed = 10_000
+    static let failoverBacklog = 10_000
     /// Keys that a listing loads at a time. The unused rest of the last batch is wasted.
     static let keysPerRead = 32
     /// Keys that one scan for conflicts examines.
@@ -45,9 +45,9 @@ package enum StoreLimits {
     /// Certificates that are held in memory while the disk is full.
     static let deferredCertificates = 256
     /// Row names of one kind that a `LocalStateStore` may cache.
-    package static let notesCached = 100_000
+    package static let localNamesCached = 100_000
     /// Rows that a `LocalStateStore` returns for one name prefix.
-    package static let notesPerPrefix = 64
+    package static let localRowsPerPrefix = 64
     /// Servers whose planned revocations are held in memory until they are signed.
     static let revocationPlans = 64
 }

@@ -17,12 +17,12 @@ package final class StoreReader: Sendable {
     package let cipher: StorageCipher?
     /// Distinguishes this process from the node's earlier ones in the membership protocol.
     package let incarnation: Incarnation
-    package let notes: any NoteStore
+    package let localState: any LocalStateStore
     package let revoked: RevokedSet
     package let purging: PurgeState
     package let statistics: StoreStatistics
     /// Set if the records are in a database server, where a lease decides which process writes.
-    package let leased: (any LeasedStore)?
+    package let leasedStore: (any LeasedStore)?
 
     let records: any RecordStore
     let process: ProcessState
@@ -43,7 +43,7 @@ package final class StoreReader: Sendable {
     private let feedEnd: Mutex<FeedTail>
 
     init(
-        records: any RecordStore, notes: any NoteStore, identity: DataDirectory.Identity,
+        records: any RecordStore, localState: any LocalStateStore, identity: DataDirectory.Identity,
         lock: DataDirectory.Lock?, cipher: StorageCipher?, lease: WriterLease,
         process: ProcessState,
         queue: WriterQueue, statistics: StoreStatistics
@@ -53,7 +53,7 @@ package final class StoreReader: Sendable {
         }
         purging = try records.read { try PurgeState($0, root: identity.root) }
         self.records = records
-        self.notes = notes
+        self.localState = localState
         self.identity = identity
         self.lock = lock
         self.cipher = cipher
@@ -61,31 +61,32 @@ package final class StoreReader: Sendable {
         self.queue = queue
         self.statistics = statistics
         incarnation = lease.start.incarnation
-        leased = records as? any LeasedStore
-        feedEnd = Mutex(FeedTail(at: lease.feed))
-        let own = identity.certificate
-        rightsDirectory = Mutex(RightsDirectory(own: own.node, site: own.ticket.site))
-        certificateCache = CertificateDirectory.Cache(own: own)
+        leasedStore = records as? any LeasedStore
+        feedEnd = Mutex(FeedTail(at: lease.feedEnd))
+        let certificate = identity.certificate
+        rightsDirectory = Mutex(
+            RightsDirectory(own: certificate.node, site: certificate.ticket.site))
+        certificateCache = CertificateDirectory.Cache(own: certificate)
     }
 
     // MARK: Status
 
     package var site: String { identity.certificate.ticket.site }
     /// The site of this server's applications. All shards of the centre share one such site.
-    package var appSite: String { identity.certificate.ticket.appSite }
+    package var defaultSite: String { identity.certificate.ticket.defaultSite }
     /// This node in its current writer generation.
     package var author: Author {
         Author(node: identity.certificate.node, generation: process.read { $0.generation })
     }
     /// Milliseconds since 1970, by the corrected clock.
-    package var milliseconds: UInt64 { process.milliseconds }
+    package var nowMs: UInt64 { process.nowMs }
     /// A store that owns its database files is always available.
-    package var availability: Availability { leased?.availability ?? .available }
+    package var availability: Availability { leasedStore?.availability ?? .available }
     /// Why every write would be refused now, if so.
     package var writeRefusal: StoreError? { queue.writeRefusal }
     /// Why every job is refused while the disk is stalled or read-only.
     package var suspension: StoreError? { queue.suspension }
-    package var writtenCount: Int { statistics.transactions.load(ordering: .relaxed) }
+    package var transactionCount: Int { statistics.transactions.load(ordering: .relaxed) }
     /// How often corrupt rows were found.
     package var corruptionEvents: Int { statistics.corruptionEvents.load(ordering: .relaxed) }
     /// For each log with a gap, the sequence numbers that its author has to send again.
@@ -98,17 +99,17 @@ package final class StoreReader: Sendable {
     package var readers: ReaderPool { records.readers }
     /// Nil if the files belong to a database server.
     package var pages: (any PageMaintenance)? { records as? any PageMaintenance }
-    package var escrowedKeys: EscrowedKeys { EscrowedKeys(notes, cipher) }
+    package var escrowedKeys: EscrowedKeys { EscrowedKeys(localState, cipher) }
     /// Whether the tokens, revocations and policies are known to be complete.
     package var accessScopes: AccessScopes { AccessScopes(store: self) }
     package var certificates: CertificateDirectory { CertificateDirectory(store: self) }
     package var policies: PolicyCatalog { PolicyCatalog(store: self) }
     /// The operator's changes to site groups and seed addresses.
-    package var fleet: FleetChanges { FleetChanges(store: self) }
+    package var fleetConfig: FleetChanges { FleetChanges(store: self) }
     /// Erasures, policies and other records that must outlive their log.
-    package var permanent: PermanentRecords { PermanentRecords(store: self) }
-    package var peers: PeerNotes { PeerNotes(notes: notes) { self.milliseconds } }
-    package var deliveries: DeliveryNotes { DeliveryNotes(notes: notes) }
+    package var permanentRecords: PermanentRecords { PermanentRecords(store: self) }
+    package var peers: SavedPeers { SavedPeers(localState: localState) { self.nowMs } }
+    package var deliveries: SavedDeliveries { SavedDeliveries(localState: localState) }
     /// Which servers may decrement bounded counters.
     package var rights: RightsRegistry { RightsRegistry(store: self) }
     package var logs: LogReader { LogReader(source: self, mesh: identity.root.meshID) }
@@ -147,9 +148,9 @@ package final class StoreReader: Sendable {
         process.setEpoch(notice.epoch)
         let new = revoked.insert(all)
         if !new.isEmpty { observers.revoked(new) }
-        if let changes = fleet.refresh(after: .unknown) { observers.fleetChanged(changes) }
+        if let changes = fleetConfig.refresh(after: .unknown) { observers.fleetChanged(changes) }
         rights.refresh(after: .unknown)
-        observers.changed(advance(to: notice.feed, touching: .unknown))
+        observers.changed(advance(to: notice.feedEnd, touching: .unknown))
     }
 
     /// Makes reads go to the database, so that none is answered without it.
@@ -158,7 +159,7 @@ package final class StoreReader: Sendable {
     /// Queues the removal of corrupt rows, which are then fetched from peers again.
     package func quarantine(_ corruptItems: Set<CorruptItem>) {
         if corruptItems.isEmpty { return }
-        statistics.noteCorruption()
+        statistics.countCorruption()
         queue.submit(.quarantine(corruptItems))
     }
 }

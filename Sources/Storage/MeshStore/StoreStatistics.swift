@@ -23,12 +23,12 @@ package final class StoreStatistics: Sendable {
         lastCorruption.withLock { $0.map { ContinuousClock.now - $0 } }
     }
 
-    func noteCorruption() {
+    func countCorruption() {
         corruptionEvents.add(1, ordering: .relaxed)
         lastCorruption.withLock { $0 = .now }
     }
 
-    func note(_ counts: RuleCounts) {
+    func addTransaction(_ counts: RuleCounts) {
         transactions.add(1, ordering: .relaxed)
         totals.withLock { $0.add(counts) }
     }

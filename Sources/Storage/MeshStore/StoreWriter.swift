@@ -46,7 +46,7 @@ package final class StoreWriter: Sendable {
     package func write(
         _ request: WriteRequest, done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {
-        reader.repairs.write(request, to: queue, done: done)
+        reader.repairs.submitIfSafe(request, to: queue, done: done)
     }
 
     /// Verifies and stores what a peer sent.
@@ -75,8 +75,8 @@ package final class StoreWriter: Sendable {
     /// Rewrites, as this server's own, the live records whose signed commit is lost or corrupt.
     ///
     /// - Parameter sites: sites to skip, as an unreachable server there may have the commits.
-    package func rewriteUnproven(exceptOf sites: Set<String> = []) {
-        submit(.rewriteUnproven(exceptOf: sites))
+    package func rewriteUnsigned(exceptOf sites: Set<String> = []) {
+        submit(.rewriteUnsigned(exceptOf: sites))
     }
 
     /// Divides this server's rights to these counters among the servers of each counter's site.
@@ -91,7 +91,7 @@ package final class StoreWriter: Sendable {
     package func restoreRights(of node: NodeID) {
         let operation: String = "end a release of counter rights"
         reader.attempt(operation) {
-            write(try reader.rights.request(restoring: [node])) {
+            write(try reader.rights.request(endingReleases: [node])) {
                 self.reader.report($0, of: operation)
             }
         }
@@ -140,17 +140,18 @@ package final class StoreWriter: Sendable {
     }
 
     private func perform(_ jobs: [StoreJob]) {
-        reader.rights.withholdIfRestored()
+        reader.rights.blockIfVMRestored()
         var input = reader.process.beginTransaction(
             after: reader.lastPosition, rights: reader.rights)
-        input.missing = reader.accessScopes.missing
+        input.missingRecords = reader.accessScopes.missingRecords
         input.isNewOrRestored = reader.accessScopes.isNewOrRestored
         var context = RuleContext(
             root: reader.identity.root, key: reader.identity.nodeKey,
             certificates: reader.certificates.own,
-            lineageLengthMax: lineageLengthMax, fleet: reader.fleet.state, cipher: reader.cipher)
+            lineageLengthMax: lineageLengthMax, fleet: reader.fleetConfig.state,
+            cipher: reader.cipher)
         // Make the transaction refuse records that were erased or purged.
-        reader.purging.constrain(&context)
+        reader.purging.addRemovals(&context)
         let transaction = RecordTransaction(jobs.flatMap(\.recordJobs), context, input: input)
         reader.caches.counts.beginTransaction()
         reader.records.perform(transaction, under: lease) { result in
@@ -170,29 +171,29 @@ package final class StoreWriter: Sendable {
     private func didCommit(_ jobs: [StoreJob], _ committed: CommittedTransaction) {
         let outcome = committed.outcome
         let observers = reader.observers
-        reader.statistics.note(outcome.counts)
+        reader.statistics.addTransaction(outcome.counts)
         reader.statistics.isDiskFull.store(
             reader.statistics.isOutOfSpace.load(ordering: .relaxed), ordering: .relaxed)
-        reader.process.adopt(outcome)
-        reader.revoked.insert(outcome.revoked)
+        reader.process.didCommit(outcome)
+        reader.revoked.insert(outcome.newRevocations)
         // A reader that sees the new position must not find an older record in a cache.
-        reader.caches.invalidate(outcome.touched, policies: outcome.touchesPolicies)
-        let update = reader.advance(to: committed.feed, touching: outcome.touched)
+        reader.caches.invalidate(outcome.touchedKeys, policies: outcome.touchesPolicies)
+        let update = reader.advance(to: committed.feedEnd, touching: outcome.touchedKeys)
         // Save the progress before replying, so that the next process can detect a lost write.
-        if committed.hasChanged { reader.process.saveStartMark(at: reader.lastPosition) }
+        if committed.hasChanged { reader.process.saveWatermark(at: reader.lastPosition) }
         // Refresh the fleet's configuration first. Updating the permanent records schedules a check
         // for lost fleet changes, which needs their current count.
-        let fleetChanges: FleetState? = reader.fleet.refresh(after: outcome.touched)
-        reader.rights.refresh(after: outcome.touched)
-        let noted = Result { try reader.permanent.note(outcome) }
-        let purged = Result { try reader.purging.note(outcome, in: reader.records) }
+        let fleetChanges: FleetState? = reader.fleetConfig.refresh(after: outcome.touchedKeys)
+        reader.rights.refresh(after: outcome.touchedKeys)
+        let permanentUpdate = Result { try reader.permanentRecords.didCommit(outcome) }
+        let purgeUpdate = Result { try reader.purging.didCommit(outcome, in: reader.records) }
         var results = outcome.jobResults[...]
         observers.completing {
             // A caller may wait for replicas as soon as it is answered, so the commits go first.
             if !outcome.committed.isEmpty { observers.committed(outcome.committed) }
             for job in jobs { job.complete(&results) }
         }
-        if !outcome.revoked.isEmpty { observers.revoked(outcome.revoked) }
+        if !outcome.newRevocations.isEmpty { observers.revoked(outcome.newRevocations) }
         if let fleetChanges { observers.fleetChanged(fleetChanges) }
         if outcome.counts.corrupt > 0 { observers.corruptionFound() }
         if outcome.hasLostRevocations {
@@ -203,7 +204,7 @@ package final class StoreWriter: Sendable {
         if outcome.needsTrim { submit(.trim) }
         // The jobs are answered, so only the observers learn of these errors.
         do {
-            try noted.flatMap { _ in purged }.get()
+            try permanentUpdate.flatMap { _ in purgeUpdate }.get()
             try reader.records.runDeferredWork()
         } catch {
             let error = StoreError(error)

@@ -41,12 +41,12 @@ package final class TrustDirectory: Sendable {
 
     package let root: RootDocument
     package let inventories = InventoryCache()
-    private let own: Certificate
+    private let ownCertificate: Certificate
     private let cache = Mutex(Cache())
 
-    package init(root: RootDocument, own: Certificate) {
+    package init(root: RootDocument, ownCertificate: Certificate) {
         self.root = root
-        self.own = own
+        self.ownCertificate = ownCertificate
     }
 
     /// A node's intact certificates, the newest first.
@@ -61,7 +61,8 @@ package final class TrustDirectory: Sendable {
     /// Like `certificates(of:_:)`, but always reads the database and does not cache the list.
     package func storedCertificates(of node: NodeID, _ db: some TrustRows) throws -> [Certificate] {
         let stored = try db.certificateRows(of: node).compactMap(verified)
-        return Certificate.newestFirst(node == own.node ? stored + [own] : stored)
+        return Certificate.newestFirst(
+            node == ownCertificate.node ? stored + [ownCertificate] : stored)
     }
 
     /// Decodes and verifies a certificate; nil if it is corrupt. The result is cached by hash,
@@ -78,7 +79,7 @@ package final class TrustDirectory: Sendable {
     package func save(_ certificate: Certificate, _ db: some TrustRows) throws {
         let node = certificate.node
         var list = try certificates(of: node, db)
-        if list.contains(certificate), node != own.node { return }
+        if list.contains(certificate), node != ownCertificate.node { return }
         list = Certificate.newestFirst(list + [certificate])
         for (index, entry) in list.enumerated() {
             // Rewrites the rows that stay too, which repairs a corrupt one.

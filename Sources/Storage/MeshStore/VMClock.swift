@@ -24,7 +24,7 @@ package final class VMClock: Sendable {
 
     /// This changes whenever the machine is loaded from a snapshot. It is nil if the hypervisor
     /// does not count that.
-    var generation: UInt64? {
+    var restoreCount: UInt64? {
         var page: [UInt8] = Array(repeating: 0, count: Self.byteCount)
         guard pread(descriptor, &page, page.count, 0) == page.count, page.starts(with: "VCLK".utf8),
             UInt64(littleEndianBytes: Array(page[Self.flagsOffset...])) & Self.hasGenerationFlag

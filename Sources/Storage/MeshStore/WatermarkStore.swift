@@ -10,10 +10,10 @@ package import MeshRules
 ///
 /// The watermark says how far the last process wrote. If the database matches it, no write was
 /// lost, and the next process can append to the same logs.
-package protocol StartMarkStore: Sendable {
+package protocol WatermarkStore: Sendable {
     /// The last process's watermark; nil if it is absent or unreadable.
-    func read() -> StartMark?
-    func write(_ mark: StartMark)
+    func read() -> WriteWatermark?
+    func write(_ watermark: WriteWatermark)
     /// Releases the watermark to the next process.
     func unlock()
 }
@@ -22,7 +22,7 @@ package protocol StartMarkStore: Sendable {
 ///
 /// A forged one could make this server reuse sequence numbers, so no other user may write there.
 /// The file is locked, or two processes on copies of one disk would both continue the same logs.
-package final class StartMarkFile: StartMarkStore {
+package final class WatermarkFile: WatermarkStore {
     private static let epochByteCount = 8
     private static let checksumByteCount = 8
     private static let byteCount = epochByteCount + 16 + checksumByteCount
@@ -55,31 +55,31 @@ package final class StartMarkFile: StartMarkStore {
         status.st_mode & S_IFMT == kind && status.st_uid == geteuid() && status.st_mode & 0o022 == 0
     }
 
-    package func read() -> StartMark? {
+    package func read() -> WriteWatermark? {
         var bytes = [UInt8](repeating: 0, count: Self.byteCount)
         guard pread(descriptor, &bytes, bytes.count, 0) == bytes.count else { return nil }
         var reader = WireReader(bytes)
         guard let epoch = try? reader.take(Self.epochByteCount),
             let position = try? reader.u64(), let written = try? reader.u64()
         else { return nil }
-        let mark = StartMark(
-            epoch: epoch, position: FeedPosition(column: position), written: written)
-        return Self.encoded(mark) == bytes ? mark : nil
+        let watermark = WriteWatermark(
+            epoch: epoch, position: FeedPosition(column: position), recordsWritten: written)
+        return Self.encoded(watermark) == bytes ? watermark : nil
     }
 
-    package func write(_ mark: StartMark) {
-        let bytes = Self.encoded(mark)
+    package func write(_ watermark: WriteWatermark) {
+        let bytes = Self.encoded(watermark)
         // A stale watermark would match a database that has lost its latest writes.
         if pwrite(descriptor, bytes, bytes.count, 0) != bytes.count { _ = ftruncate(descriptor, 0) }
     }
 
     package func unlock() { _ = flock(descriptor, LOCK_UN) }
 
-    private static func encoded(_ mark: StartMark) -> [UInt8] {
+    private static func encoded(_ watermark: WriteWatermark) -> [UInt8] {
         var writer = WireWriter()
-        writer.append(mark.epoch)
-        writer.u64(mark.position.column)
-        writer.u64(mark.written)
+        writer.append(watermark.epoch)
+        writer.u64(watermark.position.column)
+        writer.u64(watermark.recordsWritten)
         return writer.bytes + Blake2b.hash(writer.bytes).array.prefix(checksumByteCount)
     }
 }

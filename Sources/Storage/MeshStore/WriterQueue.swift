@@ -36,18 +36,18 @@ final class WriterQueue: Sendable {
 
     private let state: Mutex<State> = Mutex(State())
     /// The store, if it is in a database server. Jobs fail while that store is unavailable.
-    private let leased: (any LeasedStore)?
+    private let leasedStore: (any LeasedStore)?
     private let statistics: StoreStatistics
 
-    init(leased: (any LeasedStore)?, statistics: StoreStatistics) {
-        self.leased = leased
+    init(leasedStore: (any LeasedStore)?, statistics: StoreStatistics) {
+        self.leasedStore = leasedStore
         self.statistics = statistics
     }
 
     var failure: StoreError? { state.withLock { $0.failure } }
     var suspension: StoreError? { state.withLock { $0.suspension } }
     var writeRefusal: StoreError? {
-        state.withLock { $0.refusal(isLocalWrite: true) } ?? leased?.availability.error
+        state.withLock { $0.refusal(isLocalWrite: true) } ?? leasedStore?.availability.error
     }
 
     /// `start` runs when a job reaches an idle queue, and calls `next` until it returns `.idle`.
@@ -56,7 +56,7 @@ final class WriterQueue: Sendable {
     }
 
     func submit(_ job: StoreJob) {
-        if let error = leased?.availability.error { return job.fail(error) }
+        if let error = leasedStore?.availability.error { return job.fail(error) }
         var start: (@Sendable () -> Void)?
         let refusal: StoreError? = state.withLock { state in
             if let error = state.refusal(isLocalWrite: job.isLocalWrite) { return error }

@@ -31,7 +31,7 @@ package final class Peer: Sendable {
     }
 
     /// Counts a cached response. Returns and resets the count once per period, and otherwise nil.
-    package func countReplay(in period: Int) -> Int? {
+    package func countCacheHit(in period: Int) -> Int? {
         replays.wrappingAdd(1, ordering: .relaxed)
         guard replayPeriod.load(ordering: .relaxed) != period else { return nil }
         replayPeriod.store(period, ordering: .relaxed)

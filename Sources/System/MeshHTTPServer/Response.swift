@@ -25,7 +25,7 @@ package struct Response: Sendable {
     /// The handler's name for the error that it reports.
     package var errorCode: String?
     /// Whether the client asked to wait, as for replication. Such a delay is not a fault.
-    package var hasWaited: Bool = false
+    package var wasAskedToWait: Bool = false
 
     package init(status: HTTPResponseStatus, headers: Fields = [:], body: Body = .none) {
         self.status = status

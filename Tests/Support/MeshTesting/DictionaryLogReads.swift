@@ -8,13 +8,13 @@ internal import MeshStore
 /// Reads of single logs.
 extension DictionarySnapshot {
     func head(of log: LogName) -> LogHead {
-        family(LogFamilyID(scope: log.scope, node: log.author.node)).heads[log.author.generation]
+        family(NodeLogsID(scope: log.scope, node: log.author.node)).heads[log.author.generation]
             ?? .none
     }
 
     func liveRecords(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) -> [(held: HeldVersion, position: FeedPosition)] {
+    ) -> [(held: RecordVersion, position: FeedPosition)] {
         rows { $0 == log && $1 > sequence && $2.superseded == nil }
             .sorted { $0.sequence < $1.sequence }.prefix(limit)
             .map {
@@ -27,7 +27,7 @@ extension DictionarySnapshot {
             $0.scope == scope && $0.author.generation.isSummary
         }
         let listed = summaries.flatMap { summary in
-            head(of: summary).inherits.map {
+            head(of: summary).lineage.map {
                 (Author(node: summary.author.node, generation: $0.generation), $0.through)
             }
         }

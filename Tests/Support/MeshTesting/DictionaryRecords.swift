@@ -33,7 +33,7 @@ package final class DictionaryRecords: RecordStore {
         var bytes: [UInt8]
         var merge: MergeKind
         var position: UInt64
-        var superseded: (number: UInt64, by: Dot, undo: UndoShare)?
+        var superseded: (number: UInt64, by: Dot, undo: UndoBucket)?
     }
 
     struct CommitRow {
@@ -98,18 +98,18 @@ package final class DictionaryRecords: RecordStore {
                         node: previous.node, generation: previous.generation,
                         incarnation: previous.incarnation,
                         epoch: previous.epoch, position: state.end,
-                        written: state.written(previous.generation, of: previous.node))
+                        recordsWritten: state.written(previous.generation, of: previous.node))
                 })
             state.lease += 1
             state.stored = StoredStart(
                 node: decision.node, generation: decision.generation,
                 incarnation: decision.incarnation,
-                epoch: decision.epoch, position: state.end, written: decision.written)
+                epoch: decision.epoch, position: state.end, recordsWritten: decision.recordsWritten)
             if state.epochs.last?.name != decision.epoch {
                 state.epochs.append((decision.epoch, state.position))
             }
             return WriterLease(
-                number: state.lease, start: decision, feed: state.end)
+                number: state.lease, start: decision, feedEnd: state.end)
         }
     }
 
@@ -122,7 +122,7 @@ package final class DictionaryRecords: RecordStore {
             guard state.lease == lease.number else { return .failure(.leaseLost) }
             var transaction = transaction
             let before = state.position
-            state.wall = transaction.input.wall
+            state.wall = transaction.input.wallMilliseconds
             var needs = transaction.begin()
             while true {
                 let facts = DictionarySnapshot(state, root).fetch(needs)
@@ -134,8 +134,8 @@ package final class DictionaryRecords: RecordStore {
                     for change in changes { state.apply(change, in: root.meshID) }
                     return .success(
                         CommittedTransaction(
-                            outcome: conclusion, feed: state.end,
-                            hasChanged: state.position != before || conclusion.epoch != nil,
+                            outcome: conclusion, feedEnd: state.end,
+                            hasChanged: state.position != before || conclusion.newFeedEpoch != nil,
                             corruptItems: []))
                 }
             }
@@ -198,7 +198,7 @@ extension DictionaryRecords.State {
             logs[log]?.rows[sequence]?.superseded = nil
             logs[log]?.rows[sequence]?.position = position
         case .remove(let log, let sequence): remove(log, sequence)
-        case .removePast(let log, let first):
+        case .truncateLog(let log, let first):
             for sequence in (logs[log]?.rows.keys.sorted() ?? []) where sequence >= first {
                 remove(log, sequence)
             }
@@ -206,46 +206,46 @@ extension DictionaryRecords.State {
             content.commits = content.commits.filter { $0.key < first }
             content.holes = content.holes.filter { $0 < first }
             logs[log] = content
-        case .commit(let header, let signature, let proof, let parity):
+        case .storeCommit(let header, let signature, let proof, let parity):
             commitsWritten += 1
             logs[header.log, default: .init()].commits[header.first] = .init(
                 header: header, signature: signature, proof: proof, parity: parity)
         case .removeCommit(let log, let first): logs[log]?.commits[first] = nil
-        case .head(let log, let head, let header, let signature):
+        case .setHead(let log, let head, let header, let signature):
             logs[log, default: .init()].head = head
             logs[log]?.end = (header, signature)
         case .removeLog(let log): removeLog(log)
-        case .forgetLoser(let name): losers[name] = nil
-        case .forgetNotices(let last): notices = notices.filter { $0.value > last.column }
-        case .metadata(let name, let value): marks[name] = value
-        case .notice(let name):
+        case .removeLosingCommit(let name): losers[name] = nil
+        case .removeFeedNotices(let last): notices = notices.filter { $0.value > last.column }
+        case .setMetadata(let name, let value): marks[name] = value
+        case .reportKeyChange(let name):
             advance()
             notices[name] = position
-        case .repair, .discard, .unproven: break
-        case .hole(let log, let sequence): logs[log]?.holes.insert(sequence)
-        case .filled(let log, let range):
+        case .repairHash, .removeCorrupt, .markUnsigned: break
+        case .markMissing(let log, let sequence): logs[log]?.holes.insert(sequence)
+        case .markRepaired(let log, let range):
             var content = logs[log, default: .init()]
             content.holes = content.holes.filter { !range.contains($0) }
             logs[log] = content
-        case .evidence(let log, let headers): saveEvidence(headers, of: log, in: mesh)
-        case .forgetEvidence(let log): evidence[log] = nil
-        case .loser(let name, let node, let message): saveLoser(name, of: node, message)
-        case .revocation(let revocation):
+        case .storeEvidence(let log, let headers): saveEvidence(headers, of: log, in: mesh)
+        case .removeEvidence(let log): evidence[log] = nil
+        case .storeLosingCommit(let name, let node, let message): saveLoser(name, of: node, message)
+        case .storeRevocation(let revocation):
             if !revocations.contains(revocation) { revocations.append(revocation) }
-        case .idempotencyEntry(let name, let response): responses[name] = response
-        case .generation(let generation):
+        case .storeIdempotencyEntry(let name, let response): responses[name] = response
+        case .beginGeneration(let generation):
             guard let old = stored else { return }
             stored = StoredStart(
                 node: old.node, generation: generation, incarnation: old.incarnation,
                 epoch: old.epoch,
-                position: end, written: old.written)
-        case .epoch(let name):
+                position: end, recordsWritten: old.recordsWritten)
+        case .beginFeedEpoch(let name):
             guard let old = stored else { return }
             epochs = [(name, position)]
             stored = StoredStart(
                 node: old.node, generation: old.generation, incarnation: old.incarnation,
                 epoch: name,
-                position: end, written: old.written)
+                position: end, recordsWritten: old.recordsWritten)
         }
     }
 
@@ -256,7 +256,7 @@ extension DictionaryRecords.State {
             known
             + headers.filter { signed in !known.contains { $0.header == signed.header } }
             .map { ($0.header, $0.signature) }
-        let retained = RecordTransaction.evidence(all.map(\.header), in: mesh)
+        let retained = RecordTransaction.evidenceToRetain(all.map(\.header), in: mesh)
         evidence[log] = all.filter { retained.contains($0.header) }
     }
 
@@ -276,7 +276,7 @@ extension TestMesh {
     ) throws -> Store {
         try Store(
             records: records ?? DictionaryRecords(root: root),
-            notes: SQLiteNotes(path: path(identity) + "-notes"),
+            localState: SQLiteLocalState(path: path(identity) + "-notes"),
             identity: identity, lock: nil,
             wallMilliseconds: { 1_700_000_000_000 })
     }

@@ -22,9 +22,9 @@ final class DictionarySnapshot: RecordSnapshot {
     }
 
     func storedVersion(_ log: LogName, _ sequence: UInt64, _ row: DictionaryRecords.Row)
-        -> HeldVersion
+        -> RecordVersion
     {
-        HeldVersion(
+        RecordVersion(
             dot: Dot(author: log.author, sequence: sequence), id: row.id, record: row.record,
             merge: row.merge)
     }
@@ -40,22 +40,22 @@ final class DictionarySnapshot: RecordSnapshot {
 
     func fetch(_ needs: ReadSet) -> ReadResults {
         var facts = ReadResults()
-        for revocation in state.revocations { facts.revoked.add(revocation) }
-        for node in retiredNodes() { facts.revoked.retire(node) }
+        for revocation in state.revocations { facts.revokedLogs.add(revocation) }
+        for node in retiredNodes() { facts.revokedLogs.retire(node) }
         for name in needs.keys {
             facts.keys[name] = versions(of: name).map(\.held)
             for version in facts.keys[name] ?? [] {
                 for node in [version.dot.author.node]
                     + version.record.context.dots.map(\.author.node)
                 {
-                    let family = LogFamilyID(scope: name.scope, node: node)
-                    facts.families[family] = self.family(family)
+                    let family = NodeLogsID(scope: name.scope, node: node)
+                    facts.logsByNode[family] = self.family(family)
                 }
             }
         }
-        for name in needs.families { facts.families[name] = family(name) }
+        for name in needs.logsByNode { facts.logsByNode[name] = family(name) }
         for (log, ranges) in needs.commits { facts.commits[log] = commits(log, ranges) }
-        for (log, ranges) in needs.proofs { facts.commits[log] = commits(log, ranges) }
+        for (log, ranges) in needs.commitsWithoutRows { facts.commits[log] = commits(log, ranges) }
         for (log, ranges) in needs.records {
             let end = [state.logs[log]?.end?.header.range].compactMap(\.self).filter { end in
                 ranges.contains { $0.overlaps(end) }
@@ -67,85 +67,92 @@ final class DictionarySnapshot: RecordSnapshot {
         for log in needs.lastCommits {
             let first = state.logs[log]?.commits.keys.max() ?? 0
             facts.lastCommits[log] = commits(log, [first...max(first, 1)]).last
-            facts.ends[log] = state.logs[log]?.end
+            facts.lastHeaders[log] = state.logs[log]?.end
         }
-        for (log, sequences) in needs.gaps {
+        for (log, sequences) in needs.commitGaps {
             let headers = (state.logs[log]?.commits ?? [:]).values.map(\.header)
-            facts.gaps[log] = sequences.map { sequence in
+            facts.commitGaps[log] = sequences.map { sequence in
                 CommitGap(
                     before: headers.filter { $0.first < sequence }.max { $0.first < $1.first },
                     after: headers.filter { $0.first > sequence }.min { $0.first < $1.first })
             }
         }
         for node in needs.certificates { facts.certificates[node] = state.certificates[node] }
-        for node in needs.logsOf {
+        for node in needs.allLogsOfNodes {
             for (log, content) in state.logs where log.author.node == node && content.end != nil {
-                facts.logsOf[node, default: [:]][log] = content.head.frontier
+                facts.allLogsOfNodes[node, default: [:]][log] = content.head.frontier
             }
         }
         facts.emptyLogs = needs.emptyLogs.filter { state.logs[$0]?.rows.isEmpty ?? true }
         addSuperseded(needs, &facts)
-        for name in needs.losers {
-            facts.losers[name] = state.losers[name].map { $0.message?.presentOffsets ?? [] }
+        for name in needs.losingCommits {
+            facts.losingCommits[name] = state.losers[name].map { $0.message?.presentOffsets ?? [] }
         }
-        facts.unproven = rows { log, sequence, row in
+        facts.unsignedRecords = rows { log, sequence, row in
             row.superseded == nil && row.merge != .counter
                 && state.logs[log]?.holes.contains(sequence) == true
-        }.prefix(needs.unproven).map {
-            ScopedVersion(scope: $0.log.scope, held: storedVersion($0.log, $0.sequence, $0.row))
+        }.prefix(needs.unsignedRecordsMax).map {
+            ScopedVersion(scope: $0.log.scope, version: storedVersion($0.log, $0.sequence, $0.row))
         }
         for name in needs.metadata { facts.metadata[name] = metadata(name) }
-        for name in needs.idempotency { facts.idempotency[name] = state.responses[name] }
+        for name in needs.idempotencyEntries {
+            facts.idempotencyEntries[name] = state.responses[name]
+        }
         try? addInventories(needs, &facts)
         return facts
     }
 
     private func addSuperseded(_ needs: ReadSet, _ facts: inout ReadResults) {
         let retained = rows { $2.superseded != nil }
-        for (log, range) in needs.undo {
-            facts.undo[log] = retained.filter { entry in
+        for (log, range) in needs.supersededByRange {
+            facts.supersededByRange[log] = retained.filter { entry in
                 guard let by = entry.row.superseded?.by else { return false }
                 return entry.log.scope == log.scope && by.author == log.author
                     && range.contains(by.sequence)
             }.map {
-                ScopedVersion(scope: $0.log.scope, held: storedVersion($0.log, $0.sequence, $0.row))
+                ScopedVersion(
+                    scope: $0.log.scope, version: storedVersion($0.log, $0.sequence, $0.row))
             }
         }
-        for name in needs.superseded {
-            facts.superseded[name] = retained.filter {
+        for name in needs.supersededOfNode {
+            facts.supersededOfNode[name] = retained.filter {
                 $0.log.scope == name.scope && $0.log.author.node == name.node
             }.map {
-                ScopedVersion(scope: $0.log.scope, held: storedVersion($0.log, $0.sequence, $0.row))
+                ScopedVersion(
+                    scope: $0.log.scope, version: storedVersion($0.log, $0.sequence, $0.row))
             }
         }
         for entry in retained {
             guard let superseded = entry.row.superseded else { continue }
-            facts.undoUsage[superseded.undo.undo, default: UndoUsage()].rows += 1
-            facts.undoUsage[superseded.undo.undo, default: UndoUsage()].bytes +=
+            facts.undoClassUsage[superseded.undo.undoClass, default: UndoUsage()].rows += 1
+            facts.undoClassUsage[superseded.undo.undoClass, default: UndoUsage()].bytes +=
                 entry.row.bytes.count
-            guard needs.undoShares else { continue }
-            facts.undoShares[superseded.undo, default: UndoUsage()].rows += 1
-            facts.undoShares[superseded.undo, default: UndoUsage()].bytes += entry.row.bytes.count
+            guard needs.undoBucketUsage else { continue }
+            facts.undoBucketUsage[superseded.undo, default: UndoUsage()].rows += 1
+            facts.undoBucketUsage[superseded.undo, default: UndoUsage()].bytes +=
+                entry.row.bytes.count
         }
         let byAge = retained.sorted {
             ($0.row.superseded?.number ?? 0) < ($1.row.superseded?.number ?? 0)
         }
-        for (share, count) in needs.oldest {
-            facts.oldest += byAge.filter { $0.row.superseded?.undo == share }.prefix(count).map {
+        for (share, count) in needs.oldestSuperseded {
+            facts.oldestSuperseded += byAge.filter { $0.row.superseded?.undo == share }.prefix(
+                count
+            ).map {
                 SupersededRow(
-                    log: $0.log, sequence: $0.sequence, id: $0.row.id, share: share,
+                    log: $0.log, sequence: $0.sequence, id: $0.row.id, bucket: share,
                     byteCount: $0.row.bytes.count, stamp: $0.row.record.stamp)
             }
         }
     }
 
-    func family(_ name: LogFamilyID) -> LogFamily {
+    func family(_ name: NodeLogsID) -> NodeLogs {
         var heads: [WriterGeneration: LogHead] = [:]
         for (log, content) in state.logs
         where log.scope == name.scope && log.author.node == name.node && content.end != nil {
             var head = content.head
-            head.inherits = content.commits[1]?.header.inherits ?? []
-            head.firstHole = content.holes.min()
+            head.lineage = content.commits[1]?.header.inherits ?? []
+            head.firstCorrupt = content.holes.min()
             heads[log.author.generation] = head
         }
         for (log, headers) in state.evidence
@@ -153,25 +160,25 @@ final class DictionarySnapshot: RecordSnapshot {
             heads[log.author.generation, default: .none].evidence = LogHead.Evidence(
                 headers.map(\.header), in: root.meshID)
         }
-        return LogFamily(heads)
+        return NodeLogs(heads)
     }
 
-    private func commits(_ log: LogName, _ ranges: [ClosedRange<UInt64>]) -> [HeldCommit] {
+    private func commits(_ log: LogName, _ ranges: [ClosedRange<UInt64>]) -> [StoredCommit] {
         (state.logs[log]?.commits ?? [:]).sorted { $0.key < $1.key }.map(\.value)
             .filter { commit in ranges.contains { $0.overlaps(commit.header.range) } }
             .map { commit in
-                var rows: [UInt64: HeldCommit.Row] = [:]
+                var rows: [UInt64: StoredCommit.Row] = [:]
                 for (sequence, row) in state.logs[log]?.rows ?? [:]
                 where commit.header.range.contains(sequence) {
                     rows[sequence] = .init(id: row.id, isLive: row.superseded == nil)
                 }
-                return HeldCommit(
+                return StoredCommit(
                     header: commit.header, signature: commit.signature, proof: commit.proof,
                     parity: commit.parity, rows: rows)
             }
     }
 
-    func versions(of key: KeyName) -> [(held: HeldVersion, position: FeedPosition)] {
+    func versions(of key: KeyName) -> [(held: RecordVersion, position: FeedPosition)] {
         keyReads += 1
         return rows { $0.scope == key.scope && $2.superseded == nil && $2.record.key == key.key }
             .map {
@@ -215,7 +222,7 @@ final class DictionarySnapshot: RecordSnapshot {
         return logs.sorted { last($0.value) > last($1.value) }.prefix(limit).map { log, held in
             (
                 log,
-                family(LogFamilyID(scope: scope, node: log.author.node)).heads[
+                family(NodeLogsID(scope: scope, node: log.author.node)).heads[
                     log.author.generation]
                     ?? held.head
             )
@@ -267,19 +274,19 @@ final class DictionarySnapshot: RecordSnapshot {
 
     func commits(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) -> (commits: [HeldCommit], next: UInt64?) {
+    ) -> (commits: [StoredCommit], next: UInt64?) {
         let all = Array(commits(log, [(sequence + 1)...(1 << 62)]).prefix(limit))
         return (all, all.count < limit ? nil : all.last?.header.last)
     }
 
-    func commit(of log: LogName, containing sequence: UInt64) -> HeldCommit? {
+    func commit(of log: LogName, containing sequence: UInt64) -> StoredCommit? {
         commits(log, [sequence...sequence]).first
     }
 
     func rows(of log: LogName, in range: ClosedRange<UInt64>) -> [StoredRow] {
         rows { $0 == log && range.contains($1) && $2.bytes.count > 0 }.map {
             StoredRow(
-                HeldVersion(
+                RecordVersion(
                     dot: Dot(author: log.author, sequence: $0.sequence), id: $0.row.id,
                     record: $0.row.record, merge: $0.row.merge),
                 bytes: $0.row.bytes, isLive: $0.row.superseded == nil,
@@ -303,7 +310,7 @@ final class DictionarySnapshot: RecordSnapshot {
 
     func commits(
         afterScrub cursor: ScrubCursor, limit: Int
-    ) -> (commits: [HeldCommit], next: ScrubCursor?) { ([], nil) }
+    ) -> (commits: [StoredCommit], next: ScrubCursor?) { ([], nil) }
 
     func knownCounts() -> [Scope: UInt64] {
         Dictionary(grouping: state.logs.values.compactMap(\.end?.header), by: \.scope).mapValues {
@@ -317,7 +324,7 @@ final class DictionarySnapshot: RecordSnapshot {
         rows { log, _, row in log.scope == scope && row.superseded == nil }.count
     }
 
-    func holeCount(in scope: Scope?) -> Int {
+    func lostRecordCount(in scope: Scope?) -> Int {
         state.logs.filter { scope == nil || $0.key.scope == scope }.reduce(0) {
             $0 + $1.value.holes.count
         }
@@ -331,10 +338,10 @@ final class DictionarySnapshot: RecordSnapshot {
     func evidence(of log: LogName) -> [(header: CommitHeader, signature: Signature)] {
         state.evidence[log] ?? []
     }
-    func nodesWithLosers() -> [NodeID] {
+    func nodesWithLosingCommits() -> [NodeID] {
         Set(state.losers.values.filter { $0.message != nil }.map(\.node)).sorted()
     }
-    func losers(
+    func losingCommits(
         of node: NodeID, after number: UInt64, limit: Int
     ) -> [(number: UInt64, message: CommitsMessage?)] {
         state.losers.values.filter { $0.node == node && $0.number > number && $0.message != nil }

@@ -39,7 +39,7 @@ package struct PeerWriter {
 
     package func commit(
         _ scope: Scope, _ records: [Record], first: UInt64 = 1, mesh: MeshID? = nil,
-        previous: Digest? = nil, key: SigningKey? = nil, inherits: [Inheritance] = []
+        previous: Digest? = nil, key: SigningKey? = nil, inherits: [LineageEntry] = []
     ) -> Commit {
         let encoded = records.map(\.encoded)
         let mesh = mesh ?? identity.root.meshID
@@ -53,7 +53,7 @@ package struct PeerWriter {
 
     package func message(
         _ scope: Scope, _ records: [Record], first: UInt64 = 1, mesh: MeshID? = nil,
-        previous: Digest? = nil, key: SigningKey? = nil, inherits: [Inheritance] = []
+        previous: Digest? = nil, key: SigningKey? = nil, inherits: [LineageEntry] = []
     ) -> CommitsMessage {
         run([
             commit(

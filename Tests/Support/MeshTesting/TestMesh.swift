@@ -90,7 +90,7 @@ package final class TestMesh {
             site: site,
             node: name, isCentral: central, groups: [],
             grants: grants ?? (central ? Grant.central : Grant.edge(site: site, groups: [])),
-            needsApproval: needsApproval, partition: partition)
+            needsApproval: needsApproval, shard: partition)
         let file = TicketFile(
             root: root, enrol: enrol, secrets: MeshSecrets(self.secret), ticketSeed: ticketKey.seed,
             ticket: ticket,
@@ -105,13 +105,13 @@ package final class TestMesh {
 
     /// A store on disk; the same name opens the same files again.
     package func store(
-        _ identity: DataDirectory.Identity, machine: (any StartMarkStore)? = nil,
-        memory: StoredStart? = nil, encryption: StorageCipher? = nil,
+        _ identity: DataDirectory.Identity, machine: (any WatermarkStore)? = nil,
+        resumedState: StoredStart? = nil, encryption: StorageCipher? = nil,
         clock: @escaping @Sendable () -> UInt64 = { 1_700_000_000_000 }
     ) throws -> Store {
         try Store(
             path: path(identity), identity: identity, lock: nil, cipher: encryption,
-            wallMilliseconds: clock, machine: machine, memory: memory)
+            wallMilliseconds: clock, watermarkStore: machine, resumedState: resumedState)
     }
 
     /// Opens a store as a server does, rebuilding a corrupt database.
@@ -125,7 +125,7 @@ package final class TestMesh {
             host: SQLiteHost(wallMilliseconds: clock), notify: notify
         ) {
             try Store(
-                records: $0, notes: $1, identity: identity, lock: nil, wallMilliseconds: clock)
+                records: $0, localState: $1, identity: identity, lock: nil, wallMilliseconds: clock)
         }
     }
 
@@ -245,11 +245,11 @@ extension Store {
             var streams: (mine: [StreamRequest], theirs: [StreamRequest]) = ([], [])
             while true {
                 bytes += turn.encoded.count
-                let request = try SyncTurn(decoding: turn.encoded)
+                let request = try SyncMessage(decoding: turn.encoded)
                 let response = try other.reader.readDigests { try responder.receive(request, $0) }
                 streams.theirs += response.streams
                 bytes += response.reply.encoded.count
-                let reply = try SyncTurn(decoding: response.reply.encoded)
+                let reply = try SyncMessage(decoding: response.reply.encoded)
                 let outcome = try reader.readDigests { try initiator.receive(reply, $0) }
                 streams.mine += outcome.streams
                 if outcome.isInSync { return (round, bytes) }
@@ -280,7 +280,7 @@ extension Store {
             while let next = rest {
                 let isNeighbour: Bool = reader.identity.certificate.ticket.sharesClients(
                     with: other.reader.identity.certificate.ticket)
-                let chunk = try self.reader.streams.next(isNeighbour ? next.forNeighbour : next)
+                let chunk = try self.reader.streams.next(isNeighbour ? next.withRetryHistory : next)
                 for message in chunk.messages {
                     let decoded = try CommitsMessage(decoding: message.encoded)
                     let received = ReceivedCommits(
@@ -290,7 +290,7 @@ extension Store {
                     let outcomes = try await withCheckedThrowingContinuation { continuation in
                         other.writer.ingest([received]) { continuation.resume(with: $0) }
                     }
-                    evidence += outcomes.flatMap(\.evidence)
+                    evidence += outcomes.flatMap(\.replies)
                     _ = try await writer.ingest(outcomes.flatMap(\.losingCommits))
                 }
                 rest = chunk.rest

@@ -28,7 +28,7 @@ private struct Model {
         while now < end {
             switch queue.step(at: now) {
             case .done:
-                deadLetters.subtract(queue.deliveredLetters.map { Int($0.id)! })
+                deadLetters.subtract(queue.deliveredDeadLetters.map { Int($0.id)! })
                 return true
             case .halted: now = end
             case .wait(let delay): now = min(now + delay, end)

@@ -13,7 +13,7 @@ import Testing
 /// release is activated once `now` reaches its time. An active release is reverted if its time is
 /// still after `latestPossible`, the upper bound of the true time; nil reverts nothing.
 @Suite struct `The clock for scheduled releases` {
-    private let now: Int64 = 1_800_000_000
+    private let trueTime: Int64 = 1_800_000_000
     private let day: Int64 = 86_400
 
     /// A clock on a host whose releases were signed between 100 days and one day ago.
@@ -21,35 +21,37 @@ import Testing
     /// `evidence` is what peers report: `.overruled` if the centre or a majority disagrees with the
     /// host, `.dispute` if only others do, and `.absent` if there is no report. An offset is
     /// positive if the peers are ahead.
-    private func clock(_ own: Int64, _ evidence: ScheduleClock.Evidence) -> ScheduleClock {
-        ScheduleClock(own: own, evidence, signed: (now - 100 * day)...(now - day))
+    private func clock(_ hostTime: Int64, _ evidence: ScheduleClock.Evidence) -> ScheduleClock {
+        ScheduleClock(own: hostTime, evidence, signed: (trueTime - 100 * day)...(trueTime - day))
     }
 
     @Test func `follows peers that overrule it, but not far into the future`() {
-        #expect(clock(now + 400 * day, .overruled(offset: -400 * day)).now == now)
-        #expect(clock(0, .overruled(offset: now)).now == now)
-        #expect(clock(now - 10_800, .overruled(offset: 10_800)).now == now)
-        #expect(clock(now, .overruled(offset: 400 * day)).now == now)
+        #expect(clock(trueTime + 400 * day, .overruled(offset: -400 * day)).now == trueTime)
+        #expect(clock(0, .overruled(offset: trueTime)).now == trueTime)
+        #expect(clock(trueTime - 10_800, .overruled(offset: 10_800)).now == trueTime)
+        #expect(clock(trueTime, .overruled(offset: 400 * day)).now == trueTime)
     }
 
     @Test func `activates by the earlier of two disputed clocks and reverts by the later`() {
         let (fast, right) = (
-            clock(now + day, .dispute(offset: -day)), clock(now, .dispute(offset: day))
+            clock(trueTime + day, .dispute(offset: -day)), clock(trueTime, .dispute(offset: day))
         )
-        #expect(fast.now == now && right.now == now)
-        #expect(fast.latest == now + day && right.latest == now + day)
+        #expect(fast.now == trueTime && right.now == trueTime)
+        #expect(fast.latestPossible == trueTime + day && right.latestPossible == trueTime + day)
     }
 
     @Test func `reverts no activation if it shows a time before the releases were signed`() {
-        #expect(clock(0, .absent).latest == nil)
-        #expect(clock(now - 50 * day, .absent).latest == nil)
-        #expect(clock(0, .agreement).latest == nil)
-        #expect(clock(now, .overruled(offset: -now)).latest == now)
-        #expect(clock(now, .absent).latest == now)
+        #expect(clock(0, .absent).latestPossible == nil)
+        #expect(clock(trueTime - 50 * day, .absent).latestPossible == nil)
+        #expect(clock(0, .agreement).latestPossible == nil)
+        #expect(clock(trueTime, .overruled(offset: -trueTime)).latestPossible == trueTime)
+        #expect(clock(trueTime, .absent).latestPossible == trueTime)
     }
 
     @Test func `neither activates nor reverts while peers may still respond`() {
-        #expect(!clock(now, .pending).mayActivate && clock(now, .pending).latest == nil)
+        #expect(
+            !clock(trueTime, .pending).mayActivate
+                && clock(trueTime, .pending).latestPossible == nil)
     }
 }
 
@@ -58,7 +60,8 @@ import Testing
 @Suite struct `Channel maintenance` {
     private let channel: Channel
     private let time = RolloutTime(
-        monotonic: Instant(nanoseconds: 0), local: "2030-01-01T12:00", latest: "2030-01-01T12:05")
+        monotonic: Instant(nanoseconds: 0), local: "2030-01-01T12:00",
+        latestPossible: "2030-01-01T12:05")
 
     init() throws { channel = Channel(try TestMesh()) }
 

@@ -125,13 +125,13 @@ extension [Effect] {
         _ = harness.step(waitFor(.site(2), at: harness))
         let effects = harness.step(.message(id, ack(of: neighbour, commit: TestMesh.bytes(5, 5))))
         #expect(effects.acknowledged.isEmpty)
-        #expect(harness.engine.counters[.holdingOther] == 1)
+        #expect(harness.engine.counters[.ackCommitMismatch] == 1)
     }
 
     @Test func `of the centre cannot be forged by the relaying gateway`() throws {
         var harness = harness()
         let (id, _) = harness.link(gateway.certificate, dialled: true)
-        _ = harness.step(.known([KnownNode(centre.certificate)]))
+        _ = harness.step(.knownNodes([KnownNode(centre.certificate)]))
         _ = harness.step(.committed([ownCommit]))
         let requested = harness.step(waitFor(.central, at: harness))
         #expect(
@@ -141,7 +141,7 @@ extension [Effect] {
         #expect(harness.step(.message(id, ack(of: gateway))).acknowledged.isEmpty)
         let forged = harness.step(.message(id, ack(of: centre, signed: gateway.nodeKey)))
         #expect(forged.acknowledged.isEmpty)
-        #expect(harness.engine.counters[.holdingForged] == 1)
+        #expect(harness.engine.counters[.ackForged] == 1)
         let effects = harness.step(.message(id, ack(of: centre)))
         #expect(effects.acknowledged.first?.reached.isMet == true)
     }
@@ -345,7 +345,7 @@ extension [Effect] {
         var harness = EngineHarness(neighbour.certificate, key: neighbour.nodeKey)
         let (id, _) = harness.link(centre.certificate, dialled: false)
         #expect(harness.step(.message(id, ackRequest(ownCommit.log))).lookups.isEmpty)
-        #expect(harness.engine.counters[.wantRefused] == 1)
+        #expect(harness.engine.counters[.ackRequestRefused] == 1)
         let (other, _) = harness.link(own.certificate, dialled: false)
         // Each generation has its own log, and a peer may ask about 64 logs at once.
         for generation in 1...65 {
@@ -354,7 +354,7 @@ extension [Effect] {
             _ = harness.step(
                 .message(other, ackRequest(LogName(scope: ownCommit.scope, author: author))))
         }
-        #expect(harness.engine.counters[.wantOverLimit] == 1)
+        #expect(harness.engine.counters[.ackRequestsOverLimit] == 1)
     }
 
     @Test func `of the centre is relayed by the gateway`() throws {

@@ -45,7 +45,7 @@ import Testing
         _ = harness.step(.linkDown(id, reason: .transport("")))
         let (_, again) = harness.link(unapproved, dialled: false)
         let notes = (effects + again).filter {
-            if case .note(.waitsForApproval, _) = $0 { true } else { false }
+            if case .log(.waitsForApproval, _) = $0 { true } else { false }
         }
         #expect(notes.count == 1)
     }
@@ -71,7 +71,9 @@ import Testing
         let onCertificate = harness.step(
             .message(id, LinkMessage.certificate(approved.encoded).encoded))
         #expect(
-            onCertificate.contains { if case .enrol(approved.encoded) = $0 { true } else { false } }
+            onCertificate.contains {
+                if case .saveApproval(approved.encoded) = $0 { true } else { false }
+            }
         )
         let onRevocation = harness.step(.message(id, LinkMessage.revocation([7]).encoded))
         #expect(
@@ -111,7 +113,7 @@ import Testing
         }
         #expect(harness.engine.approvals.waiting(harness.now).count == ApprovalQueue.perTicketMax)
         #expect(
-            harness.engine.counters[.waitingOverLimit] == 20 - UInt64(ApprovalQueue.perTicketMax))
+            harness.engine.counters[.approvalsOverLimit] == 20 - UInt64(ApprovalQueue.perTicketMax))
         let other = mesh.identity("kiosk", needsApproval: true).certificate
         connect(other)
         #expect(harness.engine.approvals.waiting(harness.now).contains { $0.certificate == other })

@@ -27,13 +27,13 @@ private struct ClientHarness {
 
     /// Repeats the traffic every five seconds, and returns the codes at the end.
     mutating func run(_ seconds: Int, _ traffic: [Traffic] = []) -> [HealthIssue.Code] {
-        var tally = RequestTally()
+        var tally = RequestCounts()
         for source in traffic {
-            let flow = RequestTally.Flow(token: source.token, isWrite: source.isWrite)
+            let flow = RequestCounts.ClientTraffic(token: source.token, isWrite: source.isWrite)
             for _ in 0..<source.served + source.failed { tally.count(flow, from: source.host) }
             for _ in 0..<source.failed {
                 let name: String? = source.cause == "token_revoked" ? "old" : source.token
-                tally.fail(
+                tally.countFailure(
                     flow, from: source.host, cause: source.cause, token: name, namespace: nil)
             }
         }
@@ -120,7 +120,7 @@ private struct ClientHarness {
     @Test func `slow responses are attributed to the disk if its syncs are slow`() {
         var harness = ClientHarness()
         #expect(harness.run(30, [Traffic(failed: 1, cause: nil)]) == [.requestsSlow])
-        harness.facts.slowSync = .seconds(3)
+        harness.facts.slowDiskSync = .seconds(3)
         #expect(harness.issues.map { $0.text(.cause) } == ["disk"])
     }
 
@@ -150,7 +150,9 @@ private struct ClientHarness {
     ])
     func `a token in use is reported before it expires`(days: Int, left: Int, isDue: Bool) {
         var harness = ClientHarness()
-        harness.facts.tokens = [("till", .seconds(days * 86_400), .seconds(left * 86_400))]
+        harness.facts.tokensWithExpiry = [
+            ("till", .seconds(days * 86_400), .seconds(left * 86_400))
+        ]
         #expect(harness.run(5) == [])
         #expect(harness.run(5, [Traffic(served: 1)]) == (isDue ? [.tokenExpiring] : []))
     }

@@ -26,10 +26,10 @@ import Testing
     private func issues(
         _ problem: HealthIssue.Code, at shop: ServerFacts, failingFor seconds: Int = 0
     ) -> [HealthIssue.Code] {
-        var connector = ConnectorFacts(name: "s1/b/out", namespace: "meshbridge")
+        var connector = ConnectorFacts(name: "s1/b/out", statusNamespace: "meshbridge")
         (connector.problems, connector.failingFor) = ([problem], .seconds(seconds))
-        var facts = HealthFacts(own: server("hq"))
-        facts.own.isCentral = true
+        var facts = HealthFacts(thisServer: server("hq"))
+        facts.thisServer.isCentral = true
         (facts.peers, facts.connectors) = ([shop], ["s1": [connector]])
         return Assessment(facts).connectorIssues["s1", default: []].map(\.code)
     }

@@ -24,16 +24,17 @@ import Testing
     init() throws {
         mesh = try TestMesh()
         harness = EngineHarness(mesh.identity("a", site: "s1").certificate)
-        _ = harness.step(.rightsChanged(.unconfirmed))
+        _ = harness.step(.rightsChanged(.catchUpNeeded))
         _ = harness.wait(0.2)
     }
 
     /// Begins an anti-entropy round that finds the digests of the given scopes equal.
     private mutating func compare(on id: LinkID, equal: Set<Scope>) throws {
         var outcome = SyncSession.Outcome()
-        outcome.counters = CounterComparison(counters: [stock, cards], basis: [], complete: equal)
-        outcome.counters?.streamed = [stock, cards]
-        _ = harness.step(.compared(id, try harness.beginRound(on: id), .outcome(outcome)))
+        outcome.counters = CounterComparison(
+            counterScopes: [stock, cards], prerequisites: [], caughtUp: equal)
+        outcome.counters?.coveredByRound = [stock, cards]
+        _ = harness.step(.syncComputed(id, try harness.beginRound(on: id), .outcome(outcome)))
     }
 
     /// Runs one tick, and returns the sets of scopes that it confirms. Nil stands for all scopes.

@@ -116,7 +116,7 @@ import Testing
     @Test func `are polled as soon as a neighbour links after a crash`() {
         var harness = EngineHarness(own)
         let stored = StoredDelivery(write.log, confirmed: 2, frontier: 5, age: .seconds(200))
-        _ = harness.step(.restoredDelivery([stored]))
+        _ = harness.step(.restoredConfirmations([stored]))
         _ = harness.wait(0.2)
         let (near, _) = harness.link(neighbour, dialled: true, wireVersion: 2)
         #expect(positions(harness.wait(0.2), to: near) == [2])
@@ -127,7 +127,8 @@ import Testing
         let other = mesh.identity("c", site: "s2").certificate
         let (id, _) = harness.link(other, dialled: true, wireVersion: 2)
         let shared = LogName(scope: Scope("menu@all")!, author: write.author)
-        _ = harness.step(.restoredDelivery([.init(shared, confirmed: 2, frontier: 5, age: .zero)]))
+        _ = harness.step(
+            .restoredConfirmations([.init(shared, confirmed: 2, frontier: 5, age: .zero)]))
         _ = harness.step(.message(id, LinkMessage.delivered([shared: 5]).encoded))
         #expect(count(harness) == 3)
     }

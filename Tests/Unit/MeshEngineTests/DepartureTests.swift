@@ -26,14 +26,14 @@ import Testing
         newPeer = mesh.identity("stranger").certificate
     }
 
-    private static func inSync(windows: Int = 1) -> SyncTurnResult {
+    private static func inSync(windows: Int = 1) -> SyncStepResult {
         var outcome = SyncSession.Outcome()
         outcome.isInSync = true
-        outcome.windows = windows
+        outcome.subsetCount = windows
         return .outcome(outcome)
     }
 
-    private static let summary = SyncTurn([.summary([UInt8](repeating: 1, count: 16), .all)])
+    private static let summary = SyncMessage([.summary([UInt8](repeating: 1, count: 16), .all)])
 
     /// Begins an anti-entropy round. This end initiates it from `effects`, or the peer if that is
     /// nil.
@@ -47,10 +47,10 @@ import Testing
         let begun = try #require(effects.session)
         var firstTurn = SyncSession.Outcome()
         firstTurn.reply = Self.summary
-        _ = harness.step(.compared(id, begun, .outcome(firstTurn)))
-        let response = LinkMessage.syncAnswer(SyncTurn().encoded).encoded
+        _ = harness.step(.syncComputed(id, begun, .outcome(firstTurn)))
+        let response = LinkMessage.syncAnswer(SyncMessage().encoded).encoded
         var session = try #require(harness.step(.message(id, response)).session)
-        _ = try session.receive(SyncTurn(), EmptyIndex())
+        _ = try session.receive(SyncMessage(), EmptyIndex())
         return session
     }
 
@@ -59,7 +59,7 @@ import Testing
         _ harness: inout EngineHarness, _ id: LinkID, _ effects: [Effect]?, windows: Int = 1
     ) throws -> [Effect] {
         let session = try begin(&harness, id, effects)
-        return harness.step(.compared(id, session, Self.inSync(windows: windows)))
+        return harness.step(.syncComputed(id, session, Self.inSync(windows: windows)))
     }
 
     @Test func `hands over to a peer that is proven to hold all its records`() throws {
@@ -81,7 +81,7 @@ import Testing
         let (id, linked) = harness.link(peer, dialled: dialled)
         let early = try begin(&harness, id, dialled ? linked : nil)
         _ = harness.step(.handOver(scopes: ownScopes, isForced: false))
-        let ended = harness.step(.compared(id, early, Self.inSync()))
+        let ended = harness.step(.syncComputed(id, early, Self.inSync()))
         #expect(ended.handedOver.isEmpty)
         let later = ended + harness.wait(1)
         #expect(
@@ -119,7 +119,7 @@ import Testing
         // A new peer learns of the departure before its first round.
         let other = harness.link(newPeer, dialled: true).1
         #expect(other.sent.contains { $0.message == .leaving(true) })
-        #expect(harness.step(.stay).sent.contains { $0.message == .leaving(false) })
+        #expect(harness.step(.cancelDeparture).sent.contains { $0.message == .leaving(false) })
     }
 
     @Test(arguments: [true, false])
@@ -133,7 +133,7 @@ import Testing
         let first = try completeRound(&harness, id, next(linked), windows: 2)
         let old = try begin(&harness, id, next(first))
         _ = harness.step(.handOver(scopes: ownScopes, isForced: false))
-        let ended = harness.step(.compared(id, old, Self.inSync(windows: 2)))
+        let ended = harness.step(.syncComputed(id, old, Self.inSync(windows: 2)))
         #expect(ended.handedOver.isEmpty)
         let second = try completeRound(&harness, id, next(ended + harness.wait(1)), windows: 2)
         #expect(second.handedOver.isEmpty)

@@ -61,7 +61,7 @@ struct EngineHarness {
 
     /// The peer, which has dialled, begins an anti-entropy round.
     mutating func beginRound(on id: LinkID) throws -> SyncSession {
-        let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+        let summary = SyncMessage([.summary([UInt8](repeating: 0, count: 16), .all)])
         return try #require(
             step(.message(id, LinkMessage.syncTurn(summary.encoded).encoded)).session)
     }
@@ -72,9 +72,9 @@ struct EngineHarness {
         var outcome = SyncSession.Outcome()
         (outcome.theyLack, outcome.isInSync) = (count, count == 0)
         if count > 0 {
-            outcome.reply = SyncTurn([.summary([UInt8](repeating: 1, count: 16), .all)])
+            outcome.reply = SyncMessage([.summary([UInt8](repeating: 1, count: 16), .all)])
         }
-        _ = step(.compared(id, session, .outcome(outcome)))
+        _ = step(.syncComputed(id, session, .outcome(outcome)))
     }
 
     /// Advances the time and counts the dials. Each reaches `peer`, whose link closes at once.
@@ -107,11 +107,11 @@ extension [Effect] {
     var dialled: [Address] {
         compactMap { if case .dial(let address, _) = $0 { address } else { nil } }
     }
-    var syncTurns: Int {
-        count { if case .store(.compare) = $0 { true } else { false } }
+    var syncStepCount: Int {
+        count { if case .store(.computeSync) = $0 { true } else { false } }
     }
     var session: SyncSession? {
-        compactMap { if case .store(.compare(_, let session, _)) = $0 { session } else { nil } }
+        compactMap { if case .store(.computeSync(_, let session, _)) = $0 { session } else { nil } }
             .first
     }
     var ingested: [IngestRequest] {

@@ -33,8 +33,8 @@ import Testing
 
     @Test func `starts anti-entropy at once only on a link that it dialled`() {
         var harness = EngineHarness(own)
-        #expect(harness.link(peer, dialled: true).1.syncTurns == 1)
-        #expect(harness.link(third, dialled: false).1.syncTurns == 0)
+        #expect(harness.link(peer, dialled: true).1.syncStepCount == 1)
+        #expect(harness.link(third, dialled: false).1.syncStepCount == 0)
     }
 
     @Test func `resolves duplicate links in favour of the one that the lower node dialled`() {
@@ -106,9 +106,9 @@ import Testing
         for bytes in [
             // An unknown message type is an error if it is odd.
             [201],
-            LinkMessage.syncAnswer(SyncTurn([.inSync([UInt8](repeating: 0, count: 16))]).encoded)
+            LinkMessage.syncAnswer(SyncMessage([.inSync([UInt8](repeating: 0, count: 16))]).encoded)
                 .encoded,
-            LinkMessage.syncTurn(SyncTurn([.inSync([UInt8](repeating: 0, count: 16))]).encoded)
+            LinkMessage.syncTurn(SyncMessage([.inSync([UInt8](repeating: 0, count: 16))]).encoded)
                 .encoded,
             LinkMessage.commits([1, 2]).encoded,
         ] {
@@ -198,9 +198,9 @@ import Testing
                 switch effect {
                 case .send(_, .ping(let number)):
                     _ = harness.step(.message(id, LinkMessage.pong(number).encoded))
-                case .store(.compare(_, let session, _)):
+                case .store(.computeSync(_, let session, _)):
                     syncTurns += 1
-                    _ = harness.step(.compared(id, session, .outcome(SyncSession.Outcome())))
+                    _ = harness.step(.syncComputed(id, session, .outcome(SyncSession.Outcome())))
                     _ = harness.step(.message(id, LinkMessage.syncEnd.encoded))
                 default: break
                 }
@@ -219,15 +219,15 @@ import Testing
             return
         }
         var firstTurn = SyncSession.Outcome()
-        firstTurn.reply = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
-        _ = harness.step(.compared(id, session, .outcome(firstTurn)))
+        firstTurn.reply = SyncMessage([.summary([UInt8](repeating: 0, count: 16), .all)])
+        _ = harness.step(.syncComputed(id, session, .outcome(firstTurn)))
         var syncTurns = 0
         for _ in 0..<120 {
             for effect in harness.wait(1) {
                 if case .send(_, .ping(let number)) = effect {
                     _ = harness.step(.message(id, LinkMessage.pong(number).encoded))
                 }
-                if case .store(.compare) = effect { syncTurns += 1 }
+                if case .store(.computeSync) = effect { syncTurns += 1 }
             }
         }
         #expect(syncTurns >= 1)
@@ -242,8 +242,8 @@ import Testing
             return
         }
         var firstTurn = SyncSession.Outcome()
-        firstTurn.reply = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
-        _ = harness.step(.compared(id, session, .outcome(firstTurn)))
+        firstTurn.reply = SyncMessage([.summary([UInt8](repeating: 0, count: 16), .all)])
+        _ = harness.step(.syncComputed(id, session, .outcome(firstTurn)))
         for _ in 0..<31 {
             for (_, message) in harness.wait(1).sent {
                 guard case .ping(let number) = message else { continue }
@@ -252,7 +252,7 @@ import Testing
         }
         #expect(harness.engine.counters[.syncUnanswered] == 1)
         let late = LinkMessage.syncAnswer(
-            SyncTurn([.inSync([UInt8](repeating: 0, count: 16))]).encoded
+            SyncMessage([.inSync([UInt8](repeating: 0, count: 16))]).encoded
         ).encoded
         #expect(harness.step(.message(id, late)).closed.isEmpty)
         #expect(harness.engine.counters[.syncLate] == 1)
@@ -301,10 +301,10 @@ import Testing
         Rumour.encode([.presence(presence, address: nil)], to: &writer)
         _ = harness.step(.message(local, LinkMessage.rumours(writer.bytes).encoded))
         let (uplink, effects) = harness.link(third, dialled: true)
-        #expect(effects.syncTurns == 0)
+        #expect(effects.syncStepCount == 0)
         let later = harness.wait(0.2)
         #expect(later.closed == [uplink])
-        #expect(later.syncTurns == 0)
+        #expect(later.syncStepCount == 0)
     }
 
     @Test func `tells its neighbours at once that it has a link with another site`() {
@@ -323,7 +323,7 @@ import Testing
             } == true
         }
         #expect(notified)
-        #expect(effects.syncTurns == 1)
+        #expect(effects.syncStepCount == 1)
     }
 
     @Test(arguments: [("s1", true), ("s1", false), ("hq", true)])
@@ -347,7 +347,7 @@ import Testing
         let message = try mesh.message(other)
         var outcome = IngestOutcome()
         let author = message.author
-        outcome.evidence = [
+        outcome.replies = [
             .tail(Scope("prices@site/s1")!, author, after: 0),
             .tail(Scope("menu@all")!, author, after: 0),
         ]
@@ -369,11 +369,11 @@ import Testing
             effects.count { if case .store(.saveCertificate) = $0 { true } else { false } }
         }
         #expect(saves(first) == 1)
-        _ = harness.step(.certificate(id, peer))
+        _ = harness.step(.certificateVerified(id, peer))
         let unsolicited = LinkMessage.certificate(third.encoded).encoded
         // The extra certificate may prove that another server has used this server's ticket.
         #expect(saves(harness.step(.message(id, unsolicited))) == 1)
-        _ = harness.step(.certificate(id, third))
+        _ = harness.step(.certificateVerified(id, third))
         #expect(saves(harness.step(.message(id, unsolicited))) == 0)
         #expect(harness.engine.counters[.certificateUnasked] == 1)
     }
@@ -398,7 +398,7 @@ import Testing
                 effects += harness.wait(1)
                 effects += harness.step(.message(id, LinkMessage.ping(3).encoded))
             }
-            return effects.compactMap { if case .store(.compare) = $0 { nil } else { "\($0)" } }
+            return effects.compactMap { if case .store(.computeSync) = $0 { nil } else { "\($0)" } }
         }
         #expect(try trace() == trace())
     }

@@ -128,9 +128,9 @@ import Testing
         outcome.hasPurged = true
         _ = harness.ingest(id, message, outcome)
         let session = try harness.beginRound(on: id)
-        #expect(session.withoutDescent == (wireVersion < 3 ? [message.scope] : []))
+        #expect(session.frontierOnlyScopes == (wireVersion < 3 ? [message.scope] : []))
         harness.finish(session, on: id, peerLacks: 0)
         harness.now = harness.now.advanced(by: DescentPauses.length)
-        #expect(try harness.beginRound(on: id).withoutDescent == [])
+        #expect(try harness.beginRound(on: id).frontierOnlyScopes == [])
     }
 }

@@ -66,7 +66,7 @@ extension [Effect] {
     private mutating func find(peerAt sequence: UInt64, in session: SyncSession) {
         var outcome = SyncSession.Outcome()
         outcome.streams = [tail(after: sequence)]
-        _ = harness.step(.compared(id, session, .outcome(outcome)))
+        _ = harness.step(.syncComputed(id, session, .outcome(outcome)))
     }
 
     @Test mutating func `lets a small commit overtake it, and resumes on new credit`() throws {
@@ -82,7 +82,7 @@ extension [Effect] {
         var queue = SendQueue()
         queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
         queue.add(LinkMessage.commits(order.encoded).encoded)
-        let turns: [TrafficClass?] = (0..<40).map { _ in queue.nextTurn { _, _ in true }?.kind }
+        let turns: [TrafficClass?] = (0..<40).map { _ in queue.selectNext { _, _ in true }?.kind }
         let ofFile: [Int] = turns.indices.filter { turns[$0] == .records(scope) }
         // The file gets one turn after it has yielded 32.
         #expect(ofFile == [32])
@@ -93,7 +93,7 @@ extension [Effect] {
         queue.add([CompressionFormat.contentTag])
         queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
         let turns: [TrafficClass?] = (0..<4).map { _ in
-            queue.nextTurn(hasRoomForChunk: false) { _, _ in true }?.kind
+            queue.selectNext(hasRoomForChunk: false) { _, _ in true }?.kind
         }
         let expected: [TrafficClass?] = [.content, .records(scope), .content, .records(scope)]
         #expect(turns == expected)
@@ -127,14 +127,14 @@ extension [Effect] {
         _ = credit()
         let pushed = harness.step(.committed([try chunk(3)]))
         #expect(pushed.commits.isEmpty)
-        let read = harness.step(.chunk(id, [try chunk(2)], rest: nil))
+        let read = harness.step(.streamRead(id, [try chunk(2)], rest: nil))
         #expect(read.reads == [tail(after: 2)])
     }
 
     @Test mutating func `does not keep an anti-entropy round from ending`() throws {
         let session = try harness.beginRound(on: id)
         find(peerAt: 0, in: session)
-        _ = harness.step(.chunk(id, [try chunk(1)], rest: tail(after: 1)))
+        _ = harness.step(.streamRead(id, [try chunk(1)], rest: tail(after: 1)))
         let ended = harness.step(.message(id, LinkMessage.syncEnd.encoded))
         #expect(ended.sent.contains { $0.message == .syncEnd })
     }
@@ -144,7 +144,7 @@ extension [Effect] {
         _ = credit()
         let session = try harness.beginRound(on: id)
         find(peerAt: 3, in: session)
-        let stale = harness.step(.chunk(id, [try chunk(9)], rest: nil))
+        let stale = harness.step(.streamRead(id, [try chunk(9)], rest: nil))
         #expect(stale.commits.isEmpty)
         #expect(stale.reads == [tail(after: 3)])
     }

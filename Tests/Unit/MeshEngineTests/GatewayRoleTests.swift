@@ -44,7 +44,7 @@ import Testing
         var writer = WireWriter()
         Rumour.encode([.presence(presence, address: nil)], to: &writer)
         _ = harness.step(.message(id, LinkMessage.rumours(writer.bytes).encoded))
-        _ = harness.step(.known([KnownNode(centre, address: Address("centre:7374"))]))
+        _ = harness.step(.knownNodes([KnownNode(centre, address: Address("centre:7374"))]))
         return id
     }
 
@@ -135,7 +135,7 @@ import Testing
         var harness = EngineHarness(own)
         let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)
         let second = mesh.identity("second", site: "hq", central: true).certificate
-        _ = harness.step(.known([KnownNode(second, address: Address("second:7374"))]))
+        _ = harness.step(.knownNodes([KnownNode(second, address: Address("second:7374"))]))
         #expect(wait(&harness, 30, on: uplink).dialled.isEmpty)
         _ = harness.step(.committed([try mesh.message(own)]))
         #expect(wait(&harness, 17, on: uplink).dialled == ["second:7374"])
@@ -153,7 +153,7 @@ import Testing
 
         let (uplink, effects) = harness.link(centre, dialled: true, host: "centre", wireVersion: 3)
         // Anti-entropy starts on the new link, and the centre confirms the write there.
-        #expect(effects.syncTurns == 1)
+        #expect(effects.syncStepCount == 1)
         _ = harness.step(.message(uplink, LinkMessage.delivered([write.log: 1]).encoded))
         #expect(wait(&harness, 5, on: local).closed.isEmpty)
         #expect(harness.engine.membership.gateway == own.node)
@@ -197,7 +197,7 @@ import Testing
 
     @Test func `is not earned by a link to another site on the LAN`() {
         var harness = EngineHarness(own)
-        _ = harness.step(.known([KnownNode(centre, address: Address("centre:7374"))]))
+        _ = harness.step(.knownNodes([KnownNode(centre, address: Address("centre:7374"))]))
         let (other, _) = harness.link(mesh.identity("c", site: "s2").certificate, dialled: false)
         _ = wait(&harness, 5, on: other)
         #expect(harness.engine.membership.presence.wan == .broken)
@@ -210,7 +210,7 @@ import Testing
         #expect(harness.engine.membership.presence.wan == .linked)
         var host = HostState()
         host.diskCondition = condition
-        _ = harness.step(.host(host))
+        _ = harness.step(.hostState(host))
         _ = wait(&harness, 2, on: uplink)
         #expect(harness.engine.membership.presence.wan == .broken)
     }

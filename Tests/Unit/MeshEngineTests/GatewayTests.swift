@@ -42,8 +42,8 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
         #expect(state(3) == .untried)
         #expect(state(4) == .broken)
         // The failure at second 4 bars the server from the gateway role for 30 s.
-        #expect(!uplink.mayReclaim(now: at(33)))
-        #expect(uplink.mayReclaim(now: at(34)))
+        #expect(!uplink.mayBeGatewayAgain(now: at(33)))
+        #expect(uplink.mayBeGatewayAgain(now: at(34)))
         #expect(state(500, needsLink: false) == .broken)
         #expect(state(501, hasLink: true) == .linked)
     }
@@ -83,16 +83,16 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
 /// without progress. The first step starts that timer, so the server dials in the 14th step.
 @Suite struct `A server behind a gateway` {
     private static let gateway: NodeID = TestMesh.bytes(1, 1)
-    private static let orders = Demand.upload(
+    private static let orders = AwaitedData.upload(
         LogName(
             scope: Scope("orders@site/s1")!,
             author: Author(node: gateway, generation: WriterGeneration(1))))
-    private static let prices = Demand.download(Scope("prices@all")!)
-    private static let release = Demand.release(TestMesh.bytes(2, 2))
+    private static let prices = AwaitedData.download(Scope("prices@all")!)
+    private static let release = AwaitedData.release(TestMesh.bytes(2, 2))
 
     private var monitor = GatewayMonitor()
-    private var seen = GatewayMonitor.Observation(gateway: Self.gateway)
-    private var evidence: (Instant) -> GatewayMonitor.Evidence = { .inSync($0) }
+    private var observation = GatewayMonitor.Observation(gateway: Self.gateway)
+    private var gatewayState: (Instant) -> GatewayMonitor.NeighbourState = { .inSync($0) }
     private var events: [GatewayMonitor.Event] = []
     private var now = 0
 
@@ -101,78 +101,81 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
     private mutating func run(
         _ seconds: Int, each: (inout GatewayMonitor, Instant) -> Void = { _, _ in }
     ) -> Int {
-        var direct = 0
+        var secondsOnOwnLink = 0
         for _ in 0..<seconds {
             now += 1
             each(&monitor, at(now))
-            events += monitor.step(seen, evidence: [Self.gateway: evidence(at(now))], now: at(now))
-            if monitor.isActive { direct += 1 }
+            events += monitor.step(
+                observation, neighbours: [Self.gateway: gatewayState(at(now))], now: at(now))
+            if monitor.needsOwnLink { secondsOnOwnLink += 1 }
         }
-        return direct
+        return secondsOnOwnLink
     }
 
-    private mutating func stallAndBypass(_ demand: Demand = Self.orders) {
-        (seen.demands, seen.hasUplink) = ([demand], false)
-        while !monitor.isInTrial { run(1) }
-        (seen.demands, seen.hasUplink) = ([], true)
+    private mutating func stallAndBypass(_ item: AwaitedData = Self.orders) {
+        (observation.awaited, observation.hasUplink) = ([item], false)
+        while !monitor.isTryingOwnLink { run(1) }
+        (observation.awaited, observation.hasUplink) = ([], true)
         run(1)
     }
 
-    @Test(arguments: [(orders, 12), (prices, 12), (release, 20), (.route, 12), (.centreReport, 12)])
+    @Test(arguments: [
+        (orders, 12), (prices, 12), (release, 20), (.workingRoute, 12), (.centreReport, 12),
+    ])
     mutating func `dials when awaited data stalls, and bypasses if that helps`(
-        demand: Demand, timeout: Int
+        item: AwaitedData, timeout: Int
     ) {
-        seen.demands = [demand]
+        observation.awaited = [item]
         #expect(run(timeout + 1) == 0)
         #expect(run(1) == 1)
         #expect(events.isEmpty)
-        seen.hasUplink = true
-        run(1) { $0.progressed(demand, now: $1) }
-        #expect(events == [.bypassed(Self.gateway, demand)])
-        #expect(!monitor.isInTrial)
+        observation.hasUplink = true
+        run(1) { $0.progressed(item, now: $1) }
+        #expect(events == [.bypassed(Self.gateway, item)])
+        #expect(!monitor.isTryingOwnLink)
     }
 
     @Test mutating func `waits as long as the awaited data makes progress`() {
-        seen.demands = [Self.orders]
+        observation.awaited = [Self.orders]
         #expect(run(1000) { $0.progressed(Self.orders, now: $1) } == 0)
     }
 
     @Test mutating func `does not take one scope's progress for another's`() {
-        seen.demands = [Self.orders, Self.prices]
+        observation.awaited = [Self.orders, Self.prices]
         #expect(run(14) { $0.progressed(Self.prices, now: $1) } == 1)
     }
 
     @Test mutating func `waits for a saturated link, but not for ever`() {
-        seen.demands = [Self.orders]
-        #expect(run(300) { $0.saturated(now: $1) } == 0)
-        #expect(run(20) { $0.saturated(now: $1) } > 0)
+        observation.awaited = [Self.orders]
+        #expect(run(300) { $0.wanIsBusy(now: $1) } == 0)
+        #expect(run(20) { $0.wanIsBusy(now: $1) } > 0)
     }
 
     @Test mutating func `does not count the time for which its process was suspended`() {
-        seen.demands = [Self.orders]
+        observation.awaited = [Self.orders]
         run(1)
         now += 600
         #expect(run(12) == 0)
     }
 
     @Test mutating func `seldom holds a second link to a centre that is itself at fault`() {
-        (seen.demands, seen.hasUplink) = ([Self.orders], true)
+        (observation.awaited, observation.hasUplink) = ([Self.orders], true)
         #expect((1...200).contains(run(86_400)))
         #expect(events.isEmpty)
     }
 
     @Test mutating func `notices a new stall while ignoring one that its own link did not cure`() {
-        (seen.demands, seen.hasUplink) = ([Self.orders], true)
+        (observation.awaited, observation.hasUplink) = ([Self.orders], true)
         run(60)
-        #expect(!monitor.isInTrial)
-        seen.demands.insert(Self.prices)
+        #expect(!monitor.isTryingOwnLink)
+        observation.awaited.insert(Self.prices)
         #expect(run(14) == 1)
     }
 
     @Test mutating func `blames nobody when the data moves before its own dial succeeds`() {
-        seen.demands = [Self.orders]
+        observation.awaited = [Self.orders]
         #expect(run(100) > 80)
-        seen.demands = []
+        observation.awaited = []
         #expect(run(1) == 0)
         #expect(events.isEmpty)
     }
@@ -187,35 +190,37 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
 
     @Test mutating func `ends a bypass only once the gateway reports being in sync again`() {
         stallAndBypass()
-        for withheld in [GatewayMonitor.Evidence.responsive, .inSync(at(1)), .unresponsive] {
-            evidence = { _ in withheld }
+        for insufficient in [
+            GatewayMonitor.NeighbourState.responsive, .inSync(at(1)), .unresponsive,
+        ] {
+            gatewayState = { _ in insufficient }
             #expect(run(1000) == 1000)
         }
-        evidence = { .inSync($0) }
+        gatewayState = { .inSync($0) }
         // The bypass ends in the 30th step, when the hold-down of 30 s is over.
         #expect(run(30) == 29)
     }
 
     @Test mutating func `finishes a download before it ends a bypass`() {
         stallAndBypass(Self.release)
-        (seen.gateway, seen.demands) = (nil, [Self.release])
+        (observation.gateway, observation.awaited) = (nil, [Self.release])
         #expect(run(1000) { $0.progressed(Self.release, now: $1) } == 1000)
-        seen.demands = []
+        observation.awaited = []
         #expect(run(1) == 0)
     }
 
     @Test mutating func `ends a bypass if the download stalls on its own link too`() {
         stallAndBypass(Self.release)
-        (seen.gateway, seen.demands) = (nil, [Self.release])
+        (observation.gateway, observation.awaited) = (nil, [Self.release])
         // The bypass lasts only for the hold-down, which ends in the 30th step.
         #expect(run(1000) == 29)
     }
 
     @Test mutating func `seldom searches among central servers that all fail`() {
         // A search dials other central servers for 90 s. Only a few searches may happen in a day.
-        seen = .init(demands: [Self.orders], hasUplink: true, hasOtherCentre: true)
+        observation = .init(awaited: [Self.orders], hasUplink: true, hasOtherCentre: true)
         var seconds = 0
-        run(86_400) { monitor, _ in seconds += monitor.isSearching ? 1 : 0 }
+        run(86_400) { monitor, _ in seconds += monitor.triesOtherCentres ? 1 : 0 }
         #expect((90...1000).contains(seconds))
     }
 }

@@ -26,7 +26,7 @@ import Testing
     /// Returns the addresses that are dialled after a peer gossips another server's address.
     private func dialled(_ harness: inout EngineHarness, _ address: Address) -> [Address] {
         let (id, _) = harness.link(peer, dialled: false)
-        _ = harness.step(.known([KnownNode(other.certificate)]))
+        _ = harness.step(.knownNodes([KnownNode(other.certificate)]))
         let presence = Presence(
             key: other.nodeKey, mesh: EngineHarness.mesh,
             version: .init(incarnation: 1, counter: 1),
@@ -54,7 +54,7 @@ import Testing
         var harness = EngineHarness(own)
         _ = harness.step(.mayDial([try #require(IPNetwork("192.168.7.0/24"))]))
         #expect(dialled(&harness, try #require(Address(text))).isEmpty)
-        #expect(harness.engine.counters[.toldOutside] == 1)
+        #expect(harness.engine.counters[.gossipedAddressRefused] == 1)
     }
 
     @Test func `is always dialled if it is a seed`() {

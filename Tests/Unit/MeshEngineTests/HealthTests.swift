@@ -38,7 +38,7 @@ private func server(
 
 private func seed(failures: Int) -> AddressFacts {
     var seed = AddressFacts("hq:7374", source: .seed)
-    (seed.dials, seed.failures) = (failures, failures)
+    (seed.dials, seed.failuresInARow) = (failures, failures)
     seed.lastFailure = DialFailure(.unreachable, "timed out")
     return seed
 }
@@ -55,7 +55,7 @@ private struct Case: Sendable, CustomTestStringConvertible {
         _ name: String, issues: [HealthIssue.Code], why: HealthIssue.Code,
         change: (inout HealthFacts) -> Void
     ) {
-        var facts = HealthFacts(own: server("a"))
+        var facts = HealthFacts(thisServer: server("a"))
         facts.peers = [server("b"), server("centre")]
         (facts.centre, facts.unsent) = (.reachable, [:])
         change(&facts)
@@ -64,20 +64,20 @@ private struct Case: Sendable, CustomTestStringConvertible {
 }
 
 extension HealthFacts {
-    fileprivate mutating func partition() {
+    fileprivate mutating func disconnectCentre() {
         peers[1] = server("centre", .away)
         centre = .unreachable(peers[1].id)
     }
 
     fileprivate func why(_ scope: Scope) -> HealthIssue {
         Diagnosis(Assessment(self)).scope(
-            scope, replicas: Set([own.id] + peers.map(\.id)), hasPolicy: true)
+            scope, replicas: Set([thisServer.id] + peers.map(\.id)), hasPolicy: true)
     }
 }
 
 /// The site s1 as the centre assesses it.
-private func shop(_ servers: [ServerFacts]) -> SiteHealth? {
-    var facts = HealthFacts(own: server("centre"))
+private func siteHealth(_ servers: [ServerFacts]) -> SiteHealth? {
+    var facts = HealthFacts(thisServer: server("centre"))
     facts.peers = servers
     return Assessment(facts).sites.first { $0.site == "s1" }
 }
@@ -87,14 +87,18 @@ private let replicationCases: [Case] = [
     Case("writes in transit", issues: [], why: .inSync) { $0.unsent = [orders: inTransit] },
     Case("stuck writes", issues: [.unsent], why: .unsent) { $0.unsent = [orders: stuck] },
     Case("stuck in another scope", issues: [.unsent], why: .inSync) { $0.unsent = [menu: stuck] },
-    Case("missing records", issues: [.behind], why: .behind) { $0.missing = [orders: stuck] },
-    Case("partition", issues: [.centreUnreachable], why: .centreUnreachable) { $0.partition() },
+    Case("missing records", issues: [.behind], why: .behind) {
+        $0.missingRecords = [orders: stuck]
+    },
+    Case("partition", issues: [.centreUnreachable], why: .centreUnreachable) {
+        $0.disconnectCentre()
+    },
     Case("centre just went quiet", issues: [.suspect], why: .centreUnreachable) {
         $0.centre = .doubtful($0.peers[1].id)
     },
     Case("outdated seed", issues: [], why: .inSync) { $0.addresses = [seed(failures: 9)] },
     Case("dead seed", issues: [.centreUnreachable, .seedSilent], why: .centreUnreachable) {
-        $0.partition()
+        $0.disconnectCentre()
         $0.addresses = [seed(failures: 3)]
     },
     Case("dead neighbour", issues: [.away], why: .away) { $0.peers[0] = server("b", .away) },
@@ -120,11 +124,11 @@ private let replicationCases: [Case] = [
     },
     Case("no first sync", issues: [], why: .syncPending) { $0.peers[0].syncAge = nil },
     Case("only replica away", issues: [.noPeers], why: .away) {
-        ($0.own, $0.peers) = (server("centre"), [server("b", .away)])
+        ($0.thisServer, $0.peers) = (server("centre"), [server("b", .away)])
     },
     Case("lone site server", issues: [.noPeers], why: .noReplica) { $0.peers = [] },
     Case("lone central server", issues: [], why: .noReplica) {
-        ($0.own, $0.peers) = (server("centre"), [])
+        ($0.thisServer, $0.peers) = (server("centre"), [])
     },
 ]
 
@@ -132,23 +136,29 @@ private let localCases: [Case] = [
     Case("full disk", issues: [.diskFull], why: .diskFull) { $0.isDiskFull = true },
     Case("corruption", issues: [.damaged], why: .damaged) { $0.corruptRecords = 2 },
     Case("clock", issues: [.clockWrong], why: .clockWrong) { $0.clockError = .seconds(600) },
-    Case("rebuild", issues: [.databaseRebuilt], why: .inSync) { $0.rebuilds = ["2 writes lost"] },
+    Case("rebuild", issues: [.databaseRebuilt], why: .inSync) {
+        $0.rebuildWarnings = ["2 writes lost"]
+    },
     Case("replaced", issues: [.replaced], why: .inSync) { $0.isReplaced = true },
     Case("replaced and revoked", issues: [.revoked], why: .revoked) {
         $0.isReplaced = true
-        $0.own.status.state = .revoked
+        $0.thisServer.status.state = .revoked
     },
     Case("cloned", issues: [.copied, .forked], why: .inSync) {
-        ($0.isCopied, $0.forked) = (true, ["s1/a"])
+        ($0.hasRunningClone, $0.forkedServers) = (true, ["s1/a"])
     },
     // The "notes" are the file of local, unreplicated state.
-    Case("corrupt notes", issues: [.notesCorrupt], why: .inSync) { $0.notesFailure = "disk full" },
+    Case("corrupt notes", issues: [.notesCorrupt], why: .inSync) {
+        $0.localStateFailure = "disk full"
+    },
     Case("overdue backup", issues: [.backupOverdue], why: .inSync) {
         $0.backup = BackupStatus(
             completed: 0, expectedSince: nil, limit: 10, isCentral: false, now: 11)
     },
     // Some of the site's allowance to decrement bounded counters cannot be used.
-    Case("stranded stock", issues: [.stockStranded], why: .inSync) { $0.hasStrandedRights = true },
+    Case("stranded stock", issues: [.stockStranded], why: .inSync) {
+        $0.hasUnusableCounterRights = true
+    },
     Case("short catch-up", issues: [], why: .inSync) {
         $0.notReady = ("catching up", $0.now.advanced(by: .seconds(-59)))
     },
@@ -159,13 +169,13 @@ private let localCases: [Case] = [
     Case("dead standby", issues: [.standbyMissing], why: .inSync) { $0.standbys = (1, 2) },
     Case("running standby", issues: [], why: .inSync) { $0.standbys = (1, 1) },
     Case("stalled disk", issues: [.diskStalled], why: .diskStalled) {
-        $0.own = server("a", reports: [.diskStalled])
+        $0.thisServer = server("a", reports: [.diskStalled])
     },
     Case("read-only neighbour", issues: [.diskReadOnly], why: .diskReadOnly) {
         $0.peers[0] = server("b", reports: [.diskReadOnly])
     },
     Case("expired certificate", issues: [.certificateExpired], why: .inSync) {
-        $0.own = server("a", reports: [.certificateExpired])
+        $0.thisServer = server("a", reports: [.certificateExpired])
     },
     // Both peers agree with each other, so this server's clock is the wrong one.
     Case("own clock against all", issues: [.clockWrong], why: .clockWrong) {
@@ -182,10 +192,10 @@ private let localCases: [Case] = [
     // Three problems at once: c awaits approval, b cannot start without its escrowed storage key,
     // and our own key is in escrow with one neighbour but not with the centre.
     Case("keys", issues: [.keyNotEscrowed, .locked, .approvalPending], why: .locked) {
-        $0.unapproved = [("s1/c", "h")]
+        $0.unapprovedServers = [("s1/c", "h")]
         $0.peers[0] = server("b", .away)
         $0.peers[0].keyRequests = [("h", .seconds(3))]
-        $0.keyHoldersWithoutCentre = 1
+        $0.siteOnlyKeyHolderCount = 1
     },
 ]
 
@@ -194,7 +204,7 @@ private let localCases: [Case] = [
 @Suite struct `Health rules` {
     @Test(arguments: replicationCases + localCases)
     fileprivate func `find the issues and the first cause`(_ example: Case) {
-        #expect(Assessment(example.facts).siteIssues.map(\.code) == example.issues)
+        #expect(Assessment(example.facts).localSiteIssues.map(\.code) == example.issues)
         #expect(example.facts.why(orders).code == example.why)
     }
 
@@ -205,7 +215,7 @@ private let localCases: [Case] = [
     fileprivate func `report no server as in sync while writes are stuck`(_ example: Case) {
         var relayed = server("c")
         relayed.path = .relay("b")
-        for subject in [example.facts.own, server("b"), relayed] {
+        for subject in [example.facts.thisServer, server("b"), relayed] {
             let cause = Diagnosis(Assessment(example.facts)).server(subject, sharesRecords: true)
             #expect(cause.code == example.why, "\(subject.name)")
         }
@@ -216,12 +226,12 @@ private let localCases: [Case] = [
         facts.unsent = [orders: stuck, menu: inTransit]
         let expected = HealthIssue(
             .unsent, "s1/a", with: [.count: .number(40), .seconds: .number(60)])
-        #expect(Assessment(facts).siteIssues == [expected])
+        #expect(Assessment(facts).localSiteIssues == [expected])
     }
 
     @Test func `explain an unreachable centre by a seed that has not worked since the start`() {
         let centre = server("centre", .away)
-        var facts = HealthFacts(own: server("a"))
+        var facts = HealthFacts(thisServer: server("a"))
         facts.peers = [centre]
         facts.centre = .unreachable(centre.id)
         facts.addresses = [seed(failures: 1)]
@@ -243,13 +253,13 @@ private let localCases: [Case] = [
 
     @Test func `show a site as behind while one of its servers reports stuck records`() throws {
         let servers = [server("a", reports: [.unsent]), server("b", reports: [.behind])]
-        let site = try #require(shop(servers))
+        let site = try #require(siteHealth(servers))
         #expect(site.verdict == .behind && site.unsent == stuck)
         #expect(site.issues.map(\.code) == [.unsent, .behind])
     }
 
     @Test func `claim nothing about the unsent writes of an offline site`() throws {
-        let site = try #require(shop(["a", "b"].map { server($0, .away) }))
+        let site = try #require(siteHealth(["a", "b"].map { server($0, .away) }))
         #expect(site.unsent == nil)
         #expect(site.issues.map(\.subject) == ["s1/a"])
     }
@@ -257,7 +267,9 @@ private let localCases: [Case] = [
     /// The cases go from best to worst. `well` means healthy, `troubled` that a server has a health
     /// issue, `partly` that some of the site's servers are unreachable, and `dark` that all are.
     @Test func `give a site the worst state of its servers`() {
-        func verdict(_ servers: ServerFacts...) -> SiteHealth.Verdict? { shop(servers)?.verdict }
+        func verdict(_ servers: ServerFacts...) -> SiteHealth.Verdict? {
+            siteHealth(servers)?.verdict
+        }
         var lagging = server("a", lacks: 5000)
         #expect(verdict(lagging) == .well)
         lagging.syncAge = .seconds(20)
@@ -272,8 +284,8 @@ private let localCases: [Case] = [
     }
 
     @Test func `date a site's outage from when its last server became unreachable`() {
-        let site = shop([server("a", .away, since: 9000), server("b", .away, since: 60)])
-        #expect(site?.inVerdictFor == .seconds(60))
+        let site = siteHealth([server("a", .away, since: 9000), server("b", .away, since: 60)])
+        #expect(site?.outageDuration == .seconds(60))
     }
 
     @Test func `pass only the link check of a server that has sent no report`() {
@@ -289,7 +301,7 @@ private let localCases: [Case] = [
 
     @Test func `report blocked multicast once for both address families`() {
         var interface = DiscoveryFacts.Interface("eth0")
-        (interface.sent, interface.linked) = (9, ["b"])
+        (interface.beaconsSent, interface.linked) = (9, ["b"])
         var facts = DiscoveryFacts()
         facts.interfaces = [interface]
         #expect(facts.issues(of: "s1/a").isEmpty)
@@ -316,12 +328,12 @@ extension ServerFacts {
     }
 
     fileprivate func reporting(own issues: [HealthIssue]) throws -> ServerFacts {
-        try reporting(IssueReport.encode(own: issues, observed: [], by: self))
+        try reporting(IssueReport.encode(aboutAuthor: issues, aboutOthers: [], by: self))
     }
 
     /// The same server, after it has reported that it cannot reach a neighbour.
     fileprivate func missing(_ neighbour: String, uptime: Int = 60) throws -> ServerFacts {
-        var facts = HealthFacts(own: self)
+        var facts = HealthFacts(thisServer: self)
         facts.peers = [server(neighbour, .away), server("centre")]
         return try reporting(IssueReport.issues(of: Assessment(facts), uptime: .seconds(uptime)))
     }
@@ -338,7 +350,7 @@ extension ServerFacts {
             .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
         ]
         let author = server("a", reports: ServerReport.HealthCode.all.filter { $0.code == code })
-        let site = try #require(shop([try author.reporting(own: [issue])]))
+        let site = try #require(siteHealth([try author.reporting(own: [issue])]))
         #expect(site.issues.map(\.code) == (implied.contains(code) ? [] : [code]))
         #expect(site.issues.allSatisfy { $0.text(.reason) == "é" && $0.number(.rate) == -7 })
         #expect((site.verdict == .well) == implied.contains(code))
@@ -347,36 +359,37 @@ extension ServerFacts {
     @Test(arguments: localCases.filter { !$0.issues.contains(.revoked) })
     fileprivate func `includes the issues that the site sees locally`(_ example: Case) throws {
         let local = Assessment(example.facts)
-        let codes = local.own.issues.map(\.code)
+        let codes = local.localHealth.issues.map(\.code)
         let healthCodes = ServerReport.HealthCode.all.filter { $0.code.map(codes.contains) == true }
         let author = try server("a", reports: healthCodes)
             .reporting(IssueReport.issues(of: local, uptime: .seconds(60)))
         var neighbour = example.facts.peers[0]
         neighbour.keyRequests = []
-        let site = try #require(shop([author, neighbour]))
-        #expect(Set(local.siteIssues).subtracting(site.issues) == [])
+        let site = try #require(siteHealth([author, neighbour]))
+        #expect(Set(local.localSiteIssues).subtracting(site.issues) == [])
     }
 
     @Test func `names unknown codes, and counts what did not fit`() throws {
         let newer = try server("a").reporting([.init(code: "on_fire", subject: "", details: [9])])
-        #expect(shop([newer])?.issues.map { $0.text(.cause) } == ["on_fire"])
+        #expect(siteHealth([newer])?.issues.map { $0.text(.cause) } == ["on_fire"])
         // Even with their text truncated, only two of these four issues fit into a report.
         let reason = HealthIssue.Value.text(String(repeating: "x", count: 70_000))
         let long = HealthIssue(.databaseRebuilt, "s1/a", with: [.reason: reason])
-        let site = try #require(shop([try server("a").reporting(own: [long, long, long, long])]))
+        let site = try #require(
+            siteHealth([try server("a").reporting(own: [long, long, long, long])]))
         #expect(site.issues.map(\.code) == [.databaseRebuilt, .databaseRebuilt, .issuesOmitted])
         #expect(site.issues[0].text(.reason)?.last == "…" && site.issues.last?.number(.count) == 2)
     }
 
     @Test func `shows a partition within the site only if both servers are running`() throws {
         func split(_ servers: ServerFacts...) -> [String]? {
-            shop(servers)?.issues.filter { $0.code == .neighbourUnreachable }.map(\.subject)
+            siteHealth(servers)?.issues.filter { $0.code == .neighbourUnreachable }.map(\.subject)
         }
-        let witness = try server("a").missing("b")
-        #expect(split(witness, try server("b", since: 1).missing("a")) == ["s1/a", "s1/b"])
-        #expect(split(witness, server("b")) == ["s1/b"])
-        #expect(split(witness, server("b", since: 1)) == [])
-        #expect(split(witness, server("b", .away)) == [])
+        let reporter = try server("a").missing("b")
+        #expect(split(reporter, try server("b", since: 1).missing("a")) == ["s1/a", "s1/b"])
+        #expect(split(reporter, server("b")) == ["s1/b"])
+        #expect(split(reporter, server("b", since: 1)) == [])
+        #expect(split(reporter, server("b", .away)) == [])
         #expect(split(try server("a").missing("b", uptime: 1), server("b")) == [])
         #expect(split(try server("a", .away).missing("b"), server("b")) == [])
     }
@@ -384,7 +397,7 @@ extension ServerFacts {
     @Test func `is one-way, so a site gets no details of the centre's issues`() throws {
         let issue = HealthIssue(.notesCorrupt, "hq/centre", with: [.reason: .text("/secret")])
         let centre = try server("centre").reporting(own: [issue])
-        #expect(centre.status.ownIssues == [HealthIssue(.notesCorrupt, "hq/centre")])
+        #expect(centre.status.selfReportedIssues == [HealthIssue(.notesCorrupt, "hq/centre")])
         #expect(Assessment(replicationCases[0].facts).health(of: centre).issues == [])
     }
 }

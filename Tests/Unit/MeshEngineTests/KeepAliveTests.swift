@@ -122,7 +122,7 @@ import Testing
         let first = awaitPing(&harness).seconds
         let (early, late) = (harness.wait(18), harness.wait(4))
         #expect(first == 90 && early.closed.isEmpty && late.closed.contains(id))
-        _ = harness.step(.linkDown(id, reason: .silence))
+        _ = harness.step(.linkDown(id, reason: .timedOut))
         _ = link(2, on: &harness)
         let second = awaitPing(&harness).seconds
         #expect(second == 45)

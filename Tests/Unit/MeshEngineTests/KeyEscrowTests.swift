@@ -50,7 +50,7 @@ private let keyID = StorageCipher.keyID(of: key)
         // A receipt for another key is ignored.
         _ = harness.step(.message(id, LinkMessage.deposited(TestMesh.bytes(1, 1)).encoded))
         #expect(harness.engine.keyHolders?.count == 2)
-        #expect(harness.engine.counters[.depositUnasked] == 1)
+        #expect(harness.engine.counters[.escrowReceiptUnsolicited] == 1)
         // A holder's new address is saved.
         let (again, _) = harness.link(neighbour, dialled: true, host: "g")
         #expect(savedHolders(harness.step(.message(again, receipt))) == ["g:7374"])
@@ -110,16 +110,17 @@ private let keyID = StorageCipher.keyID(of: key)
         #expect(harness.step(.keyEscrowed(id, keyID)).sent.map(\.message) == [.deposited(keyID)])
         #expect(harness.step(.keyEscrowed(id, nil)).sent.isEmpty)
         for _ in 0..<9 { _ = harness.step(.message(id, LinkMessage.deposit(key).encoded)) }
-        #expect(harness.engine.counters[.depositRefused] == 10 - UInt64(EscrowState.perLinkMax))
+        #expect(harness.engine.counters[.escrowRefused] == 10 - UInt64(EscrowState.perLinkMax))
         for _ in 0..<9 { _ = harness.step(.message(id, LinkMessage.wantKey(keyID).encoded)) }
-        #expect(harness.engine.counters[.keyWantedOverLimit] == 9 - UInt64(EscrowState.perLinkMax))
+        #expect(
+            harness.engine.counters[.keyRequestsOverLimit] == 9 - UInt64(EscrowState.perLinkMax))
     }
 
     @Test func `refuses another site's key unless it is central`() {
         var harness = EngineHarness(mesh.identity("till").certificate)
         let (id, _) = harness.link(remote, dialled: false)
         #expect(harness.step(.message(id, LinkMessage.deposit(key).encoded)).isEmpty)
-        #expect(harness.engine.counters[.depositRefused] == 1)
+        #expect(harness.engine.counters[.escrowRefused] == 1)
     }
 
     @Test func `releases a key at once to a neighbour on the LAN, but not through a tunnel`() {
@@ -138,13 +139,13 @@ private let keyID = StorageCipher.keyID(of: key)
         #expect(requestKey(&harness, remote, "shop") == [.noKey(.needsApproval)])
         #expect(requestKey(&harness, remote, "thief") == [.noKey(.needsApproval)])
         #expect(harness.engine.lockedServers(harness.now).map(\.host) == ["shop", "thief"])
-        _ = harness.step(.unlock(remote.node, host: "shop"))
+        _ = harness.step(.unlock(remote.node, hostState: "shop"))
         #expect(requestKey(&harness, remote, "thief") == [.noKey(.needsApproval)])
         #expect(requestKey(&harness, neighbour, "shop") == [.noKey(.needsApproval)])
         #expect(requestKey(&harness, remote, "shop") == [.key(key)])
         #expect(harness.engine.lockedServers(harness.now).map(\.certificate) == [neighbour])
         #expect(requestKey(&harness, remote, "shop") == [.noKey(.needsApproval)])
-        _ = harness.step(.unlock(remote.node, host: "shop"))
+        _ = harness.step(.unlock(remote.node, hostState: "shop"))
         harness.now = harness.now.advanced(by: EscrowState.timeout)
         #expect(requestKey(&harness, remote, "shop") == [.noKey(.needsApproval)])
     }

@@ -19,7 +19,7 @@ private let tuning = EngineTuning()
         var random = SeededGenerator(seed: 1)
         var far = Liveness(now: start)
         let late = start.advanced(by: tuning.silenceMax + .seconds(1))
-        #expect(far.closeReason(isSameSite: false, tuning, now: late) == .silence)
+        #expect(far.closeReason(isSameSite: false, tuning, now: late) == .timedOut)
         #expect(far.closeReason(isSameSite: true, tuning, now: late) == nil)
         let ping = far.takeDuePing(
             isSameSite: true, tuning, &random, now: start.advanced(by: .seconds(1)))

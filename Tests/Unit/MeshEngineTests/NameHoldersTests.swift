@@ -36,8 +36,8 @@ import Testing
         let (first, second, last) = (servers[0], servers[1], servers[2])
         var holders = NameHolders()
         for server in servers { _ = holders.claim(server) }
-        #expect(holders.release(last.node) == second.node)
-        #expect(holders.release(last.node) == nil)
+        #expect(holders.freeName(last.node) == second.node)
+        #expect(holders.freeName(last.node) == nil)
         #expect(holders.claim(second, isCancelled: true) == .init(reinstated: first.node))
         #expect(holders.claim(first) == .init())
         #expect(holders.successor(of: first) == nil)

@@ -98,22 +98,22 @@ extension TestMesh {
     @Test func `assign each slot to the oldest central server that covers it`() {
         let tickets = Dictionary(uniqueKeysWithValues: [hq, p1, p2].map { ($0.node, $0.ticket) })
         func owners(without gone: Certificate...) -> [String] {
-            PartitionMap(tickets) { !gone.map(\.node).contains($0) }.shares
+            ShardMap(tickets) { !gone.map(\.node).contains($0) }.ownedRanges
                 .map { "\($0.range) \($0.owner ?? "-")" }
         }
         #expect(owners() == ["0000-ffff hq"])
         #expect(owners(without: hq) == ["0000-7fff p1", "8000-ffff p2"])
         #expect(owners(without: hq, p1) == ["0000-7fff -", "8000-ffff p2"])
-        #expect(!PartitionMap(tickets) { $0 == hq.node }.isPartitioned)
+        #expect(!ShardMap(tickets) { $0 == hq.node }.isSharded)
     }
 
     @Test func `refer a site outside their range to at most eight servers`() {
         var harness = EngineHarness(p1)
-        _ = harness.step(.known([KnownNode(p2)]))
+        _ = harness.step(.knownNodes([KnownNode(p2)]))
         let (id, effects) = harness.link(mesh.certificate("s1"), dialled: false)
         #expect(referrals(effects) == [p2.encoded] && effects.closed == [id])
         #expect(harness.link(mesh.certificate("s2"), dialled: false).1.closed.isEmpty)
-        _ = harness.step(.known((3...12).map { KnownNode(mesh.partition("p\($0)", upper)) }))
+        _ = harness.step(.knownNodes((3...12).map { KnownNode(mesh.partition("p\($0)", upper)) }))
         #expect(referrals(harness.link(mesh.certificate("s1"), dialled: false).1).count == 8)
     }
 
@@ -124,14 +124,14 @@ extension TestMesh {
         #expect(harness.engine.peers.isEmpty)
         #expect(
             harness.step(.message(id, LinkMessage.referral([p2.encoded]).encoded)).closed == [id])
-        _ = harness.step(.certificate(id, p2))
+        _ = harness.step(.certificateVerified(id, p2))
         #expect(harness.wait(2).dialled == ["p2:7374"])
     }
 
     @Test func `do not take over a site that is linked to an older partition`() {
         var harness = EngineHarness(mesh.certificate("s1"))
         _ = harness.link(hq, dialled: true)
-        _ = harness.step(.known([KnownNode(p1), KnownNode(p2)]))
+        _ = harness.step(.knownNodes([KnownNode(p1), KnownNode(p2)]))
         #expect(harness.wait(2).dialled.isEmpty)
         let (id, _) = harness.link(p2, dialled: false)
         #expect(harness.wait(0.2).closed == [id])
@@ -146,14 +146,14 @@ extension TestMesh {
         let effects = harness.step(.drain)
         #expect(effects.closed == [id] && referrals(effects) == [p2.encoded])
         #expect(!harness.link(shop, dialled: false).1.closed.isEmpty)
-        _ = harness.step(.stay)
+        _ = harness.step(.cancelDeparture)
         #expect(harness.link(shop, dialled: false).1.closed.isEmpty)
     }
 
     @Test func `receive membership gossip only about the sites in their range`() {
         var harness = EngineHarness(hq)
         let shop = mesh.certificate("s1")
-        _ = harness.step(.known([p1, p2, shop].map { KnownNode($0) }))
+        _ = harness.step(.knownNodes([p1, p2, shop].map { KnownNode($0) }))
         let membership = harness.engine.membership
         #expect(membership.mayKnow(p2.node, about: shop.node))
         #expect(!membership.mayKnow(p1.node, about: shop.node))

@@ -38,7 +38,7 @@ import Testing
         let asked = harness.step(.ingested(id, request, unknown)).sent
         #expect(asked.contains { $0.message == .wantCertificate(third.node) })
         #expect(harness.step(.message(id, bytes)).ingested.isEmpty)
-        #expect(harness.step(.certificate(id, third)).ingested.count == 2)
+        #expect(harness.step(.certificateVerified(id, third)).ingested.count == 2)
     }
 
     @Test func `resumes a paused log once a partly stored message supplies its dependency`() throws
@@ -108,7 +108,7 @@ import Testing
         var harness = EngineHarness(own)
         var host = HostState()
         host.diskCondition = isDisk ? .readOnly : .working
-        _ = harness.step(.host(host))
+        _ = harness.step(.hostState(host))
         let (id, _) = harness.link(peer, dialled: false)
         let message = try mesh.message(peer)
         var failure = IngestOutcome()
@@ -153,7 +153,7 @@ import Testing
         _ = harness.ingest(id, message, failure)
 
         var session = try harness.beginRound(on: id)
-        let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+        let summary = SyncMessage([.summary([UInt8](repeating: 0, count: 16), .all)])
         let parts: [SyncPart] = try full.reader.answer(summary, in: &session).reply.parts
         // An empty store lists a scope only to keep the peer from sending it whole.
         var listed: [Scope] = []
@@ -210,7 +210,7 @@ import Testing
                 effects.sent.contains {
                     if case .commits = $0.message { $0.id == other } else { false }
                 } == isForwarded)
-            _ = harness.step(.chunk(author, [], rest: nil))
+            _ = harness.step(.streamRead(author, [], rest: nil))
         }
     }
 
@@ -228,7 +228,7 @@ import Testing
         _ = harness.step(.linkDown(first, reason: .transport("closed")))
         let (second, atSecond) = harness.link(peer, dialled: false)
         #expect(isRead(atSecond))
-        _ = harness.step(.chunk(second, [], rest: nil))
+        _ = harness.step(.streamRead(second, [], rest: nil))
         for (id, message) in harness.wait(5).sent where id == second {
             guard case .ping(let number) = message else { continue }
             _ = harness.step(.message(second, LinkMessage.pong(number).encoded))
@@ -244,7 +244,7 @@ import Testing
 
     @Test func `forwards no more losing commits than a store keeps`() throws {
         var limits = EngineLimits()
-        limits.losersForwarded = 3
+        limits.losingCommitsForwarded = 3
         var harness = EngineHarness(own, limits: limits)
         let (source, _) = harness.link(peer, dialled: false)
         let (other, _) = harness.link(mesh.identity("other").certificate, dialled: false)
@@ -258,6 +258,6 @@ import Testing
             }
         }
         #expect(recipients == [other, other, other])
-        #expect(harness.engine.counters[.losersOverLimit] == 2)
+        #expect(harness.engine.counters[.losingCommitsOverLimit] == 2)
     }
 }

@@ -70,11 +70,11 @@ import Testing
         var harness = EngineHarness(own)
         let (id, _) = harness.link(peer, dialled: false)
         harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 300)
-        let turn = SyncTurn([.authors(scope: 0, path: .root, isResponse: true, [])])
+        let turn = SyncMessage([.authors(scope: 0, path: .root, isResponse: true, [])])
         let effects = harness.step(.message(id, LinkMessage.syncTurn(turn.encoded).encoded))
         var last = SyncSession.Outcome()
         last.theyLack = 20
-        _ = harness.step(.compared(id, try #require(effects.session), .outcome(last)))
+        _ = harness.step(.syncComputed(id, try #require(effects.session), .outcome(last)))
         #expect(behind(harness) == 320)
         harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 7)
         #expect(behind(harness) == 7)
@@ -97,7 +97,7 @@ import Testing
             if case .ping = $0.message { true } else { false }
         }
         #expect(pings == 1)
-        _ = harness.step(.linkDown(id, reason: .silence))
+        _ = harness.step(.linkDown(id, reason: .timedOut))
         #expect(behind(harness) == 1)
     }
 
@@ -131,14 +131,14 @@ import Testing
         let (id, _) = harness.link(peer, dialled: false)
         var first = SyncSession.Outcome()
         first.theyLack = 5
-        first.reply = SyncTurn([.authors(scope: 0, path: .root, isResponse: false, [])])
-        _ = harness.step(.compared(id, try harness.beginRound(on: id), .outcome(first)))
+        first.reply = SyncMessage([.authors(scope: 0, path: .root, isResponse: false, [])])
+        _ = harness.step(.syncComputed(id, try harness.beginRound(on: id), .outcome(first)))
         #expect(behind(harness) == nil)
         _ = harness.step(.message(id, LinkMessage.syncEnd.encoded))
         #expect(behind(harness) == 5)
         var ahead = SyncSession.Outcome()
-        ahead.reply = SyncTurn([.authors(scope: 0, path: .root, isResponse: true, [])])
-        _ = harness.step(.compared(id, try harness.beginRound(on: id), .outcome(ahead)))
+        ahead.reply = SyncMessage([.authors(scope: 0, path: .root, isResponse: true, [])])
+        _ = harness.step(.syncComputed(id, try harness.beginRound(on: id), .outcome(ahead)))
         #expect(behind(harness) == 0)
     }
 }

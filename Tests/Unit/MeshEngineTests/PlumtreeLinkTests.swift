@@ -31,7 +31,7 @@ private func value(_ result: Bool) -> Bool { result }
         #expect(value(link.graft(seen, now: late)))
         #expect(value(link.prune()), "a grafted link can be pruned again")
         #expect(value(link.announced(log, through: 5, due: late, limit: 1)))
-        #expect(value(seen.note(log, through: 5)))
+        #expect(value(seen.record(log, through: 5)))
         // This time the commit has arrived over another link.
         #expect(!value(link.graft(seen, now: late)))
     }
@@ -48,11 +48,11 @@ private func value(_ result: Bool) -> Bool { result }
     @Test func `clears the seen logs when they exceed their limit`() {
         var seen = SeenLogs(limit: 1)
         let other = LogName(scope: Scope("b@all")!, author: log.author)
-        #expect(value(seen.note(log, through: 5)))
-        #expect(value(seen.note(log, through: 3)))
+        #expect(value(seen.record(log, through: 5)))
+        #expect(value(seen.record(log, through: 3)))
         #expect(seen.has(log, through: 5))
         // `record` returns false if it had to clear the table.
-        #expect(!value(seen.note(other, through: 1)))
+        #expect(!value(seen.record(other, through: 1)))
         #expect(!seen.has(log, through: 1))
     }
 }

@@ -38,7 +38,7 @@ private final class ReportNetwork {
             harnesses[name] = EngineHarness(identity.certificate, key: identity.nodeKey)
         }
         let known: [KnownNode] = certificates.values.map { KnownNode($0) }
-        for name in names { _ = harnesses[name]?.step(.known(known)) }
+        for name in names { _ = harnesses[name]?.step(.knownNodes(known)) }
     }
 
     func link(_ one: String, _ other: String) throws {

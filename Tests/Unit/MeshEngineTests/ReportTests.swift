@@ -132,14 +132,14 @@ import Testing
         _ = harness.step(counted([menu: 1]))
         var host = HostState()
         host.diskCondition = .stalled
-        _ = harness.step(.host(host))
+        _ = harness.step(.hostState(host))
         let first = reports(harness.wait(3)).map { $0.1.content }
         #expect(
             first.map(\.healthCodes) == [[.diskStalled]] && first.first?.recordCounts == [menu: 1])
         _ = harness.wait(200)
         let age = harness.engine.reports.own.map { harness.now.since($0.at) }
         #expect(age.map { $0 < ReportTuning.freshness } == true)
-        _ = harness.step(.host(HostState()))
+        _ = harness.step(.hostState(HostState()))
         _ = harness.wait(3)
         #expect(harness.engine.reports.own?.report.content.healthCodes == [])
     }
@@ -149,7 +149,7 @@ import Testing
         var harness = EngineHarness(own)
         let (near, _) = harness.link(centre, dialled: true)
         _ = harness.step(
-            .certificate(near, neighbour.certificate))
+            .certificateVerified(near, neighbour.certificate))
         _ = harness.step(counted([orders: 14, menu: 3]))
         _ = harness.wait(6)
         _ = harness.step(counted([orders: 500, menu: 3]))
@@ -168,7 +168,7 @@ import Testing
     @Test func `list a duplicate of their server while its beacons arrive`() {
         var harness = EngineHarness(own)
         let (_, _) = harness.link(centre, dialled: true)
-        _ = harness.step(.duplicateBeaconReceived)
+        _ = harness.step(.cloneBeaconReceived)
         #expect(reports(harness.step(counted([:]))).first?.1.content.healthCodes == [.copied])
         _ = harness.wait(61)
         #expect(reports(harness.step(counted([:]))).first?.1.content.healthCodes == [])
@@ -181,9 +181,9 @@ import Testing
         }
         _ = harness.wait(60)
         while !sendsBeacon() {}
-        _ = harness.step(.duplicateBeaconReceived)
+        _ = harness.step(.cloneBeaconReceived)
         #expect(sendsBeacon())
-        _ = harness.step(.duplicateBeaconReceived)
+        _ = harness.step(.cloneBeaconReceived)
         #expect(!sendsBeacon())
     }
 
@@ -227,7 +227,7 @@ import Testing
     @Test func `are restored with their age after the receiver restarts`() {
         var harness = EngineHarness(own)
         let known = KnownNode(neighbour.certificate, report: (bytes(), .seconds(7200)))
-        _ = harness.step(.known([known]))
+        _ = harness.step(.knownNodes([known]))
         #expect(status(harness).inStateFor == .seconds(7200))
         _ = harness.step(counted([orders: 60, menu: 3]))
         #expect(status(harness).lag == RecordLag(count: 50, age: .seconds(7200)))

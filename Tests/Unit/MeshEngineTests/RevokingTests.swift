@@ -90,7 +90,7 @@ import Testing
 
     @Test func `sends it on a new link to a server of the revoked node's site`() {
         var harness = EngineHarness(third)
-        let known = harness.step(.known([KnownNode(peer)]))
+        let known = harness.step(.knownNodes([KnownNode(peer)]))
         #expect(known.closed.isEmpty)
         let document = revocation(of: peer)
         _ = harness.step(.revoked([document]))

@@ -12,14 +12,14 @@ import Testing
 
 extension [Effect] {
     fileprivate var transfers: [RightsRequest] {
-        compactMap { if case .transfer(_, let request) = $0 { request } else { nil } }
+        compactMap { if case .transferRights(_, let request) = $0 { request } else { nil } }
     }
     fileprivate var requested: [LinkID] {
         sent.compactMap { if case .rights = $0.message { $0.id } else { nil } }
     }
     fileprivate var results: [(number: UInt64, holder: CounterRights.Holder?)] {
         compactMap {
-            if case .rightsSought(let number, let from) = $0 { (number, from) } else { nil }
+            if case .rightsSearchEnded(let number, let from) = $0 { (number, from) } else { nil }
         }
     }
 }
@@ -68,7 +68,7 @@ extension [Effect] {
         let accepted = (0..<70).flatMap { _ in harness.step(.message(id, requestBytes)).transfers }
         #expect(accepted.count == 64)
         #expect(harness.engine.counters[.rightsOverLimit] == 6)
-        _ = harness.step(.transferred(id))
+        _ = harness.step(.rightsTransferred(id))
         #expect(harness.step(.message(id, requestBytes)).transfers.count == 1)
     }
 
@@ -160,7 +160,7 @@ extension [Effect] {
                 harness.step(.progress(id)) + harness.wait(1)
             }
             return effects.contains {
-                if case .store(.endRightsRelease) = $0 { true } else { false }
+                if case .store(.restoreRights) = $0 { true } else { false }
             }
         }
         var results: [Bool] = [ends(within: 5)]

@@ -34,7 +34,7 @@ import Testing
         let second = mesh.identity("two", site: "hq", central: true)
         var harness = EngineHarness(
             mesh.identity("own", key: EngineHarness.key).certificate, seeds: [seed])
-        _ = harness.step(.known([KnownNode(second.certificate)]))
+        _ = harness.step(.knownNodes([KnownNode(second.certificate)]))
         let (link, _) = harness.link(first.certificate, dialled: true)
         var times: [Int] = []
         for second in 1...120 {
@@ -118,7 +118,9 @@ import Testing
         let own: Certificate = mesh.identity("own", key: EngineHarness.key).certificate
         var harness = EngineHarness(own, seeds: [seed])
         _ = harness.step(.listening(hosts: ["10.0.0.1"]))
-        if hasNeighbour { _ = harness.step(.known([KnownNode(mesh.identity("b").certificate)])) }
+        if hasNeighbour {
+            _ = harness.step(.knownNodes([KnownNode(mesh.identity("b").certificate)]))
+        }
         _ = harness.link(mesh.identity("c", site: "hq", central: true).certificate, dialled: true)
         let message = LinkMessage.addresses(own.node, ["10.0.0.1:7374"])
         let count: Int = harness.wait(15).sent.count { $0.message == message }

@@ -73,7 +73,7 @@ import Testing
 
     @Test func `does not stream what it pushed during the anti-entropy round`() throws {
         let message = try mesh.message(own)
-        var pushed = PushedRuns()
+        var pushed = PushedRanges()
         pushed.add(message)
         let trimmed = pushed.trim(.tail(message.scope, message.author, after: 0))
         #expect(trimmed == .tail(message.scope, message.author, after: 1))
@@ -82,9 +82,9 @@ import Testing
     @Test func `treats only the turns that open a round as ordering barriers`() {
         // A turn is one message of an anti-entropy round. A barrier is a message that may not
         // overtake the commits queued before it.
-        let summary = SyncTurn([.summary([], .all)]).encoded
-        let scopes = SyncTurn([.scopes([])]).encoded
-        let inSync = SyncTurn([.inSync([])]).encoded
+        let summary = SyncMessage([.summary([], .all)]).encoded
+        let scopes = SyncMessage([.scopes([])]).encoded
+        let inSync = SyncMessage([.inSync([])]).encoded
         let turns: [LinkMessage] = [
             .syncTurn(summary), .syncAnswer(scopes), .syncAnswer(inSync), .syncTurn(scopes),
         ]

@@ -10,14 +10,14 @@ private let start = Instant(nanoseconds: 0)
 /// Wraps a mutating call, which `#expect` cannot make directly.
 private func value(_ result: Bool) -> Bool { result }
 private let tuning = EngineTuning()
-private let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+private let summary = SyncMessage([.summary([UInt8](repeating: 0, count: 16), .all)])
 
 private func session(_ role: SyncSession.Role) -> SyncSession {
     SyncSession(role: role, salt: Salt([1]), mayShare: { _ in true })
 }
 
 private func outcome(
-    _ reply: SyncTurn = SyncTurn(), isInSync: Bool = false, paused: Int = 0
+    _ reply: SyncMessage = SyncMessage(), isInSync: Bool = false, paused: Int = 0
 ) -> SyncSession.Outcome {
     var outcome = SyncSession.Outcome()
     outcome.reply = reply
@@ -179,7 +179,8 @@ private func outcome(
     private let limits = EngineLimits()
 
     @Test mutating func `requires a summary as the first turn`() {
-        guard case .refused(.turnTooEarly) = responder.receive(SyncTurn(), limits: limits) else {
+        guard case .refused(.syncBeforeSummary) = responder.receive(SyncMessage(), limits: limits)
+        else {
             Issue.record("expected a refusal before the summary")
             return
         }
@@ -192,12 +193,13 @@ private func outcome(
     @Test mutating func `queues turns up to a limit, and responds in order`() {
         _ = responder.receive(summary, limits: limits)
         for _ in 0..<limits.turnsWaiting {
-            guard case .queued = responder.receive(SyncTurn(), limits: limits) else {
+            guard case .queued = responder.receive(SyncMessage(), limits: limits) else {
                 Issue.record("expected the turn to be queued")
                 return
             }
         }
-        guard case .refused(.turnsTooMany) = responder.receive(SyncTurn(), limits: limits) else {
+        guard case .refused(.tooManySyncMessages) = responder.receive(SyncMessage(), limits: limits)
+        else {
             Issue.record("expected a refusal at the limit")
             return
         }
@@ -214,8 +216,8 @@ private func outcome(
 
     @Test mutating func `refuses a queued turn whose session has ended`() {
         _ = responder.receive(summary, limits: limits)
-        _ = responder.receive(SyncTurn(), limits: limits)
-        guard case .refused(.turnTooEarly)? = responder.responded(nil, limits: limits) else {
+        _ = responder.receive(SyncMessage(), limits: limits)
+        guard case .refused(.syncBeforeSummary)? = responder.responded(nil, limits: limits) else {
             Issue.record("the session had ended")
             return
         }

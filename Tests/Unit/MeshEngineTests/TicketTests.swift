@@ -44,7 +44,7 @@ import Testing
             #expect(harness.engine.membership.member(second.node) == nil)
             #expect(harness.engine.membership.member(first.node)?.state == .alive)
             let notes = effects.filter {
-                if case .note(.ticketUsedTwice(reuse), _) = $0 { true } else { false }
+                if case .log(.ticketUsedTwice(reuse), _) = $0 { true } else { false }
             }
             #expect(notes.count == 1)
             let (_, again) = harness.link(second, dialled: false)
@@ -56,7 +56,7 @@ import Testing
 
     @Test func `is detected from stored certificates after a restart`() {
         var harness = EngineHarness(own)
-        _ = harness.step(.known([KnownNode(second), KnownNode(first)]))
+        _ = harness.step(.knownNodes([KnownNode(second), KnownNode(first)]))
         let (id, effects) = harness.link(first, dialled: false)
         #expect(effects.closed == [id])
         #expect(harness.engine.reusedTickets == [TicketReuse(first: second, second: first)])
@@ -93,7 +93,7 @@ import Testing
             // The result is the same after a restart, whichever node is restored first.
             var next = EngineHarness(own)
             _ = next.step(.revoked([document]))
-            _ = next.step(.known([KnownNode(first), KnownNode(second)]))
+            _ = next.step(.knownNodes([KnownNode(first), KnownNode(second)]))
             #expect(next.link(stays, dialled: false).1.closed == [])
         }
     }
@@ -103,7 +103,7 @@ import Testing
         let old = mesh.identity("old", key: key).certificate
         let new = mesh.identity("new", key: key).certificate
         var harness = EngineHarness(own)
-        _ = harness.step(.known([KnownNode(new, earlier: [old])]))
+        _ = harness.step(.knownNodes([KnownNode(new, earlier: [old])]))
         let thief = mesh.identity("old", serial: old.ticket.serial).certificate
         #expect(harness.link(thief, dialled: false).1.closed.count == 1)
     }
@@ -158,7 +158,7 @@ import Testing
         let old = mesh.identity("old", key: key).certificate
         let new = mesh.identity("new", key: key).certificate
         var harness = EngineHarness(own)
-        _ = harness.step(.known([KnownNode(old)]))
+        _ = harness.step(.knownNodes([KnownNode(old)]))
         let (id, _) = harness.link(new, dialled: false)
         let thief = mesh.identity("old", serial: old.ticket.serial).certificate
         let effects = harness.step(.revoked([revocation(of: thief)]))
@@ -185,7 +185,7 @@ import Testing
                 for _ in effects.dialled {
                     count += 1
                     let (id, _) = harness.link(own, dialled: true)
-                    if isInformed { _ = harness.step(.certificate(id, first)) }
+                    if isInformed { _ = harness.step(.certificateVerified(id, first)) }
                     _ = harness.step(.linkDown(id, reason: .transport("closed")))
                 }
                 effects = harness.wait(2)

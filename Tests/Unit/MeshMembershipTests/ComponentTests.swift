@@ -115,7 +115,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         heard: Int64, expected: [String]
     ) {
         _ = detector.probe(id(1), .routine, peers: peers, now: at(0))
-        _ = table.recordContact(with: id(1), now: at(heard))
+        _ = table.updateLastHeard(with: id(1), now: at(heard))
         let actions = advance(to: at(1000))
         #expect(actions == expected)
     }
@@ -196,7 +196,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         verdicts.append(try review())
         #expect(verdicts.map(\.vouch?.status) == [.reachable, nil, .silent, .unreachable])
         #expect(verdicts.map(\.state) == [.alive, .alive, .alive, .away])
-        #expect(verdicts.map(\.isDoubtful) == [false, false, true, true])
+        #expect(verdicts.map(\.areAllPathsSilent) == [false, false, true, true])
     }
 
     @Test mutating func `rests on a neighbour's vouch until that neighbour restarts`() throws {
@@ -204,7 +204,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         let before = try review()
         table.setPresence(presence(1, incarnation: 2))
         let after = try review()
-        #expect(reception == .accepted && before.vouchers == [id(1)])
+        #expect(reception == .accepted && before.reachableVia == [id(1)])
         #expect(before.state == .alive && after.state == .away)
     }
 

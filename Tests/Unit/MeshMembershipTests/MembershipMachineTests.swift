@@ -332,15 +332,17 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         gateway.linked(id(9), host: "hq", now: at(1))
         gateway.receiveRumour(.presence(centre, address: nil), from: id(9), at(1))
         deliver(&gateway, 1)
-        #expect(third.member(id(9))?.state == .alive && third.member(id(9))?.isDoubtful == false)
+        #expect(
+            third.member(id(9))?.state == .alive && third.member(id(9))?.areAllPathsSilent == false)
         gateway.setSilence(id(9), isSilent: true, now: at(2))
         deliver(&gateway, 1)
-        #expect(third.member(id(9))?.state == .alive && third.member(id(9))?.isDoubtful == true)
+        #expect(
+            third.member(id(9))?.state == .alive && third.member(id(9))?.areAllPathsSilent == true)
         // Another server of the site links with the central server.
         other.linked(id(9), host: "hq", now: at(3))
         other.receiveRumour(.presence(centre, address: nil), from: id(9), at(3))
         deliver(&other, 2)
-        #expect(third.member(id(9))?.isDoubtful == false)
+        #expect(third.member(id(9))?.areAllPathsSilent == false)
     }
 }
 

@@ -26,14 +26,14 @@ import Testing
         }
 
         var author: Author { Author(node: node, generation: generation) }
-        var authored: [CounterCell.Authored] { cell.map { [.init(author, $0)] } ?? [] }
+        var cells: [CounterCell.WithAuthor] { cell.map { [.init(author, $0)] } ?? [] }
 
         /// `add(7, 5)` adds 5 under the increment ID 7. `others` are the cells received from peers.
         mutating func add(
-            _ id: UInt64, _ amount: Int64, beside others: [CounterCell.Authored] = []
+            _ id: UInt64, _ amount: Int64, seeing others: [CounterCell.WithAuthor] = []
         ) {
             cell = .incremented(
-                by: Increment(id: id, amount: amount), of: author, beside: authored + others)
+                by: Increment(id: id, amount: amount), of: author, liveCells: cells + others)
             applied[id] = amount
         }
     }
@@ -60,8 +60,8 @@ import Testing
                 guard amount != 0, servers[index].applied[id] == nil else { continue }
                 all[id] = amount
                 let others = servers.indices.filter { $0 != index }
-                    .flatMap { servers[$0].authored }
-                servers[index].add(id, amount, beside: others)
+                    .flatMap { servers[$0].cells }
+                servers[index].add(id, amount, seeing: others)
                 #expect(value(servers) == all.values.reduce(0, +), "seed \(seed), step \(step)")
                 #expect(value(servers.reversed()) == value(servers))
             }
@@ -77,10 +77,10 @@ import Testing
         one.add(7, 5)
         other.add(7, 5)
         for id in 100..<400 {
-            one.add(UInt64(id), 1, beside: other.authored)
+            one.add(UInt64(id), 1, seeing: other.cells)
         }
         for id in 1000..<1400 {
-            other.add(UInt64(id), 1, beside: one.authored)
+            other.add(UInt64(id), 1, seeing: one.cells)
         }
         #expect(value([one, other]) == 5 + 300 + 400)
     }
@@ -110,27 +110,27 @@ import Testing
     @Test func `are rewritten after losing a fork unless all their increments are live`() throws {
         var first = Server(1)
         for id in 0..<98 { first.add(UInt64(id), 1) }
-        var (other, lost) = (first, first)
+        var (other, original) = (first, first)
         for id in [1000, 1001] { other.add(UInt64(id), 1) }
-        lost.add(2000, 1)
-        let before = try #require(lost.cell)
-        lost.add(2001, 1)
-        let (winner, cell) = (try #require(other.cell), try #require(lost.cell))
+        original.add(2000, 1)
+        let before = try #require(original.cell)
+        original.add(2001, 1)
+        let (winner, cell) = (try #require(other.cell), try #require(original.cell))
         // `before` lacks the increment 2001, so it cannot stand in for the losing cell.
-        #expect(cell.rewritten(beside: [winner, before], in: WriterGeneration(7)) != nil)
-        #expect(cell.rewritten(beside: [winner, before, cell], in: WriterGeneration(7)) == nil)
+        #expect(cell.rewritten(unlessIn: [winner, before], in: WriterGeneration(7)) != nil)
+        #expect(cell.rewritten(unlessIn: [winner, before, cell], in: WriterGeneration(7)) == nil)
     }
 
     @Test func `keep listing an increment that two generations of a server applied`() {
-        var lost = Server(1)
-        for id in 0..<80 { lost.add(UInt64(id), 1) }
-        var next = lost
+        var original = Server(1)
+        for id in 0..<80 { original.add(UInt64(id), 1) }
+        var next = original
         next.generation = WriterGeneration(99)
-        lost.add(777, 1000)
+        original.add(777, 1000)
         next.add(777, 1000)
         next.cell = .incremented(
             by: Increment(id: 778, amount: 1), of: next.author,
-            beside: next.authored + lost.authored)
+            liveCells: next.cells + original.cells)
         for id in 1000..<1200 { next.add(UInt64(id), 1) }
         #expect(value([next]) == 80 + 1000 + 1 + 200)
     }
@@ -145,9 +145,9 @@ import Testing
             entry.recent = one.cell?.entries.last?.recent ?? []
             entry.count = UInt64(entry.recent.count)
             hostile.cell = CounterCell([entry])
-            one.add(UInt64(id), 1, beside: other.authored + hostile.authored)
+            one.add(UInt64(id), 1, seeing: other.cells + hostile.cells)
         }
-        #expect(one.cell?.entries.last?.shared.count == CounterSpecification.sharedMax)
+        #expect(one.cell?.entries.last?.pinned.count == CounterSpecification.pinnedMax)
         #expect(value([one, other]) == 5 + 400)
     }
 
@@ -160,7 +160,7 @@ import Testing
         )
         (forged.count, own.count) = (Dot.sequenceMax, 1)
         let copy = Author(node: one.node, generation: WriterGeneration(8))
-        one.add(50, 10, beside: [.init(copy, CounterCell([forged, own]))])
+        one.add(50, 10, seeing: [.init(copy, CounterCell([forged, own]))])
         #expect(one.cell?.entries.last?.total == 60)
         let cell = try #require(one.cell)
         #expect(try CounterCell(decoding: cell.encoded) == cell)
@@ -169,20 +169,20 @@ import Testing
     @Test func `count the increments from before and after a restore, and merge on the next write`()
         throws
     {
-        var lost = Server(1)
-        for id in 0..<5 { lost.add(UInt64(id), 10) }
+        var original = Server(1)
+        for id in 0..<5 { original.add(UInt64(id), 10) }
         // `next` is the same server, restored from a backup that was taken at this point.
-        var next = lost
+        var next = original
         next.generation = WriterGeneration(99)
-        for id in 5..<9 { lost.add(UInt64(id), 10) }
+        for id in 5..<9 { original.add(UInt64(id), 10) }
         for id in 20..<23 { next.add(UInt64(id), 1) }
         // Both cells include the first 5 × 10. `lost` adds 4 × 10, and `next` adds 3 × 1.
-        #expect(value([lost, next]) == 93)
-        let (one, other) = (try #require(lost.cell), try #require(next.cell))
+        #expect(value([original, next]) == 93)
+        let (one, other) = (try #require(original.cell), try #require(next.cell))
         #expect(!one.includes(other) && !other.includes(one))
         let joined = CounterCell.incremented(
             by: Increment(id: 50, amount: 100), of: next.author,
-            beside: lost.authored + next.authored)
+            liveCells: original.cells + next.cells)
         #expect(joined.includes(one) && joined.includes(other))
         next.cell = joined
         #expect(value([next]) == 193)
@@ -190,12 +190,12 @@ import Testing
 
     @Test func `stay bounded in size however often the server restarts`() {
         var server = Server(1)
-        var live: [CounterCell.Authored] = []
+        var live: [CounterCell.WithAuthor] = []
         for start in 0..<500 {
             server.generation = WriterGeneration(UInt64(start) << 20 + 7)
-            for sale in 0..<3 {
-                let one = Increment(id: UInt64(start * 3 + sale), amount: -1)
-                let cell = CounterCell.incremented(by: one, of: server.author, beside: live)
+            for index in 0..<3 {
+                let one = Increment(id: UInt64(start * 3 + index), amount: -1)
+                let cell = CounterCell.incremented(by: one, of: server.author, liveCells: live)
                 #expect(cell.entries.count <= CounterTuning.generationsMax)
                 #expect(cell.encoded.count < 2500)
                 live = live.filter { !cell.includes($0.cell) } + [.init(server.author, cell)]
@@ -219,19 +219,19 @@ import Testing
         #expect(value([one, other]) == 1096)
         let (mine, theirs) = (try #require(one.cell), try #require(other.cell))
         #expect(!mine.includes(theirs) && !theirs.includes(mine))
-        guard let rewritten = mine.rewritten(beside: [theirs], in: WriterGeneration(500)) else {
+        guard let rewritten = mine.rewritten(unlessIn: [theirs], in: WriterGeneration(500)) else {
             Issue.record("the cell was not rewritten")
             return
         }
         #expect((try? CounterCell(decoding: rewritten.encoded)) == rewritten)
         // Rewriting the cell more than once does not change the value.
         for generation in [600, 700] {
-            let twice = mine.rewritten(beside: [theirs], in: WriterGeneration(UInt64(generation)))
+            let twice = mine.rewritten(unlessIn: [theirs], in: WriterGeneration(UInt64(generation)))
             let cells = [rewritten, theirs] + (twice.map { [$0] } ?? [])
             #expect(CounterSum(cells.map { (one.node, $0) }).value == 1096)
         }
-        #expect(mine.rewritten(beside: [theirs, rewritten], in: WriterGeneration(800)) == nil)
-        #expect(theirs.rewritten(beside: [theirs], in: WriterGeneration(500)) == nil)
+        #expect(mine.rewritten(unlessIn: [theirs, rewritten], in: WriterGeneration(800)) == nil)
+        #expect(theirs.rewritten(unlessIn: [theirs], in: WriterGeneration(500)) == nil)
     }
 
     @Test func `supersede an equal cell only if the same node wrote it earlier`() {
@@ -268,7 +268,7 @@ import Testing
         for (_, cell) in cells { #expect(try CounterCell(decoding: cell.encoded) == cell) }
         #expect(CounterSum(cells).value == limit)
         #expect(cells[1].cell.includes(cells[2].cell))
-        #expect(cells[0].cell.rewritten(beside: [], in: WriterGeneration(1)) != nil)
+        #expect(cells[0].cell.rewritten(unlessIn: [], in: WriterGeneration(1)) != nil)
     }
 }
 

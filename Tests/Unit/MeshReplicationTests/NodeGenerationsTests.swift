@@ -9,8 +9,8 @@ import Testing
 /// generation lists what the node still had of its earlier logs, and is causally after exactly
 /// those records. In such a list, `inherits(1, 80)` stands for records 1 to 80 of generation 1.
 @Suite struct `The writer generations of a node` {
-    private func inherits(_ generation: UInt64, _ through: UInt64) -> Inheritance {
-        Inheritance(generation: WriterGeneration(generation), through: through)
+    private func inherits(_ generation: UInt64, _ through: UInt64) -> LineageEntry {
+        LineageEntry(generation: WriterGeneration(generation), through: through)
     }
 
     @Test func `are ordered after exactly the earlier records that they list`() {

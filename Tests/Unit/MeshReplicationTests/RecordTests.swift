@@ -198,7 +198,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
                 history.generations[node: node].add(
                     writers[index].author.generation,
                     inherits: writers[index].own.filter { $0.value > 0 }
-                        .map { Inheritance(generation: $0.key, through: $0.value) })
+                        .map { LineageEntry(generation: $0.key, through: $0.value) })
             default: break
             }
             for version in history.versions where generator.next() % 3 == 0 {

@@ -33,9 +33,9 @@ import Testing
             let dot = Dot(
                 author: Author(node: .zero, generation: WriterGeneration(generation)),
                 sequence: sequence)
-            return Reassertion.Write(dot: dot, origin: HybridTime(stamp))
+            return Reassertion.Write(dot: dot, firstStamp: HybridTime(stamp))
         }
-        let mark = Reassertion(of: write(7, 5, 100), depth: 2, overruling: [write(8, 3, 90)])
+        let mark = Reassertion(of: write(7, 5, 100), depth: 2, superseding: [write(8, 3, 90)])
         #expect(mark.field.bytes == bytes)
         #expect(Reassertion(field(131, bytes)) == mark)
         #expect(Reassertion(field(131, bytes + [0])) == nil)

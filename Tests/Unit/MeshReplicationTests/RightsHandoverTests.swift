@@ -21,13 +21,13 @@ import Testing
     private let scope: Scope = Scope("stock@site/s1")!
 
     private func directory(
-        at own: NodeID, _ records: [ShareCustody] = [], unreachable: Set<NodeID> = []
+        at own: NodeID, _ records: [RightsCustody] = [], unreachable: Set<NodeID> = []
     ) -> RightsDirectory {
         var directory = RightsDirectory(own: own, site: "s1")
-        let lost: RightsDirectory.Server.State = .unreachable(since: Instant(nanoseconds: 0))
+        let down: RightsDirectory.Server.State = .unreachable(since: Instant(nanoseconds: 0))
         directory.apply(
-            .site("s1", [a, b, c].map { .init($0, unreachable.contains($0) ? lost : .alive) }))
-        directory.apply(.custody(ShareCustody.latest(of: records)))
+            .site("s1", [a, b, c].map { .init($0, unreachable.contains($0) ? down : .alive) }))
+        directory.apply(.custody(RightsCustody.latest(of: records)))
         return directory
     }
 
@@ -35,7 +35,7 @@ import Testing
     ///
     /// - Parameter willing: Whether it agrees to borrow rights; nil if it never responds, like a
     ///   server of an old version.
-    private func peer(willing: Bool? = true, stopping: Bool = false) -> Peer {
+    private func caughtUpPeer(willing: Bool? = true, stopping: Bool = false) -> Peer {
         var peer = Peer()
         peer.isWilling = willing
         peer.isStopping = stopping
@@ -51,7 +51,8 @@ import Testing
             return (
                 $0,
                 .incremented(
-                    by: addition, of: Author(node: $0, generation: WriterGeneration(1)), beside: [])
+                    by: addition, of: Author(node: $0, generation: WriterGeneration(1)),
+                    liveCells: [])
             )
         }
         return CounterRights(cells, succession: directory.succession(in: scope)).of(node)
@@ -62,25 +63,26 @@ import Testing
         var greatest: Int64 = 0
         for seed in UInt64(0)..<20 {
             var random = SeededGenerator(seed: seed)
-            var known: [[ShareCustody]] = [[], [], []]
+            var records: [[RightsCustody]] = [[], [], []]
             var amounts: [Int64] = []
             for step in 0..<115 {
                 // 100 steps with random stops, links and deliveries, then 15 without faults.
-                let isCalm: Bool = step >= 100
-                let index: Int = isCalm ? step % 3 : .random(in: 0..<3, using: &random)
-                let arrived = known.joined().filter { _ in isCalm || .random(using: &random) }
-                known[index] = ShareCustody.latest(of: known[index] + arrived).values
+                let isFaultFree: Bool = step >= 100
+                let index: Int = isFaultFree ? step % 3 : .random(in: 0..<3, using: &random)
+                let arrived = records.joined().filter { _ in isFaultFree || .random(using: &random)
+                }
+                records[index] = RightsCustody.latest(of: records[index] + arrived).values
                     .sorted { $0.owner < $1.owner }
                 var peers: [NodeID: Peer] = [:]
-                for node in nodes where node != nodes[index] && (isCalm || .random(using: &random))
-                {
-                    peers[node] = peer()
+                for node in nodes
+                where node != nodes[index] && (isFaultFree || .random(using: &random)) {
+                    peers[node] = caughtUpPeer()
                 }
                 let rules = RightsHandover(
-                    directory(at: nodes[index], known[index]), peers: peers,
-                    stoppingFor: !isCalm && .random(using: &random) ? .seconds(1) : nil)
-                known[index] += rules.moves.map(\.next)
-                amounts = zip(nodes, known).map { spendable(at: $0, directory(at: $0, $1)) }
+                    directory(at: nodes[index], records[index]), peers: peers,
+                    stoppingFor: !isFaultFree && .random(using: &random) ? .seconds(1) : nil)
+                records[index] += rules.changes.map(\.next)
+                amounts = zip(nodes, records).map { spendable(at: $0, directory(at: $0, $1)) }
                 // If two servers could use the same rights, the sum would have a 2, as in 121.
                 let digits = String(amounts.reduce(0, +))
                 try #require(digits.allSatisfy { $0 <= "1" }, "seed \(seed), step \(step)")
@@ -97,42 +99,44 @@ import Testing
             RightsHandover(directory(at: c), peers: peers, stoppingFor: .seconds(seconds))
         }
         // A stopping server lends its rights after 1 second, and gives up after 5.
-        #expect(stop([a: peer(), b: peer()], after: 0).moves.isEmpty)
-        #expect(stop([a: peer(), b: peer()], after: 1).moves.map(\.next.holder) == [a])
-        #expect(!stop([a: peer()], after: 4).isFinished)
-        #expect(stop([a: peer()], after: 5).isFinished)
-        #expect(stop([:], after: 0).isFinished)
+        #expect(stop([a: caughtUpPeer(), b: caughtUpPeer()], after: 0).changes.isEmpty)
+        #expect(
+            stop([a: caughtUpPeer(), b: caughtUpPeer()], after: 1).changes.map(\.next.holder) == [a]
+        )
+        #expect(!stop([a: caughtUpPeer()], after: 4).mayStop)
+        #expect(stop([a: caughtUpPeer()], after: 5).mayStop)
+        #expect(stop([:], after: 0).mayStop)
         // It keeps them if the neighbour stops too or declines, or if any neighbour never responds.
         let unfit: [[NodeID: Peer]] = [
-            [a: peer(stopping: true)], [a: peer(willing: false)],
-            [a: peer(), b: peer(willing: nil)],
+            [a: caughtUpPeer(stopping: true)], [a: caughtUpPeer(willing: false)],
+            [a: caughtUpPeer(), b: caughtUpPeer(willing: nil)],
         ]
         for peers in unfit {
-            #expect(stop(peers, after: 2).moves.isEmpty)
-            #expect(stop(peers, after: 2).isFinished)
+            #expect(stop(peers, after: 2).changes.isEmpty)
+            #expect(stop(peers, after: 2).mayStop)
         }
     }
 
     @Test func `stops the lender from using its rights before the offer is stored`() {
-        var giver: RightsDirectory = directory(at: b)
-        giver.apply(.surrendered(giver.custody(of: b)))
-        #expect(spendable(at: b, giver) == 0)
+        var lender: RightsDirectory = directory(at: b)
+        lender.apply(.givingAway(lender.custody(of: b)))
+        #expect(spendable(at: b, lender) == 0)
     }
 
     @Test func `is accepted only once the lender's last decrements have arrived`() throws {
-        var share = ShareCustody(of: b, serial: 1, from: b, to: a)
-        share.progress = [scope: [b: 7]]
-        #expect(try ShareCustody(decoding: share.encoded, by: b) == share)
-        #expect(spendable(at: a, directory(at: a, [share])) == 1)
+        var custody = RightsCustody(of: b, serial: 1, from: b, to: a)
+        custody.logLengths = [scope: [b: 7]]
+        #expect(try RightsCustody(decoding: custody.encoded, by: b) == custody)
+        #expect(spendable(at: a, directory(at: a, [custody])) == 1)
         func accepted(with peers: [NodeID: Peer]) -> [UInt64] {
-            let rules = RightsHandover(directory(at: a, [share]), peers: peers, stoppingFor: nil)
+            let rules = RightsHandover(directory(at: a, [custody]), peers: peers, stoppingFor: nil)
             return [6, 7, 8].filter { sum in
-                rules.moves.contains { $0.isAllowed(at: [scope: [b: sum]], members: [a, b]) }
+                rules.changes.contains { $0.isAllowed(given: [scope: [b: sum]], members: [a, b]) }
             }
         }
         // `b` had written 7 records when it made the offer. While `b` is linked, `a` must have
         // caught up and store at least 7. Without a link, it must store exactly 7.
-        #expect(accepted(with: [b: peer()]) == [7, 8])
+        #expect(accepted(with: [b: caughtUpPeer()]) == [7, 8])
         #expect(accepted(with: [b: Peer()]) == [])
         #expect(accepted(with: [:]) == [7])
     }
@@ -140,25 +144,25 @@ import Testing
     @Test func `passes lent rights to the heir only when the borrower is released`() {
         // `b` has borrowed the rights of `c`, and both are unreachable. All unusable rights thus
         // depend on `b`, and releasing `c` has no effect.
-        let share = ShareCustody(of: c, serial: 2, from: b, to: b)
-        var heir: RightsDirectory = directory(at: a, [share], unreachable: [b, c])
-        #expect(Set(heir.blockers.values) == [CounterCell.Transfer.shortID(of: b)])
+        let custody = RightsCustody(of: c, serial: 2, from: b, to: b)
+        var heir: RightsDirectory = directory(at: a, [custody], unreachable: [b, c])
+        #expect(Set(heir.blockerByOwner.values) == [CounterCell.Transfer.shortID(of: b)])
         heir.apply(.released([c]))
         #expect(spendable(at: a, heir) == 1)
         // Releasing `b` passes its own rights to `a` at once. The borrowed ones do not follow while
         // `a` lags behind a peer.
         heir.apply(.released([b]))
         #expect(spendable(at: a, heir) == 11)
-        #expect(RightsHandover(heir, peers: [c: Peer()], stoppingFor: nil).moves.isEmpty)
+        #expect(RightsHandover(heir, peers: [c: Peer()], stoppingFor: nil).changes.isEmpty)
         // Nor do they follow while the last decrements of a removed server may be missing.
         let former: NodeID = TestMesh.bytes(4, 4)
-        heir.apply(.inherited([]))
+        heir.apply(.caughtUpWithFormer([]))
         heir.apply(.site("s1", heir.members + [.init(former, .former)]))
-        #expect(RightsHandover(heir, peers: [:], stoppingFor: nil).moves.isEmpty)
+        #expect(RightsHandover(heir, peers: [:], stoppingFor: nil).changes.isEmpty)
         // Once those have arrived, `a` takes over.
-        heir.apply(.inherited([former]))
-        let moves: [ShareMove] = RightsHandover(heir, peers: [:], stoppingFor: nil).moves
-        heir.apply(.custody(ShareCustody.latest(of: [share] + moves.map(\.next))))
+        heir.apply(.caughtUpWithFormer([former]))
+        let changes: [CustodyChange] = RightsHandover(heir, peers: [:], stoppingFor: nil).changes
+        heir.apply(.custody(RightsCustody.latest(of: [custody] + changes.map(\.next))))
         #expect(spendable(at: a, heir) == 111)
     }
 }

@@ -23,8 +23,8 @@ import Testing
 
         mutating func add(_ id: Int, _ amount: Int64, for receiver: CounterCell.Transfer? = nil) {
             cells[author.node] = .incremented(
-                by: Increment(id: UInt64(id), amount: amount), for: receiver, of: author,
-                beside: cells.map { key, cell in
+                by: Increment(id: UInt64(id), amount: amount), giving: receiver, of: author,
+                liveCells: cells.map { key, cell in
                     .init(
                         Author(
                             node: key,

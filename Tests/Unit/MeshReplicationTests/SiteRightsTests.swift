@@ -20,7 +20,7 @@ private struct Shop {
     private let key: RecordKey
     private var authors: [Author] = []
     /// For each server, the latest cell that it has received from each server.
-    private var knownCells: [[Int: CounterCell.Authored]] = Array(repeating: [:], count: 5)
+    private var knownCells: [[Int: CounterCell.WithAuthor]] = Array(repeating: [:], count: 5)
     private var dead: Int?
     /// The servers that know that an operator has reassigned (released) the dead server's rights.
     private var informed: Set<Int> = []
@@ -77,7 +77,7 @@ private struct Shop {
         let author: Author = authors[server]
         var cell: CounterCell = .incremented(
             by: Increment(id: id ?? random.next(), amount: amount), of: author,
-            beside: Array(knownCells[server].values))
+            liveCells: Array(knownCells[server].values))
         if amount <= 0 {
             cell.claim(rights(at: server).inherited(by: author.node), in: author.generation)
         }
@@ -88,7 +88,7 @@ private struct Shop {
     }
 
     mutating func publish(_ server: Int) {
-        let cell: CounterCell.Authored? = knownCells[server][server]
+        let cell: CounterCell.WithAuthor? = knownCells[server][server]
         for other in knownCells.indices { knownCells[other][server] = cell }
     }
 
@@ -121,7 +121,7 @@ private struct Shop {
         case 6 where server < 3: informed.insert(server)
         case 7 where server < 3 && randomIndex(3) == 0: killOrRevive(server)
         default:
-            let cell: CounterCell.Authored? = knownCells[other][other]
+            let cell: CounterCell.WithAuthor? = knownCells[other][other]
             knownCells[server][other] = cell
         }
     }
@@ -135,7 +135,7 @@ private struct Shop {
             return publish(server)
         }
         for neighbour in Self.sellers {
-            let cell: CounterCell.Authored? = knownCells[neighbour][neighbour]
+            let cell: CounterCell.WithAuthor? = knownCells[neighbour][neighbour]
             knownCells[returning][neighbour] = cell
         }
         authors[returning] = Author(

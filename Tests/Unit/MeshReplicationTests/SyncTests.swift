@@ -20,7 +20,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
 @Suite struct `An anti-entropy message` {
     @Test func `survives an encoding round trip`() throws {
         let leaf = SyncPart.LeafEntry(leaf: 70, bits: LeafBits(0xff00_ff00_ff00_ff00))
-        let turn = SyncTurn([
+        let turn = SyncMessage([
             .summary([UInt8](repeating: 3, count: 16), .all),
             .inSync([UInt8](repeating: 4, count: 16)),
             .scopes([SyncPart.ScopeEntry(scope: Scope("menu@all")!, root: 5)]),
@@ -39,7 +39,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
             .leaves(scope: 0, author: 4, [SyncPart.LeafEntry(leaf: 0, bits: LeafBits(1)), leaf]),
             .requests(scope: 0, author: 4, [SyncPart.LeafEntry(leaf: 9, bits: LeafBits(.max))]),
         ])
-        #expect(try SyncTurn(decoding: turn.encoded) == turn)
+        #expect(try SyncMessage(decoding: turn.encoded) == turn)
     }
 
     @Test(arguments: [UInt64(0), 1, 0b1011, .max, .max - 5, 0x5555_5555_5555_5555, 0xff, 0x7f])
@@ -54,13 +54,13 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     @Test func `is refused if it claims four billion entries`() {
         // The tag of `leaves`, a scope index, a six-byte log tag, and the count as a varint.
         let bytes: [UInt8] = [7, 0, 1, 2, 3, 4, 5, 6, 0xff, 0xff, 0xff, 0xff, 0x0f]
-        #expect(throws: WireError.self) { try SyncTurn(decoding: bytes) }
+        #expect(throws: WireError.self) { try SyncMessage(decoding: bytes) }
     }
 
     @Test func `is refused if a leaf index is out of range`() {
         let bytes: [UInt8] =
             [7, 0, 1, 2, 3, 4, 5, 6, 1] + [UInt8](repeating: 0xff, count: 9) + [1, 0]
-        #expect(throws: WireError.invalid("index")) { try SyncTurn(decoding: bytes) }
+        #expect(throws: WireError.invalid("index")) { try SyncMessage(decoding: bytes) }
     }
 }
 
@@ -103,8 +103,8 @@ private struct ManyScopes: RecordIndex {
             var first = SyncSession(role: .initiator, salt: Salt([1]), round: round) { _ in true }
             var second = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
             let answer = try second.receive(try first.begin(mine), theirs)
-            windows = answer.windows
-            let reply = try first.receive(try SyncTurn(decoding: answer.reply.encoded), mine)
+            windows = answer.subsetCount
+            let reply = try first.receive(try SyncMessage(decoding: answer.reply.encoded), mine)
             if !reply.isInSync {
                 let outcome = try second.receive(reply.reply, theirs)
                 differing += outcome.streams.compactMap(\.scope)
@@ -121,11 +121,11 @@ private struct ManyScopes: RecordIndex {
     private func session() throws -> (SyncSession, UInt64) {
         let salt = Salt([1])
         var session = SyncSession(role: .responder, salt: salt) { _ in true }
-        let first = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+        let first = SyncMessage([.summary([UInt8](repeating: 0, count: 16), .all)])
         let outcome = try session.receive(first, OneLog())
         #expect(outcome.reply.parts.count == 1)
         // The session accepts a log's tag only after it has compared that log.
-        let begin = SyncTurn([.authors(scope: 0, path: .root, isResponse: false, [])])
+        let begin = SyncMessage([.authors(scope: 0, path: .root, isResponse: false, [])])
         _ = try session.receive(begin, OneLog())
         var writer = WireWriter()
         writer.scope(Scope("menu@all")!)
@@ -136,7 +136,7 @@ private struct ManyScopes: RecordIndex {
     @Test(arguments: [false, true])
     func `skips the Merkle descent in scopes for which it is disabled`(isPaused: Bool) throws {
         var (session, tag) = try session()
-        if isPaused { session.withoutDescent = [Scope("menu@all")!] }
+        if isPaused { session.frontierOnlyScopes = [Scope("menu@all")!] }
         let log = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isPaused: false)
         let node = SyncPart.SubtreeEntry(index: 0, children: [UInt64](repeating: 7, count: 16))
         let leaf = SyncPart.LeafEntry(leaf: 0, bits: LeafBits(3))
@@ -145,10 +145,11 @@ private struct ManyScopes: RecordIndex {
             .subtrees(scope: 0, author: tag, level: 1, [node]),
             .leaves(scope: 0, author: tag, [leaf]),
         ] {
-            #expect(try session.receive(SyncTurn([part]), OneLog()).reply.parts.isEmpty == isPaused)
+            #expect(
+                try session.receive(SyncMessage([part]), OneLog()).reply.parts.isEmpty == isPaused)
         }
         let behind = SyncPart.AuthorEntry(tag: tag, frontier: 10, hash: 9, isPaused: false)
-        let turn = SyncTurn([.authors(scope: 0, path: .root, isResponse: false, [behind])])
+        let turn = SyncMessage([.authors(scope: 0, path: .root, isResponse: false, [behind])])
         #expect(try session.receive(turn, OneLog()).streams.count == 1)
     }
 
@@ -156,7 +157,7 @@ private struct ManyScopes: RecordIndex {
         let index: UInt64 = 1 << 56
         let node = SyncPart.SubtreeEntry(index: index, children: [UInt64](repeating: 7, count: 16))
         var (one, tag) = try session()
-        let subtrees = SyncTurn([.subtrees(scope: 0, author: tag, level: 2, [node])])
+        let subtrees = SyncMessage([.subtrees(scope: 0, author: tag, level: 2, [node])])
         #expect(try one.receive(subtrees, OneLog()).reply.parts.isEmpty)
         var (two, _) = try session()
         let leaf = SyncPart.LeafEntry(leaf: index, bits: LeafBits(1))
@@ -164,7 +165,7 @@ private struct ManyScopes: RecordIndex {
             SyncPart.leaves(scope: 0, author: tag, [leaf]),
             .requests(scope: 0, author: tag, [leaf]),
         ] {
-            let outcome = try two.receive(SyncTurn([part]), OneLog())
+            let outcome = try two.receive(SyncMessage([part]), OneLog())
             #expect(outcome.reply.parts.isEmpty && outcome.streams.isEmpty)
         }
     }
@@ -174,7 +175,7 @@ private struct ManyScopes: RecordIndex {
         for role in [SyncSession.Role.responder, .initiator] {
             var session = SyncSession(role: role, salt: Salt([1])) { $0.namespace == "menu" }
             #expect(throws: SyncViolation.unknownScope) {
-                try session.receive(SyncTurn([.scopes([secret])]), OneLog())
+                try session.receive(SyncMessage([.scopes([secret])]), OneLog())
             }
         }
     }
@@ -184,14 +185,14 @@ private struct ManyScopes: RecordIndex {
         let entry = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isPaused: false)
         let part = SyncPart.authors(scope: 0, path: .root, isResponse: false, [entry])
         let count = SyncSpecification.partsMax
-        let turn = try SyncTurn(
-            decoding: SyncTurn([SyncPart](repeating: part, count: count)).encoded)
+        let turn = try SyncMessage(
+            decoding: SyncMessage([SyncPart](repeating: part, count: count)).encoded)
         let outcome = try session.receive(turn, OneLog())
-        #expect(outcome.reply.encoded.count <= SyncTuning.turnBytes)
+        #expect(outcome.reply.encoded.count <= SyncTuning.replyBytesMax)
         #expect(outcome.reply.parts.count > 1000)
         #expect(throws: WireError.tooLong("parts", count + 1, limit: count)) {
-            try SyncTurn(
-                decoding: SyncTurn(
+            try SyncMessage(
+                decoding: SyncMessage(
                     [SyncPart](repeating: .requests(scope: 0, author: 1, []), count: count + 1)
                 ).encoded)
         }
@@ -203,19 +204,19 @@ private struct ManyScopes: RecordIndex {
             SyncPart.AuthorEntry(tag: $0, frontier: 1 << 62, hash: 1, isPaused: false)
         }
         let outcome = try session.receive(
-            SyncTurn([.authors(scope: 0, path: .root, isResponse: false, claims)]), OneLog())
+            SyncMessage([.authors(scope: 0, path: .root, isResponse: false, claims)]), OneLog())
         #expect(outcome.weLack == .max)
     }
 
     @Test func `ends after too many turns or at an unknown scope index`() throws {
         var (session, tag) = try session()
-        let turn = SyncTurn([.requests(scope: 0, author: tag, [])])
+        let turn = SyncMessage([.requests(scope: 0, author: tag, [])])
         #expect(throws: SyncViolation.endless) {
             for _ in 0..<100 { _ = try session.receive(turn, OneLog()) }
         }
         var (other, _) = try self.session()
         #expect(throws: SyncViolation.unknownScope) {
-            try other.receive(SyncTurn([.requests(scope: 9, author: tag, [])]), OneLog())
+            try other.receive(SyncMessage([.requests(scope: 9, author: tag, [])]), OneLog())
         }
     }
 }
@@ -225,7 +226,7 @@ private struct ManyScopes: RecordIndex {
         let salt = Salt([7])
         var session = SyncSession(role: .initiator, salt: salt) { _ in true }
         _ = try session.begin(OneLog())
-        return try session.receive(SyncTurn([.inSync(proof(salt))]), OneLog())
+        return try session.receive(SyncMessage([.inSync(proof(salt))]), OneLog())
     }
 
     @Test func `is trusted if it proves that it has the same roots`() throws {
@@ -303,7 +304,7 @@ private struct ManyScopes: RecordIndex {
             }
             let differing = ManyScopes(count: 3, ahead: nil)
             let reply = try responder.receive(try initiator.begin(differing), OneLog()).reply
-            #expect(try SyncTurn(decoding: reply.encoded) == reply)
+            #expect(try SyncMessage(decoding: reply.encoded) == reply)
         }
     }
 

@@ -121,7 +121,7 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
     @Test func `has its commit deferred if it inherits an unknown generation`() async throws {
         let forged = attacker.message(
             prices, [try attacker.record("a")],
-            inherits: [Inheritance(generation: WriterGeneration(9), through: 80)])
+            inherits: [LineageEntry(generation: WriterGeneration(9), through: 80)])
         #expect(try await store.receive(forged).waitsFor != nil)
         #expect(try store.reader.liveCount(in: prices) == 0)
     }

@@ -17,19 +17,20 @@ import Testing
     }
 
     @Test func `continues after a restart, an upgrade, a new certificate or a catch-up`() {
-        #expect(identity().continues(identity().encoded))
+        #expect(identity().isSameDatabase(identity().encoded))
         // Release 0.3.0 and earlier stored no identity.
-        #expect(identity().continues(nil))
-        #expect(identity(copy: 2, certificate: 2).continues(identity().encoded))
+        #expect(identity().isSameDatabase(nil))
+        #expect(identity(copy: 2, certificate: 2).isSameDatabase(identity().encoded))
         // The server had caught up after a restore, and had stored its identity then.
-        #expect(identity(isNewOrRestored: true).continues(identity(isNewOrRestored: true).encoded))
-        #expect(identity().continues(identity(isNewOrRestored: true).encoded))
+        #expect(
+            identity(isNewOrRestored: true).isSameDatabase(identity(isNewOrRestored: true).encoded))
+        #expect(identity().isSameDatabase(identity(isNewOrRestored: true).encoded))
     }
 
     @Test func `changes with a copy, a restore or a restart during the catch-up`() {
-        #expect(!identity(copy: 2).continues(identity().encoded))
-        #expect(!identity(isNewOrRestored: true).continues(identity().encoded))
-        #expect(!identity(isNewOrRestored: true).continues(nil))
-        #expect(!identity().continues(CopyIdentity.unconfirmed))
+        #expect(!identity(copy: 2).isSameDatabase(identity().encoded))
+        #expect(!identity(isNewOrRestored: true).isSameDatabase(identity().encoded))
+        #expect(!identity(isNewOrRestored: true).isSameDatabase(nil))
+        #expect(!identity().isSameDatabase(CopyIdentity.unconfirmed))
     }
 }

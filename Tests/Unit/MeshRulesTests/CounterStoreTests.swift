@@ -71,7 +71,7 @@ import Testing
         let site = try await MergeSite()
         let key = try RecordKey("a")
         var request = WriteRequest(
-            scope: stock, writes: [Write(.increment(3), key, condition: .holdsNone)])
+            scope: stock, writes: [Write(.increment(3), key, condition: .hasNoValue)])
         request.idempotency = ("first", .zero)
         _ = try await site.one.writer.write(request)
         try await site.sync()

@@ -57,8 +57,8 @@ private let orders: Scope = Scope("orders@site/s1")!
     /// Runs retention as if `day` days had passed, and counts the records left in the archive.
     /// Nothing may expire unless the clock is confirmed (`isTrusted`).
     private func count(at store: Store, onDay day: UInt64, isTrusted: Bool = true) throws -> Int {
-        var clock: PurgeEvidence = PurgeEvidence()
-        clock.now = store.reader.milliseconds + day * 86_400_000
+        var clock: PurgeConditions = PurgeConditions()
+        clock.now = store.reader.nowMs + day * 86_400_000
         clock.isClockConfirmed = isTrusted
         var purger: Purger = Purger(store.writer)
         try purger.run(clock) {}
@@ -85,7 +85,7 @@ private let orders: Scope = Scope("orders@site/s1")!
         }
         #expect(try count(at: store, onDay: 9000, isTrusted: false) == 8)
         #expect(try count(at: store, onDay: 30) == 0)
-        #expect(try DiscardedRecords(store.reader).directory().isEmpty)
+        #expect(try DiscardedRecords(store.reader).pageTable().isEmpty)
     }
 
     @Test(arguments: [Retention.dropped, .period(RetentionPeriod("2d")!)])
@@ -94,7 +94,7 @@ private let orders: Scope = Scope("orders@site/s1")!
         #expect(try count(at: store, onDay: 0) == 2)
         try await define(retention, version: 1, at: store)
         #expect(try count(at: store, onDay: 2) == 0)
-        #expect(try DiscardedRecords(store.reader).directory().isEmpty)
+        #expect(try DiscardedRecords(store.reader).pageTable().isEmpty)
     }
 
     @Test(.enabled(if: runsSlowTests))
@@ -103,6 +103,6 @@ private let orders: Scope = Scope("orders@site/s1")!
             (1...260).map { $0...$0 }, text: String(repeating: "x", count: 65_536))
         // 16 MiB would hold 256 values of 64 KiB, but each record has some overhead.
         #expect(try DiscardedRecords(store.reader).all(in: "orders").count == 255)
-        #expect(try DiscardedRecords(store.reader).directory().overflow == 5)
+        #expect(try DiscardedRecords(store.reader).pageTable().overflowCount == 5)
     }
 }

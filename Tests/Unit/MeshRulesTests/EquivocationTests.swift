@@ -22,19 +22,19 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     private let mesh: TestMesh
     private let centre: Store
     private let attacker: PeerWriter
-    private let reader: PeerWriter
+    private let honestPeer: PeerWriter
 
     init() async throws {
         mesh = try TestMesh()
         centre = try await mesh.centre(namespaces)
         attacker = PeerWriter(mesh.identity("liar"))
-        reader = PeerWriter(mesh.identity("reader"))
+        honestPeer = PeerWriter(mesh.identity("reader"))
     }
 
     private func store(_ name: String) async throws -> Store {
         let store = try mesh.store(mesh.identity(name))
         #expect(try await store.reconcile(with: centre) != nil)
-        for peer in [attacker, reader] {
+        for peer in [attacker, honestPeer] {
             try store.reader.certificates.add(peer.identity.certificate)
         }
         return store
@@ -68,14 +68,14 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     }
 
     /// A commit as a relay may send it, with some of its records replaced by their hashes.
-    private func part(_ commit: Commit, _ kept: Set<Int>) -> Commit {
-        let dropped = Set(commit.records.indices).subtracting(kept)
+    private func partialCommit(_ commit: Commit, _ keptOffsets: Set<Int>) -> Commit {
+        let dropped = Set(commit.records.indices).subtracting(keptOffsets)
         let ids = commit.records.map { Record.id(of: $0, in: mesh.root.meshID) }
         return Commit(
             header: commit.header, signature: commit.signature,
             proof: commit.proof.dropping(
                 Dictionary(uniqueKeysWithValues: dropped.map { ($0, ids[$0]) })),
-            records: kept.sorted().map { commit.records[$0] })
+            records: keptOffsets.sorted().map { commit.records[$0] })
     }
 
     private func expectConvergence(_ one: Store, _ other: Store) async throws {
@@ -87,10 +87,11 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     {
         let (one, other) = (try await store("one"), try await store("other"))
         // The attacker's first log is held back by an unknown policy, and its second log cites it.
-        var invented = attacker
-        invented.policies["prices"] = .orders
-        let waits = try await one.receive(invented.message(prices, [try attacker.record("x")]))
-        #expect(waits.waitsFor != nil)
+        var withUnknownPolicy = attacker
+        withUnknownPolicy.policies["prices"] = .orders
+        let outcome = try await one.receive(
+            withUnknownPolicy.message(prices, [try attacker.record("x")]))
+        #expect(outcome.waitsFor != nil)
         // A member has a separate log for each generation. The generation's number is arbitrary.
         let second = PeerWriter(attacker.identity, generation: 2 << 32)
         let dependent = try second.record("k", "his", seen: [attacker.dot(1)])
@@ -104,19 +105,19 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
     @Test func `cannot block an honest log with a hundred unproven dots`() async throws {
         let (one, other) = (try await store("one"), try await store("other"))
-        func generation(_ number: UInt64) -> PeerWriter {
+        func unknownPolicyWriter(_ number: UInt64) -> PeerWriter {
             var writer = PeerWriter(attacker.identity, generation: number << 32)
             writer.policies["prices"] = .orders
             return writer
         }
         // The other server first receives headers of a hundred irrelevant generations.
         for number in 1000..<UInt64(1100) {
-            let junk = generation(number)
+            let junk = unknownPolicyWriter(number)
             _ = try await other.receive(junk.message(prices, [try junk.record("x")]))
         }
         var dots: [Dot] = []
         for number in 1...UInt64(100) {
-            let writer = generation(number)
+            let writer = unknownPolicyWriter(number)
             #expect(
                 try await one.receive(writer.message(prices, [try writer.record("x")])).waitsFor
                     != nil)
@@ -133,7 +134,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     @Test func `cannot evict a losing commit by sending many subsets of another`() async throws {
         let one = try await store("one")
         let winner = try commit(attacker, ["a"], first: 1)
-        let loser = try commit(attacker, (0..<9).map { "k/\($0)" }, first: 1, above: winner)
+        let losingCommit = try commit(attacker, (0..<9).map { "k/\($0)" }, first: 1, above: winner)
         let other = try commit(attacker, ["b"], first: 1, above: winner)
         // The first message extends the log. The second offers a rival for the same position.
         _ = try await one.receive(attacker.run([winner]))
@@ -146,18 +147,20 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
                 .first { $0.header == commit.header }?.proof.presentOffsets ?? []
         }
         // The store retains the union of the records that different relays send.
-        _ = try await one.receive(attacker.fill([part(loser, [4])]))
-        _ = try await one.receive(attacker.fill([part(loser, [1, 2])]))
-        _ = try await one.receive(attacker.fill([part(loser, [8])]))
-        #expect(try retainedOffsets(loser) == [1, 2, 4, 8])
+        _ = try await one.receive(attacker.fill([partialCommit(losingCommit, [4])]))
+        _ = try await one.receive(attacker.fill([partialCommit(losingCommit, [1, 2])]))
+        _ = try await one.receive(attacker.fill([partialCommit(losingCommit, [8])]))
+        #expect(try retainedOffsets(losingCommit) == [1, 2, 4, 8])
         // Send every possible subset.
         for mask in 1..<1 << 9 {
             _ = try await one.receive(
-                attacker.fill([part(loser, Set((0..<9).filter { mask & (1 << $0) != 0 }))]))
+                attacker.fill([
+                    partialCommit(losingCommit, Set((0..<9).filter { mask & (1 << $0) != 0 }))
+                ]))
         }
-        _ = try await one.receive(attacker.fill([loser]))
+        _ = try await one.receive(attacker.fill([losingCommit]))
         #expect(try retainedOffsets(other) == [0])
-        #expect(try retainedOffsets(loser) == Array(0..<9))
+        #expect(try retainedOffsets(losingCommit) == Array(0..<9))
     }
 
     /// The frontier is the last sequence number of a log, and a run is a message that extends it.
@@ -165,11 +168,11 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         let (one, other) = (try await store("one"), try await store("other"))
         let first = try commit(attacker, ["a", "b", "c"], first: 1)
         for store in [one, other] { _ = try await store.receive(attacker.run([first])) }
-        let loser = try commit(attacker, ["d", "e", "f"], first: 2, above: first)
+        let losingCommit = try commit(attacker, ["d", "e", "f"], first: 2, above: first)
         let after = attacker.commit(
             prices, [try attacker.record("g"), try attacker.record("h")], first: 5,
-            previous: id(loser))
-        _ = try await one.receive(attacker.run([loser, after], after: 3))
+            previous: id(losingCommit))
+        _ = try await one.receive(attacker.run([losingCommit, after], after: 3))
         try await expectConvergence(one, other)
         // The later commit is accepted once it arrives without the losing commit.
         _ = try await other.receive(attacker.run([after], after: 3))
@@ -185,8 +188,8 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         _ = try await one.receive(attacker.fill([rival]))
         let long = try commit(attacker, ["e", "f", "g"], first: 3, after: first)
         _ = try await one.receive(attacker.run([long]))
-        let dependent = try reader.record("r", "seen", seen: [attacker.dot(5)])
-        #expect(try await one.receive(reader.message(prices, [dependent])).stored == 1)
+        let dependent = try honestPeer.record("r", "seen", seen: [attacker.dot(5)])
+        #expect(try await one.receive(honestPeer.message(prices, [dependent])).stored == 1)
         // The frontier moves back, but the proof of sequence number 5 remains.
         let short = try commit(attacker, ["h"], first: 3, below: long, after: first)
         _ = try await one.receive(attacker.fill([short]))
@@ -204,8 +207,8 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         let low = try commit(attacker, ["i", "j"], first: 4, below: middle)
         _ = try await one.receive(attacker.run([start]))
         _ = try await one.receive(attacker.run([long], after: 3))
-        let dependent = try reader.record("r", "seen", seen: [attacker.dot(8)])
-        #expect(try await one.receive(reader.message(prices, [dependent])).stored == 1)
+        let dependent = try honestPeer.record("r", "seen", seen: [attacker.dot(8)])
+        #expect(try await one.receive(honestPeer.message(prices, [dependent])).stored == 1)
         _ = try await one.receive(attacker.fill([middle]))
         _ = try await one.receive(attacker.fill([low]))
         try await expectConvergence(late, one)
@@ -242,7 +245,8 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         let before = old.commit(prices, [try old.record("k", "old")])
         let records = [try attacker.record("x")]
         let inheriting = attacker.commit(
-            prices, records, inherits: [Inheritance(generation: old.author.generation, through: 1)])
+            prices, records, inherits: [LineageEntry(generation: old.author.generation, through: 1)]
+        )
         let plain = attacker.commit(prices, [try attacker.record("y")])
         // No server receives sequence number 2.
         let third = attacker.commit(prices, [try attacker.record("k", "new")], first: 3)
@@ -302,30 +306,31 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
     /// The lower commit hash wins a fork, and each repetition has different hashes.
     @Test(.enabled(if: runsSlowTests), arguments: 0..<6)
-    func `cannot destroy a write by forking the log in the same transaction`(run: Int)
+    func `cannot destroy a write by forking the log in the same transaction`(repetition: Int)
         async throws
     {
         let identity = mesh.identity("till")
-        let till = try mesh.store(identity)
-        #expect(try await till.reconcile(with: centre) != nil)
-        try await till.put(prices, "a", "1")
-        try await till.put(prices, "b", "2")
+        let server = try mesh.store(identity)
+        #expect(try await server.reconcile(with: centre) != nil)
+        try await server.put(prices, "a", "1")
+        try await server.put(prices, "b", "2")
         // A clone of the machine has continued the same log.
-        let copy = PeerWriter(identity, generation: till.memory.generation.value)
-        let elsewhere = copy.commit(
-            prices, try ["x", "y", "z"].map { try copy.record($0, "copy \(run)") }, first: 3)
+        let clone = PeerWriter(identity, generation: server.resumedState.generation.value)
+        let cloneCommit = clone.commit(
+            prices, try ["x", "y", "z"].map { try clone.record($0, "copy \(repetition)") }, first: 3
+        )
         // Byte 55 is the text "7".
         let write = Write(.put, try RecordKey("sold"), contentType: "text/plain", body: [55])
         // A large message for an unrelated log keeps the writer busy.
-        let others = try (0..<400).map { try copy.record("o/\($0)", "other life") }
-        let busy = PeerWriter(identity, generation: 77).message(prices, others)
+        let others = try (0..<400).map { try clone.record("o/\($0)", "other life") }
+        let slowMessage = PeerWriter(identity, generation: 77).message(prices, others)
         // While the first job runs, the other two queue up and then share a transaction.
-        async let first = till.writer.ingest([busy])
-        async let receipts = till.writer.write(WriteRequest(scope: prices, writes: [write]))
-        async let ingested = till.writer.ingest([copy.run([elsewhere])])
+        async let first = server.writer.ingest([slowMessage])
+        async let receipts = server.writer.write(WriteRequest(scope: prices, writes: [write]))
+        async let ingested = server.writer.ingest([clone.run([cloneCommit])])
         _ = try await (first, receipts, ingested)
-        #expect(try till.values(prices, "sold") == ["7"])
-        try await expectConvergence(till, centre)
+        #expect(try server.values(prices, "sold") == ["7"])
+        try await expectConvergence(server, centre)
         #expect(try centre.values(prices, "sold") == ["7"])
     }
 }

@@ -16,7 +16,7 @@ import Testing
     /// (`hasFloor`), and creates a key in another namespace.
     private func sale() throws -> WriteRequest {
         let key = try RecordKey("a")
-        let ticket = Write(.patch(Array(#"{"seat":1}"#.utf8)), key, condition: .holdsNone)
+        let ticket = Write(.patch(Array(#"{"seat":1}"#.utf8)), key, condition: .hasNoValue)
         return WriteRequest(
             .init(scope: stock, writes: [Write(.increment(-1, hasFloor: true), key)]),
             [.init(scope: cards, writes: [ticket])], idempotency: ("sale", Blake2b.hash([UInt8(1)]))

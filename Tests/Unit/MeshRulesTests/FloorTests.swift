@@ -20,7 +20,9 @@ private func sell(_ count: Int64 = 1, at store: Store, _ idempotencyKey: String)
 
 private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Store) async {
     await withCheckedContinuation { continuation in
-        giver.writer.transfer(RightsRequest(shortage.lacking, for: receiver.reader.author.node)) {
+        giver.writer.transfer(
+            RightsRequest(shortage.missingRights, for: receiver.reader.author.node)
+        ) {
             continuation.resume()
         }
     }
@@ -39,7 +41,7 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         try await site.sync()
         // The other server sees a value of three, but has no rights.
         let shortage = try #require(try await sell(at: site.other, "early"))
-        #expect(shortage.value == 3 && shortage.lacking.amount == 1)
+        #expect(shortage.value == 3 && shortage.missingRights.amount == 1)
         #expect(shortage.holders.map(\.amount) == [3])
         #expect("\(shortage)".contains("'a' has 3 left; this server holds the rights to 0 and"))
         await give(shortage, from: site.one, to: site.other)
@@ -66,12 +68,12 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         try await site.sync()
         #expect(try await sell(7, at: site.other, "seven") == nil)
         let nine = try #require(try await sell(9, at: site.other, "nine"))
-        #expect(nine.lacking.amount == 9 && nine.value == 3)
+        #expect(nine.missingRights.amount == 9 && nine.value == 3)
         await give(nine, from: site.one, to: site.other)
         await give(nine, from: site.one, to: site.other)
         // The giver handed over seven rights and then its last three, and refused the third
         // request.
-        #expect(site.one.reader.statistics.counts.transferred == 2)
+        #expect(site.one.reader.statistics.counts.rightsTransfers == 2)
         #expect(site.one.reader.statistics.counts.transfersRefused == 1)
         #expect(try await sell(at: site.one, "one") != nil)
     }

@@ -32,7 +32,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     }
 
     /// Builds one branch: a chain of commits with the given numbers of records.
-    private func history(
+    private func branch(
         _ writer: PeerWriter, _ name: String, _ sizes: [Int]
     ) throws -> [Commit] {
         var commits: [Commit] = []
@@ -52,18 +52,18 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     func `converges on servers that receive its branches in different orders`(run: Int) async throws
     {
         let attacker = PeerWriter(mesh.identity("liar"), generation: UInt64(run) + 1)
-        let histories = [
-            try history(attacker, "one", [2, 3, 1, 4]),
-            try history(attacker, "other", [1, 4, 2, 3]),
-            try history(attacker, "third", [5, 5]),
+        let branches = [
+            try branch(attacker, "one", [2, 3, 1, 4]),
+            try branch(attacker, "other", [1, 4, 2, 3]),
+            try branch(attacker, "third", [5, 5]),
         ]
         var generator = SeededGenerator(seed: UInt64(run))
         let stores = [try await store("a"), try await store("b"), try await store("c")]
         for (index, store) in stores.enumerated() {
             try store.reader.certificates.add(attacker.identity.certificate)
             // Each server gets a different branch first, and then random commits in random order.
-            #expect(try await store.receive(attacker.run(histories[index])).hasAdvanced)
-            let others = histories.flatMap(\.self).filter { _ in generator.next() % 2 == 0 }
+            #expect(try await store.receive(attacker.run(branches[index])).hasAdvanced)
+            let others = branches.flatMap(\.self).filter { _ in generator.next() % 2 == 0 }
                 .map { ($0, generator.next()) }.sorted { $0.1 < $1.1 }
             for (commit, _) in others { _ = try await store.receive(attacker.fill([commit])) }
         }
@@ -126,14 +126,15 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         let store = try await store("a")
         try store.reader.certificates.add(till.identity.certificate)
         let old = try #require(try await store.put(prices, "tea", "old").dot)
-        let loser = till.commit(
+        let losingCommit = till.commit(
             prices, [try till.record("tea", seen: [old]), try till.record("new")])
-        var (winner, attempt) = (loser, 0)
-        while winner.header.id(in: mesh.root.meshID) >= loser.header.id(in: mesh.root.meshID) {
+        var (winner, attempt) = (losingCommit, 0)
+        while winner.header.id(in: mesh.root.meshID) >= losingCommit.header.id(in: mesh.root.meshID)
+        {
             attempt += 1
             winner = till.commit(prices, [try till.record("other", "\(attempt)")])
         }
-        _ = try await store.receive(till.run([loser]))
+        _ = try await store.receive(till.run([losingCommit]))
         let position = store.reader.lastPosition
         _ = try await store.receive(till.fill([winner]))
         #expect(try store.values(prices, "tea") == ["old"] && store.values(prices, "new") == [])
@@ -165,19 +166,19 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
                 _ = try await store.receive(till.run(part, after: UInt64(start)))
             }
         }
-        var held = Set(
+        var storedKeys = Set(
             try store.reader.list(prices, prefix: [], after: nil, limit: 2 * count).map(
                 \.key.description))
-        #expect(held.count >= count)
+        #expect(storedKeys.count >= count)
         var request: StreamRequest? = .losers(of: till.author.node)
         while let next = request {
             let chunk = try store.reader.streams.next(next)
             for record in chunk.messages.flatMap(\.commits).flatMap(\.records) {
-                held.insert(try Record(decoding: record).key.description)
+                storedKeys.insert(try Record(decoding: record).key.description)
             }
             request = chunk.rest
         }
-        #expect(held == keys)
+        #expect(storedKeys == keys)
     }
 
     /// The lower commit hash wins a fork, and each run has different hashes.
@@ -189,11 +190,11 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         try await till.put(prices, "stand", "1")
         #expect(try await till.reconcile(with: centre) != nil)
         // Take a snapshot of the server's memory and disk.
-        let memory = till.memory
+        let memory = till.resumedState
         till.close()
         let path = mesh.path(identity)
         try FileManager.default.copyItem(atPath: path, toPath: path + ".kept")
-        till = try mesh.store(identity, memory: memory)
+        till = try mesh.store(identity, resumedState: memory)
         let position = till.reader.lastPosition
         // The centre supersedes one record of this commit, so that only two stay live.
         let batch = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [7]) }
@@ -207,7 +208,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
             try? FileManager.default.removeItem(atPath: path + suffix)
         }
         try FileManager.default.moveItem(atPath: path + ".kept", toPath: path)
-        till = try mesh.store(identity, memory: memory)
+        till = try mesh.store(identity, resumedState: memory)
         try await till.put(prices, "a", "second history")
         try await till.put(prices, "b", "second history")
         for _ in 0..<3 { _ = try await till.reconcile(with: centre) }

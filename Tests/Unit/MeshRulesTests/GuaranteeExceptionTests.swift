@@ -73,9 +73,9 @@ private let orders = Scope("orders@site/s1")!
     /// "new".
     @Test(arguments: [false, true])
     func `revives a value that only a lost first commit replaced`(isLost: Bool) async throws {
-        let (till, peer) = (mesh.identity("till"), PeerWriter(mesh.identity("peer")))
-        let (first, second) = (PeerWriter(till, generation: 1), PeerWriter(till, generation: 2))
-        for identity in [till, peer.identity] {
+        let (server, peer) = (mesh.identity("till"), PeerWriter(mesh.identity("peer")))
+        let (first, second) = (PeerWriter(server, generation: 1), PeerWriter(server, generation: 2))
+        for identity in [server, peer.identity] {
             try one.reader.certificates.add(identity.certificate)
         }
         _ = try await one.receive(first.message(prices, [first.record("tea", "old")]))
@@ -84,7 +84,7 @@ private let orders = Scope("orders@site/s1")!
         _ = try await one.receive(
             second.message(
                 prices, [second.record("tea", "lost", seen: unknown)],
-                inherits: [Inheritance(generation: WriterGeneration(1), through: 1)]))
+                inherits: [LineageEntry(generation: WriterGeneration(1), through: 1)]))
         _ = try await one.receive(
             peer.message(prices, [peer.record("tea", "new", seen: [second.dot(1)])]))
         #expect(try one.values(prices, "tea").sorted() == (isLost ? ["new", "old"] : ["new"]))
@@ -97,7 +97,7 @@ private let orders = Scope("orders@site/s1")!
         /// - `retriedAddition`: two servers both apply a retried addition.
         /// - `rightsTakenOver`: a server takes the rights of one that it wrongly thinks has gone.
         /// - `clonedServer`: a copy of a server uses the same rights as the original.
-        case noFloor, retriedAddition, inheritedRights, outdatedDisk
+        case noFloor, retriedAddition, rightsTakenOver, clonedServer
     }
 
     @Test(arguments: Oversale.allCases)
@@ -110,13 +110,13 @@ private let orders = Scope("orders@site/s1")!
         switch cause {
         case .noFloor: break
         case .retriedAddition: _ = try await seller.add("a", 1, "in")
-        case .inheritedRights:
+        case .rightsTakenOver:
             let servers: [RightsDirectory.Server] = [
                 .init(site.one.reader.author.node, .former),
                 .init(seller.reader.author.node, .alive),
             ]
             seller.reader.rights.apply(.site(seller.reader.site, servers))
-        case .outdatedDisk:
+        case .clonedServer:
             seller = try Store(
                 path: site.mesh.path(site.one.reader.identity) + ".copy",
                 identity: site.one.reader.identity,
@@ -125,7 +125,7 @@ private let orders = Scope("orders@site/s1")!
         }
         _ = try await site.one.add("a", -1, "first", hasFloor: true)
         _ = try await seller.add("a", -1, "second", hasFloor: cause != .noFloor)
-        if cause == .outdatedDisk { #expect(try await seller.reconcile(with: site.other) != nil) }
+        if cause == .clonedServer { #expect(try await seller.reconcile(with: site.other) != nil) }
         try await site.sync()
         #expect(try site.other.json(stock, "a") == #"{"value":-1}"#)
     }

@@ -15,7 +15,7 @@ private let prices = Scope("prices@site/s1")!
 
 extension Store {
     /// The number of logs that anti-entropy compares, not counting lineage summaries.
-    fileprivate func comparedLogs() throws -> Int {
+    fileprivate func comparedLogCount() throws -> Int {
         try reader.readDigests { try $0.logs(of: prices) }.count { !$0.author.generation.isSummary }
     }
 }
@@ -44,10 +44,10 @@ extension Store {
     /// Boots the server, and runs `work` between two synchronisations with the centre.
     private func boot(_ work: (Store) async throws -> Void) async throws {
         let path = mesh.path(identity)
-        let trust = TrustDirectory(root: mesh.root, own: identity.certificate)
+        let trust = TrustDirectory(root: mesh.root, ownCertificate: identity.certificate)
         let till = try Store(
             records: SQLiteRecords(path: path, trust: trust),
-            notes: SQLiteNotes(path: path + "-notes"),
+            localState: SQLiteLocalState(path: path + "-notes"),
             identity: identity, lock: nil, wallMilliseconds: { 1_700_000_000_000 },
             lineageLengthMax: 4)
         defer { till.close() }
@@ -57,7 +57,7 @@ extension Store {
     }
 
     /// Boots the server once per day, and overwrites the key "tea" with the day's number.
-    private func pass(days: Int) async throws {
+    private func rebootDaily(days: Int) async throws {
         for day in 1...days { try await boot { try await $0.put(prices, "tea", "\(day)") } }
     }
 
@@ -88,7 +88,7 @@ extension Store {
         let header = CommitHeader(
             scope: prices, author: summaryWriter.author, first: 1, count: 1, previous: .zero,
             root: .zero, policy: summaryWriter.policy(of: "prices"),
-            inherits: [Inheritance(generation: generation, through: 1)])
+            inherits: [LineageEntry(generation: generation, through: 1)])
         let signature = identity.nodeKey.sign(
             header.encoded, for: .commit, in: mesh.root.meshID)
         return Commit(
@@ -135,30 +135,30 @@ extension Store {
         async throws
     {
         try await boot { try await $0.put(prices, "soup", "first day") }
-        try await pass(days: 15)
-        let late = try await join("late", kind)
+        try await rebootDaily(days: 15)
+        let newcomer = try await join("late", kind)
         // Of the 16 logs, the last four are not summarised, and the first still holds "soup".
-        #expect(try [centre, late].map { try $0.comparedLogs() } == [5, 5])
-        #expect(try late.values(prices, "tea") == ["15"])
-        #expect(try late.values(prices, "soup") == ["first day"])
+        #expect(try [centre, newcomer].map { try $0.comparedLogCount() } == [5, 5])
+        #expect(try newcomer.values(prices, "tea") == ["15"])
+        #expect(try newcomer.values(prices, "soup") == ["first day"])
         // Neither server appears to lag, and a feed consumer can fail over between them.
-        #expect(try [centre, late].map { try $0.reader.knownCounts()[prices] } == [16, 16])
+        #expect(try [centre, newcomer].map { try $0.reader.knownCounts()[prices] } == [16, 16])
         let bookmark = try centre.reader.bookmarks.make(
             at: centre.reader.lastPosition, of: "app", since: 0
         ) {
             $0 == prices
         }
         #expect(
-            try late.reader.bookmarks.resume(#require(bookmark), of: centre.reader.epoch) {
+            try newcomer.reader.bookmarks.resume(#require(bookmark), of: centre.reader.epoch) {
                 $0 == prices
             } != nil)
     }
 
     @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
     func `has its empty logs deleted once they are summarised`(kind: StoreKind) async throws {
-        try await pass(days: 5)
+        try await rebootDaily(days: 5)
         let other = try await join("other", kind)
-        try await pass(days: 3)
+        try await rebootDaily(days: 3)
         #expect(try await other.reconcile(with: centre) != nil)
         #expect(other.reader.statistics.counts.logsRemoved == 4)
         // The centre still retains superseded records of those logs.
@@ -167,7 +167,7 @@ extension Store {
 
     @Test(.enabled(if: runsSlowTests))
     func `deletes summarised logs once their superseded records are trimmed`() async throws {
-        try await pass(days: 8)
+        try await rebootDaily(days: 8)
         let large = Write(.put, try RecordKey("large"), body: [UInt8](repeating: 1, count: 60_000))
         try await boot { till in
             // Overwriting 18 MB evicts the oldest superseded records, and empties logs 1 to 4.
@@ -188,16 +188,16 @@ extension Store {
         let absent = try await join("absent")
         try await boot { try await $0.put(prices, "secret", "second") }
         try await centre.delete(prices, "secret")
-        try await pass(days: 6)
+        try await rebootDaily(days: 6)
         let node = identity.certificate.node
         if isRevoked {
             try await revoke(
                 node,
                 cutoffs: centre.writer.revocations.planCutoffs(of: node, before: nil).map(\.cutoff))
         }
-        let late = try await join("late")
-        #expect(try await late.reconcile(with: absent) != nil)
-        for store in [late, absent] { #expect(try store.values(prices, "secret") == []) }
+        let newcomer = try await join("late")
+        #expect(try await newcomer.reconcile(with: absent) != nil)
+        for store in [newcomer, absent] { #expect(try store.values(prices, "secret") == []) }
     }
 
     @Test func `regains a value in a summarised log when its overwriter is revoked`() async throws {
@@ -205,18 +205,18 @@ extension Store {
         let thief = try await join("thief")
         try await thief.put(prices, "soup", "stolen")
         #expect(try await thief.reconcile(with: centre) != nil)
-        try await pass(days: 7)
-        let late = try await join("late")
+        try await rebootDaily(days: 7)
+        let newcomer = try await join("late")
         // These are the logs of boots 5 to 8, and the thief's log.
-        #expect(try late.comparedLogs() == 5)
+        #expect(try newcomer.comparedLogCount() == 5)
         try await revoke(thief.reader.author.node, cutoffs: [])
-        #expect(try await late.reconcile(with: centre) != nil)
-        #expect(try late.values(prices, "soup") == ["honest"])
+        #expect(try await newcomer.reconcile(with: centre) != nil)
+        #expect(try newcomer.values(prices, "soup") == ["honest"])
     }
 
     @Test func `refetches the only record of a summarised log after corruption`() async throws {
         try await boot { try await $0.put(prices, "soup", "first day") }
-        try await pass(days: 7)
+        try await rebootDaily(days: 7)
         try mesh.corrupt(identity, "UPDATE record SET bytes = x'00' WHERE key = 'soup'")
         try await boot { try $0.scrubAll() }
         try await boot { till throws in #expect(try till.values(prices, "soup") == ["first day"]) }
@@ -233,11 +233,11 @@ extension Store {
             }
         }
         try await centre.delete(prices, "tea")
-        let late = try await join("late")
+        let newcomer = try await join("late")
         // This summary says that the second log follows nothing, but its first commit lists the
         // first.
-        _ = try await late.receive(summaryWriter.run([summary(generations[1])]))
-        let cutoffs = try late.writer.revocations.planCutoffs(
+        _ = try await newcomer.receive(summaryWriter.run([summary(generations[1])]))
+        let cutoffs = try newcomer.writer.revocations.planCutoffs(
             of: identity.certificate.node, before: nil)
         // The second log gets a cutoff, and so stays valid. The false summary gets none.
         #expect(cutoffs.map(\.cutoff.generation) == [generations[1]])
@@ -252,12 +252,13 @@ extension Store {
         let clone = PeerWriter(identity, generation: generation.value)
         let log = LogName(scope: prices, author: clone.author)
         let winner = try #require(try centre.reader.logs.end(of: log)).commit
-        let tries = try (1...200).map {
+        let candidates = try (1...200).map {
             clone.commit(prices, [try clone.record("soup", "acknowledged", stamp: $0)])
         }
-        let loser = try #require(tries.first { $0.header.id(in: mesh.root.meshID) > winner })
-        try await pass(days: 8)
-        #expect(try await centre.receive(clone.fill([loser])).losingCommits.count == 1)
+        let losingCommit = try #require(
+            candidates.first { $0.header.id(in: mesh.root.meshID) > winner })
+        try await rebootDaily(days: 8)
+        #expect(try await centre.receive(clone.fill([losingCommit])).losingCommits.count == 1)
         try FileManager.default.removeItem(atPath: mesh.path(identity))
         try await boot { till in
             #expect(try till.reader.logs.end(of: log) == nil)
@@ -270,13 +271,13 @@ extension Store {
     }
 
     @Test func `has its empty logs kept by a revocation only without a time limit`() async throws {
-        try await pass(days: 3)
-        let (late, node) = (try await join("late"), identity.certificate.node)
+        try await rebootDaily(days: 3)
+        let (newcomer, node) = (try await join("late"), identity.certificate.node)
         // The newcomer has only the live record, in log 3. Log 2 is empty, but is kept because it
         // states that it follows log 1. Log 1 is empty and lists nothing.
-        #expect(try late.writer.revocations.planCutoffs(of: node, before: nil).count == 2)
+        #expect(try newcomer.writer.revocations.planCutoffs(of: node, before: nil).count == 2)
         // An empty log has no timestamp to compare with a time limit, so only log 3 is kept.
-        #expect(try late.writer.revocations.planCutoffs(of: node, before: .max).count == 1)
+        #expect(try newcomer.writer.revocations.planCutoffs(of: node, before: .max).count == 1)
     }
 
     @Test func `has a write deferred until the lineage that it depends on is known`() async throws {
@@ -326,11 +327,11 @@ extension Store {
         _ = try await centre.receive(attacker.message(prices, [try attacker.record("tea")]))
         try await centre.put(prices, "tea", "honest")
         _ = try await centre.receive(summaryWriter.run([first]))
-        let late = try await join("late")
+        let newcomer = try await join("late")
         // The first server syncs with a holder of the losing summary, the second with the winner's.
         for other in others {
             _ = try await other.receive(summaryWriter.run([second]))
-            #expect(try await other.reconcile(with: late) != nil)
+            #expect(try await other.reconcile(with: newcomer) != nil)
             #expect(try other.values(prices, "tea") == ["honest"])
         }
     }

@@ -32,7 +32,7 @@ import Testing
     private let clock: Clock
     private let first: Store
     private let second: Store
-    private var shop: Store
+    private var siteServer: Store
     private let stale: Store
 
     init() async throws {
@@ -44,18 +44,18 @@ import Testing
         }
         (self.mesh, self.clock) = (mesh, clock)
         (first, second) = (try open("first", site: "hq"), try open("second", site: "hq"))
-        (shop, stale) = (try open("a", site: "s1"), try open("b", site: "s1"))
+        (siteServer, stale) = (try open("a", site: "s1"), try open("b", site: "s1"))
         try await define("orders", .log, "100d")
         try await define("carts", .register, "100d")
-        try await settle(second, first, shop, stale)
+        try await settle(second, first, siteServer, stale)
     }
 
-    deinit { for store in [first, second, shop, stale] { store.close() } }
+    deinit { for store in [first, second, siteServer, stale] { store.close() } }
 
     private func define(_ name: String, _ merge: MergeKind, _ period: String) async throws {
         let write = try mesh.define(
             name, NamespacePolicy(audience: .site, writers: .site, merge: merge),
-            retention: .period(RetentionPeriod(period)!), created: second.reader.milliseconds)
+            retention: .period(RetentionPeriod(period)!), created: second.reader.nowMs)
         _ = try await second.writer.write(
             WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
     }
@@ -63,9 +63,9 @@ import Testing
     /// Advances the clock. Then, three times over, all `servers` purge and sync with `servers[0]`.
     private func settle(after seconds: UInt64 = 0, _ servers: Store...) async throws {
         clock.now.add(seconds * 1000, ordering: .relaxed)
-        var evidence = PurgeEvidence()
-        (evidence.now, evidence.isClockConfirmed) = (shop.reader.milliseconds, true)
-        evidence.settled = Set(servers.map(\.reader.author.node))
+        var evidence = PurgeConditions()
+        (evidence.now, evidence.isClockConfirmed) = (siteServer.reader.nowMs, true)
+        evidence.syncedOrDeparted = Set(servers.map(\.reader.author.node))
         for _ in 0..<3 {
             for server in servers {
                 var purger = Purger(server.writer)
@@ -77,7 +77,7 @@ import Testing
 
     private func revokeFirst(at servers: Store...) async throws {
         let revocation = Revocation(
-            of: first.reader.author.node, created: shop.reader.milliseconds, reason: "stolen",
+            of: first.reader.author.node, created: siteServer.reader.nowMs, reason: "stolen",
             cutoffs: [],
             serials: [], key: mesh.revoke, mesh: mesh.root.meshID)
         for server in servers {
@@ -93,25 +93,28 @@ import Testing
 
     /// Makes `first` list a record that is not obsolete, as a thief with its key could.
     private func forge(_ dot: Dot) async throws {
-        for request in try ScopeLists(of: carts, []).requests(adding: set(dot), knownCount: 0) {
+        for request in try ScopePurgeLists(of: carts, []).writes(adding: set(dot), frontierSum: 0) {
             _ = try await first.writer.write(request)
         }
     }
 
     /// The number of relist requests that `siteServer` holds.
-    private func claimCount() throws -> Int {
-        try shop.reader.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max).count
+    private func relistRequestCount() throws -> Int {
+        try siteServer.reader.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max)
+            .count
     }
 
     /// Writes a cart and an order, deletes the cart, and purges both while `stale` is offline.
     /// Afterwards `stale` still has both, and no other server has a row or a tombstone for either.
     private func purgeWithoutStale() async throws {
-        for scope in [carts, orders] { _ = try await shop.put(scope, "k", "x") }
-        try await settle(first, shop, stale)
-        try await shop.delete(carts, "k")
+        for scope in [carts, orders] { _ = try await siteServer.put(scope, "k", "x") }
+        try await settle(first, siteServer, stale)
+        try await siteServer.delete(carts, "k")
         // Outlast the retention period of 100 days, and then the grace period of 30 days.
-        for days: UInt64 in [0, 101, 31] { try await settle(after: days * day, first, shop) }
-        #expect(try shop.reader.liveCount(in: carts) + shop.reader.liveCount(in: orders) == 0)
+        for days: UInt64 in [0, 101, 31] { try await settle(after: days * day, first, siteServer) }
+        #expect(
+            try siteServer.reader.liveCount(in: carts) + siteServer.reader.liveCount(in: orders)
+                == 0)
     }
 
     /// Expects the unrevoked servers to agree on `value` for the key `k`, with no relist request
@@ -119,105 +122,114 @@ import Testing
     private func expectValue(_ value: String?, in scopes: Scope...) throws {
         for scope in scopes {
             #expect(
-                try [second, shop, stale].map { try $0.text(scope, "k") } == [value, value, value])
-            #expect(try Set([second, shop, stale].map { try $0.root(of: scope) }).count == 1)
+                try [second, siteServer, stale].map { try $0.text(scope, "k") } == [
+                    value, value, value,
+                ])
+            #expect(try Set([second, siteServer, stale].map { try $0.root(of: scope) }).count == 1)
         }
-        #expect(try claimCount() == 0)
+        #expect(try relistRequestCount() == 0)
     }
 
     @Test(arguments: [false, true])
     func `are written again for a site that has verified them`(hasSeenLists: Bool) async throws {
         try await purgeWithoutStale()
-        if hasSeenLists { try await settle(second, shop) }
-        try await revokeFirst(at: second, shop)
-        for _ in 0..<2 { try await settle(after: 60, second, shop) }
-        try await settle(after: day, second, shop, stale)
+        if hasSeenLists { try await settle(second, siteServer) }
+        try await revokeFirst(at: second, siteServer)
+        for _ in 0..<2 { try await settle(after: 60, second, siteServer) }
+        try await settle(after: day, second, siteServer, stale)
         try expectValue(nil, in: carts, orders)
     }
 
     @Test func `stay in force at a site without a centre, also after a restart`() async throws {
         try await purgeWithoutStale()
-        try await revokeFirst(at: shop)
-        _ = try await stale.reconcile(with: shop)
-        #expect(try shop.text(carts, "k") == nil)
-        for _ in 0..<2 { try await settle(after: day, shop) }
-        shop.close()
-        let identity = shop.reader.identity
-        shop = stale
-        shop = try mesh.store(identity, clock: { [clock] in clock.now.load(ordering: .relaxed) })
-        _ = try await stale.reconcile(with: shop)
-        #expect(try shop.text(carts, "k") == nil)
+        try await revokeFirst(at: siteServer)
+        _ = try await stale.reconcile(with: siteServer)
+        #expect(try siteServer.text(carts, "k") == nil)
+        for _ in 0..<2 { try await settle(after: day, siteServer) }
+        siteServer.close()
+        let identity = siteServer.reader.identity
+        siteServer = stale
+        siteServer = try mesh.store(
+            identity, clock: { [clock] in clock.now.load(ordering: .relaxed) })
+        _ = try await stale.reconcile(with: siteServer)
+        #expect(try siteServer.text(carts, "k") == nil)
     }
 
     /// This is an exception in the manual's guarantees.
     @Test func `let a purged value return if it reaches a new centre first`() async throws {
         try await purgeWithoutStale()
-        try await revokeFirst(at: second, shop)
+        try await revokeFirst(at: second, siteServer)
         try await settle(second, stale)
-        for _ in 0..<4 { try await settle(after: 60, second, shop, stale) }
+        for _ in 0..<4 { try await settle(after: 60, second, siteServer, stale) }
         try expectValue("x", in: carts)
     }
 
     @Test func `do not keep a value hidden that only a forged list named`() async throws {
-        let receipt = try await shop.put(carts, "k", "x")
-        try await settle(first, second, shop, stale)
+        let receipt = try await siteServer.put(carts, "k", "x")
+        try await settle(first, second, siteServer, stale)
         try await forge(#require(receipt.dot))
-        for days: UInt64 in [0, 31, 8] { try await settle(after: days * day, first, second, shop) }
-        #expect(try shop.text(carts, "k") == nil)
-        try await revokeFirst(at: second, shop)
-        for _ in 0..<3 { try await settle(after: 60, second, shop, stale) }
+        for days: UInt64 in [0, 31, 8] {
+            try await settle(after: days * day, first, second, siteServer)
+        }
+        #expect(try siteServer.text(carts, "k") == nil)
+        try await revokeFirst(at: second, siteServer)
+        for _ in 0..<3 { try await settle(after: 60, second, siteServer, stale) }
         try expectValue("x", in: carts)
     }
 
     @Test func `lose their forged entries even if another centre has copied them`() async throws {
-        _ = try await shop.put(carts, "old", "x")
-        try await shop.delete(carts, "old")
-        let receipt = try await shop.put(carts, "k", "x")
-        for days: UInt64 in [0, 90] { try await settle(after: days * day, second, shop, stale) }
+        _ = try await siteServer.put(carts, "old", "x")
+        try await siteServer.delete(carts, "old")
+        let receipt = try await siteServer.put(carts, "k", "x")
+        for days: UInt64 in [0, 90] {
+            try await settle(after: days * day, second, siteServer, stale)
+        }
         try await forge(#require(receipt.dot))
-        try await settle(second, first, shop, stale)
-        try await settle(after: 11 * day, second, shop, stale)
+        try await settle(second, first, siteServer, stale)
+        try await settle(after: 11 * day, second, siteServer, stale)
         #expect(try second.reader.liveCount(in: carts) == 0)
         try await revokeFirst(at: second)
-        for _ in 0..<3 { try await settle(after: 60, second, shop, stale) }
+        for _ in 0..<3 { try await settle(after: 60, second, siteServer, stale) }
         try expectValue("x", in: carts)
     }
 
     @Test func `do not hide future records that a forged list named`() async throws {
         try await purgeWithoutStale()
-        for days: UInt64 in [0, 31] { try await settle(after: days * day, second, shop, stale) }
-        let last = try #require(await shop.put(carts, "other", "x").dot)
+        for days: UInt64 in [0, 31] {
+            try await settle(after: days * day, second, siteServer, stale)
+        }
+        let last = try #require(await siteServer.put(carts, "other", "x").dot)
         try await forge(Dot(author: last.author, sequence: last.sequence + 1))
-        try await settle(second, first, shop, stale)
+        try await settle(second, first, siteServer, stale)
         try await revokeFirst(at: second)
-        for _ in 0..<3 { try await settle(after: 60, second, shop, stale) }
-        _ = try await shop.put(carts, "k", "new")
-        try await settle(second, shop, stale)
+        for _ in 0..<3 { try await settle(after: 60, second, siteServer, stale) }
+        _ = try await siteServer.put(carts, "k", "new")
+        try await settle(second, siteServer, stale)
         try expectValue("new", in: carts)
     }
 
     @Test func `cannot be invented by a stolen site server`() async throws {
-        let dot = try #require(await shop.put(carts, "k", "x").dot)
+        let dot = try #require(await siteServer.put(carts, "k", "x").dot)
         try await revokeFirst(at: second)
         let writes = [
-            try PurgeClaim(firstOf: DotSet(set(dot)), in: carts).write(
+            try RelistRequest(firstOf: DotSet(set(dot)), in: carts).write(
                 by: stale.reader.author.node),
             Write(.put, try RecordKey("purged/junk"), body: [1]),
         ]
         _ = try await stale.writer.write(
             WriteRequest(scope: CopyCodec.scope(at: "s1"), writes: writes))
-        for _ in 0..<2 { try await settle(after: 60, second, shop, stale) }
+        for _ in 0..<2 { try await settle(after: 60, second, siteServer, stale) }
         try expectValue("x", in: carts)
     }
 
     @Test func `are written again although another claim overflows its list`() async throws {
         try await purgeWithoutStale()
-        try await revokeFirst(at: second, shop)
-        try await settle(second, shop)
-        try await settle(after: 60, shop)
-        _ = try await shop.reconcile(with: second)
+        try await revokeFirst(at: second, siteServer)
+        try await settle(second, siteServer)
+        try await settle(after: 60, siteServer)
+        _ = try await siteServer.reconcile(with: second)
         // There is one relist request for the carts and one for the orders.
-        #expect(try claimCount() == 2)
+        #expect(try relistRequestCount() == 2)
 
         // Fill the carts' list to its size limit with invented writer generations of `siteServer`,
         // at about 11 bytes each. The relist request for the carts then does not fit, and stays
@@ -228,34 +240,37 @@ import Testing
                 count += 1
                 full.add(
                     SequenceSet([1...1]),
-                    of: WriterGeneration(shop.reader.author.generation.value ^ (count << 16)))
+                    of: WriterGeneration(siteServer.reader.author.generation.value ^ (count << 16)))
             }
         }
-        let key = PurgeList.key(of: LogName(scope: carts, author: shop.reader.author), holding: 1)
+        let key = PurgeList.key(
+            of: LogName(scope: carts, author: siteServer.reader.author), containing: 1)
         let write = Write(.put, key, contentType: PurgeList.contentType, body: full.encoded)
         _ = try await second.writer.write(
             WriteRequest(scope: PurgeList.scope(for: carts), writes: [write]))
-        await #expect(throws: ScopeLists.Overflow.self) { try await self.settle(self.second) }
+        await #expect(throws: ScopePurgeLists.Overflow.self) { try await self.settle(self.second) }
         let open = try second.reader.list(
             CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max)
-        #expect(try open.map(\.key) == [PurgeClaim.key(of: carts, by: shop.reader.author.node)])
+        #expect(
+            try open.map(\.key) == [RelistRequest.key(of: carts, by: siteServer.reader.author.node)]
+        )
     }
 
     @Test func `leave no row in an index that missed the removal`() async throws {
-        let index = FieldIndex(of: shop.reader, path: nil)
+        let index = FieldIndex(of: siteServer.reader, path: nil)
         var query = Query("carts", at: .all)
         query.wantsTotal = true
-        _ = try await shop.put(carts, "k", "x")
+        _ = try await siteServer.put(carts, "k", "x")
         #expect(try index.execute(query, timeout: .seconds(600)).total == 1)
         try await purgeWithoutStale()
-        try await settle(after: 31 * day, first, shop)
+        try await settle(after: 31 * day, first, siteServer)
         #expect(try index.execute(query, timeout: .seconds(600)).total == 0)
     }
 
     @Test func `bring no expired entry back when the retention period is extended`() async throws {
         try await purgeWithoutStale()
         try await define("orders", .log, "1000d")
-        try await settle(second, shop, stale)
+        try await settle(second, siteServer, stale)
         try expectValue(nil, in: orders)
     }
 }

@@ -23,7 +23,7 @@ private struct Consumer {
         var subscription = FeedSubscription()
         subscription.cursor = cursor.flatMap(PagedCursor.init)
         for (scope, stored) in entries {
-            var progress = ScopeProgress(filter: 0)
+            var progress = ScopeProgress(filterHash: 0)
             let isValid = stored.allSatisfy { progress.restore($0, $1) }
             #expect(isValid)
             subscription.scopes[scope] = progress
@@ -38,7 +38,7 @@ private struct Consumer {
                 if page.isCaughtUp { break }
             }
         }
-        let (position, changes) = feed.takeProgress()
+        let (position, changes) = feed.drainProgress()
         cursor = position.text
         for (scope, changed) in changes {
             for (name, value) in changed { entries[scope, default: [:]][name] = value }
@@ -149,19 +149,19 @@ private struct Consumer {
     /// records therefore advances only to 4.
     @Test func `keeps the cursor of a consumer that skipped a log with a hole`() {
         let author = Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(1))
-        let head = LogHead(frontier: 9, id: TestMesh.bytes(2, 0), inherits: [], firstHole: 5)
+        let head = LogHead(frontier: 9, id: TestMesh.bytes(2, 0), lineage: [], firstCorrupt: 5)
         let snapshot = ScopeSnapshot(
-            heads: [(LogName(scope: orders, author: author), head)], summarised: [:],
-            revoked: RevokedLogs(), isRepairing: false, writer: author)
+            heads: [(LogName(scope: orders, author: author), head)], declaredEnds: [:],
+            revoked: RevokedLogs(), isRepairing: false, localAuthor: author)
         // The first connection starts at the end of the feed, with no key filter (hash 0).
-        var first = ScopeFollower(orders, ScopeProgress(filter: 0))
-        first.skip(snapshot)
-        _ = first.settle(head: { _ in head }, commit: { _, _ in nil })
+        var first = ScopeFollower(orders, ScopeProgress(filterHash: 0))
+        first.skipExisting(snapshot)
+        _ = first.finishCatchUp(head: { _ in head }, commitHash: { _, _ in nil })
         // The consumer reconnects. Records 6 to 9 lie before its cursor and were never sent, but it
         // did not want them, so they are no reason to distrust the cursor.
         var second = ScopeFollower(orders, first.progress)
-        second.verify(.end, against: snapshot) { _, _ in .beginning }
-        #expect(second.progress.isAttached)
+        second.checkCursor(.end, against: snapshot) { _, _ in .beginning }
+        #expect(second.progress.isCurrentAtCursor)
         #expect(second.progress.frontier(of: author) == 4)
     }
 
@@ -174,13 +174,13 @@ private struct Consumer {
             Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(1)),
             Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(2))
         )
-        var progress = ScopeProgress(filter: 0)
-        progress.advance(author, to: 5)
+        var progress = ScopeProgress(filterHash: 0)
+        progress.advanceFrontier(author, to: 5)
         var follower = ScopeFollower(orders, progress)
-        let head = LogHead(frontier: 2, id: TestMesh.bytes(2, 0), inherits: [])
+        let head = LogHead(frontier: 2, id: TestMesh.bytes(2, 0), lineage: [])
         let snapshot = ScopeSnapshot(
-            heads: [(LogName(scope: orders, author: author), head)], summarised: [:],
-            revoked: RevokedLogs(), isRepairing: false, writer: isWriter ? author : other)
+            heads: [(LogName(scope: orders, author: author), head)], declaredEnds: [:],
+            revoked: RevokedLogs(), isRepairing: false, localAuthor: isWriter ? author : other)
         let items = follower.plan(snapshot, at: .zero) { _, _ in nil }
         #expect(items.map { "\($0.kind)" } == (isWriter ? ["reset"] : []))
         #expect(follower.scanPosition == (isWriter ? Dot(author: author, sequence: 0) : nil))

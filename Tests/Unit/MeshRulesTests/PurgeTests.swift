@@ -58,9 +58,10 @@ private struct Fleet {
     /// Runs retention. The servers assume that they have all writes of everyone but `unsettled`.
     func purge(_ servers: Store..., unsettled: Store? = nil) throws {
         for server in servers {
-            var evidence = PurgeEvidence()
-            (evidence.now, evidence.isClockConfirmed) = (server.reader.milliseconds, true)
-            evidence.settled = Set(stores.filter { $0 !== unsettled }.map(\.reader.author.node))
+            var evidence = PurgeConditions()
+            (evidence.now, evidence.isClockConfirmed) = (server.reader.nowMs, true)
+            evidence.syncedOrDeparted = Set(
+                stores.filter { $0 !== unsettled }.map(\.reader.author.node))
             var purger = Purger(server.writer)
             try purger.run(evidence) {}
         }
@@ -71,7 +72,7 @@ private struct Fleet {
         let sets = Dictionary(grouping: dots, by: \.author).mapValues {
             SequenceSet($0.map { $0.sequence...$0.sequence })
         }
-        for request in try ScopeLists(of: scope, []).requests(adding: sets, knownCount: 0) {
+        for request in try ScopePurgeLists(of: scope, []).writes(adding: sets, frontierSum: 0) {
             _ = try await centre.writer.write(request)
         }
     }
@@ -95,7 +96,7 @@ private struct Fleet {
         // The site has not purged its copy yet, and offers the entry again.
         try await fleet.sync(fleet.shop)
         #expect(try fleet.centre.text(orders, "1") == nil)
-        #expect(fleet.centre.reader.statistics.counts.purgedRefused > 0)
+        #expect(fleet.centre.reader.statistics.counts.purgedOnArrival > 0)
         try fleet.purge(fleet.shop)
         #expect(try fleet.shop.root(of: orders) == fleet.centre.root(of: orders))
     }
@@ -225,23 +226,27 @@ private struct Fleet {
 
     @Test func `a long range is split across lists, and an oversized list is refused`() throws {
         let node = NodeID(TestMesh.bytes(1, 2) as Bytes32)
-        let lists = ScopeLists(of: carts, [])
+        let lists = ScopePurgeLists(of: carts, [])
         let long = [
             Author(node: node, generation: WriterGeneration(1)): SequenceSet([
-                2...(PurgeList.span + 5)
+                2...(PurgeList.sequencesPerList + 5)
             ])
         ]
-        let bodies = try lists.requests(adding: long, knownCount: 7).flatMap(\.first.writes)
+        let bodies = try lists.writes(adding: long, frontierSum: 7).flatMap(\.first.writes)
         #expect(
             try bodies.map { try PurgeList(decoding: $0.body).logs[WriterGeneration(1)]?.ranges }
-                == [[2...PurgeList.span], [(PurgeList.span + 1)...(PurgeList.span + 5)]])
+                == [
+                    [2...PurgeList.sequencesPerList],
+                    [(PurgeList.sequencesPerList + 1)...(PurgeList.sequencesPerList + 5)],
+                ])
         // Generations that are equal modulo 16 share one list, which these five overflow.
-        let scattered = SequenceSet(stride(from: 1, to: PurgeList.span, by: 2).map { $0...$0 })
+        let scattered = SequenceSet(
+            stride(from: 1, to: PurgeList.sequencesPerList, by: 2).map { $0...$0 })
         let many = (1...5).map {
             (Author(node: node, generation: WriterGeneration(16 * $0)), scattered)
         }
-        #expect(throws: ScopeLists.Overflow.self) {
-            try lists.requests(adding: Dictionary(uniqueKeysWithValues: many), knownCount: 0)
+        #expect(throws: ScopePurgeLists.Overflow.self) {
+            try lists.writes(adding: Dictionary(uniqueKeysWithValues: many), frontierSum: 0)
         }
     }
 
@@ -250,7 +255,7 @@ private struct Fleet {
         let bytes = Hex.decode("01ac020107000000000000000200020502")!
         var list = PurgeList()
         list.add(SequenceSet([10...12, 1...2, 3...3]), of: WriterGeneration(7))
-        list.knownCount = 300
+        list.frontierSum = 300
         #expect(list.encoded == bytes)
         #expect(try PurgeList(decoding: bytes) == list)
         for count in bytes.indices {

@@ -152,7 +152,7 @@ private let namespaces: [String: NamespacePolicy] = [
             WriteRequest(scope: prices, writes: keys.map { Write(.put, $0) }))
         #expect(receipts.indices.filter { !receipts[$0].isNew } == [50])
         #expect(try store.reader.changes(after: begin, limit: 200).changes.map(\.key) == keys)
-        #expect(begin >= FeedPosition(at: store.reader.milliseconds))
+        #expect(begin >= FeedPosition(at: store.reader.nowMs))
     }
 
     @Test(arguments: StoreKind.allCases)

@@ -34,7 +34,7 @@ private let prices = Scope("prices@site/s1")!
 
     /// Opens the store and writes a price.
     private func run(_ price: String) async throws -> (store: Store, generation: WriterGeneration) {
-        let machine = try #require(StartMarkFile(folder))
+        let machine = try #require(WatermarkFile(folder))
         let store = try mesh.store(identity, machine: machine)
         if try store.reader.policies.current(of: "prices") == nil {
             #expect(try await store.reconcile(with: centre) != nil)
@@ -58,8 +58,8 @@ private let prices = Scope("prices@site/s1")!
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let (store, generation) = try await run("1")
-        store.heartbeat(at: store.reader.milliseconds)
-        store.heartbeat(at: store.reader.milliseconds.advanced(by: step))
+        store.heartbeat(at: store.reader.nowMs)
+        store.heartbeat(at: store.reader.nowMs.advanced(by: step))
         store.close()
         #expect(try await (run("2").generation == generation) == continues)
     }
@@ -121,16 +121,18 @@ private let prices = Scope("prices@site/s1")!
         // A watermark holds the random epoch that the last start chose, the position of the change
         // feed, and how many sequence numbers the generation has used.
         let epoch: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
-        let mark = StartMark(epoch: epoch, position: FeedPosition(column: 9), written: 7)
+        let mark = WriteWatermark(
+            epoch: epoch, position: FeedPosition(column: 9), recordsWritten: 7)
         func continues(_ epoch: [UInt8], _ position: UInt64, _ written: UInt64) -> Bool {
             let node = identity.certificate.node
             let stored = StoredStart(
                 node: node, generation: WriterGeneration(5), incarnation: Incarnation(1),
                 epoch: epoch,
-                position: FeedPosition(column: position), written: written)
+                position: FeedPosition(column: position), recordsWritten: written)
             let start = StartDecision(
-                stored, mark: mark, node: node, random: [UInt8](repeating: 3, count: 24), wall: 0)
-            return start.generation == WriterGeneration(5) && start.written == written
+                stored, watermark: mark, node: node, random: [UInt8](repeating: 3, count: 24),
+                wall: 0)
+            return start.generation == WriterGeneration(5) && start.recordsWritten == written
         }
         #expect(continues(epoch, 9, 7))
         // The process was killed before it could update the watermark.
@@ -145,26 +147,26 @@ private let prices = Scope("prices@site/s1")!
     @Test func `trusts only an intact mark in a private in-memory folder`() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let files = FileManager.default
-        let mark = StartMark(
-            epoch: [1, 2, 3, 4, 5, 6, 7, 8], position: FeedPosition(column: 9), written: 7)
-        let first = try #require(StartMarkFile(folder))
+        let mark = WriteWatermark(
+            epoch: [1, 2, 3, 4, 5, 6, 7, 8], position: FeedPosition(column: 9), recordsWritten: 7)
+        let first = try #require(WatermarkFile(folder))
         first.write(mark)
         // A second process cannot use the folder at the same time.
-        #expect(StartMarkFile(folder) == nil)
+        #expect(WatermarkFile(folder) == nil)
         first.unlock()
-        #expect(StartMarkFile(folder)?.read() == mark)
-        #expect(StartMarkFile("/") == nil)
-        #expect(StartMarkFile(folder + "/none") == nil)
+        #expect(WatermarkFile(folder)?.read() == mark)
+        #expect(WatermarkFile("/") == nil)
+        #expect(WatermarkFile(folder + "/none") == nil)
         try files.setAttributes([.posixPermissions: 0o777], ofItemAtPath: folder)
-        #expect(StartMarkFile(folder) == nil)
+        #expect(WatermarkFile(folder) == nil)
         try files.setAttributes([.posixPermissions: 0o700], ofItemAtPath: folder)
         var bytes = try Data(contentsOf: URL(fileURLWithPath: folder + "/start"))
         bytes[8] ^= 1
         try bytes.write(to: URL(fileURLWithPath: folder + "/start"))
-        #expect(StartMarkFile(folder)?.read() == nil)
+        #expect(WatermarkFile(folder)?.read() == nil)
         try files.removeItem(atPath: folder + "/start")
         try files.createSymbolicLink(
             atPath: folder + "/start", withDestinationPath: mesh.directory + "/elsewhere")
-        #expect(StartMarkFile(folder) == nil)
+        #expect(WatermarkFile(folder) == nil)
     }
 }

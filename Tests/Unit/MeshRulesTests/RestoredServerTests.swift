@@ -35,8 +35,8 @@ private let namespaces: [String: NamespacePolicy] = [
         identity = mesh.identity("till")
     }
 
-    private func open(memory: StoredStart? = nil) async throws -> Store {
-        let store = try mesh.store(identity, memory: memory)
+    private func open(resumedState: StoredStart? = nil) async throws -> Store {
+        let store = try mesh.store(identity, resumedState: resumedState)
         if try store.reader.policies.current(of: "prices") == nil {
             #expect(try await store.reconcile(with: centre) != nil)
         }
@@ -113,7 +113,7 @@ private let namespaces: [String: NamespacePolicy] = [
         let log = LogName(scope: prices, author: till.reader.author)
         let firstCommit = try till.allCommits(of: prices).first { $0.log == log }?.commits.first
         #expect(firstCommit?.header.first == 1)
-        #expect(firstCommit?.header.inherits == [Inheritance(generation: first, through: 1)])
+        #expect(firstCommit?.header.inherits == [LineageEntry(generation: first, through: 1)])
         #expect(try till.values(prices, "a") == ["2"])
     }
 
@@ -138,17 +138,17 @@ private let namespaces: [String: NamespacePolicy] = [
         var till = try await open()
         try await till.put(prices, "stand", "1")
         #expect(try await till.reconcile(with: centre) != nil)
-        let memory = till.memory
+        let resumedState = till.resumedState
         till.close()
         try saveDisk(".kept")
         // The server acknowledges two writes, and is then restored with its memory.
-        till = try await open(memory: memory)
+        till = try await open(resumedState: resumedState)
         try await till.put(prices, "stand", "first")
         try await till.put(prices, "a", "first")
         #expect(try await till.reconcile(with: centre) != nil)
         till.close()
         try restoreDisk(".kept")
-        till = try await open(memory: memory)
+        till = try await open(resumedState: resumedState)
         try await till.put(prices, "b", "second")
         try await till.put(prices, "stand", "second")
         for _ in 0..<3 { _ = try await till.reconcile(with: centre) }
@@ -164,23 +164,23 @@ private let namespaces: [String: NamespacePolicy] = [
     private func reverted() async throws -> Store {
         var till = try await open()
         try await till.put(prices, "soup", "before")
-        let memory = till.memory
+        let resumedState = till.resumedState
         till.close()
         try saveDisk(".kept")
-        till = try await open(memory: memory)
+        till = try await open(resumedState: resumedState)
         try await till.put(prices, "tea", "lost history")
         try await till.delete(prices, "soup")
         #expect(try await till.reconcile(with: centre) != nil)
         try await centre.put(prices, "tea", "centre")
         till.close()
         try restoreDisk(".kept")
-        return try await open(memory: memory)
+        return try await open(resumedState: resumedState)
     }
 
     @Test func `loses nothing if a clock jump reveals the memory snapshot`() async throws {
         let till = try await reverted()
         // A heartbeat from a minute ago makes the clock appear to have jumped at the next write.
-        till.heartbeat(at: till.reader.milliseconds - 60_000)
+        till.heartbeat(at: till.reader.nowMs - 60_000)
         try await till.put(prices, "tea", "after")
         #expect(try await till.reconcile(with: centre) != nil)
         for store in [till, centre] {

@@ -34,7 +34,8 @@ enum StoreKind: String, CaseIterable, Sendable {
         case .sqlite, .sealed:
             try SQLiteRecords(
                 path: mesh.path(identity),
-                trust: TrustDirectory(root: mesh.root, own: identity.certificate), cipher: cipher)
+                trust: TrustDirectory(root: mesh.root, ownCertificate: identity.certificate),
+                cipher: cipher)
         case .postgres, .sealedPostgres:
             try PostgresRecords(
                 PostgresSettings(
@@ -51,7 +52,8 @@ enum StoreKind: String, CaseIterable, Sendable {
         let records: any RecordStore = try shared ?? records(mesh, identity)
         let store = try Store(
             records: records,
-            notes: SQLiteNotes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
+            localState: SQLiteLocalState(path: mesh.path(identity) + "-notes"), identity: identity,
+            lock: nil,
             cipher: cipher, wallMilliseconds: { 1_700_000_000_000 })
         // This kind also turns on MeshPostgres's optional `HotRowOverlay`. That feature is
         // independent of encryption, so it needs no `StoreKind` of its own.

@@ -9,9 +9,9 @@ import Testing
 @Suite struct `Trimming of superseded records` {
     private let capacity = UndoUsage(rows: 800, bytes: 80_000)
 
-    private func share(_ number: Int64) -> UndoShare { UndoShare(number: number) }
+    private func share(_ number: Int64) -> UndoBucket { UndoBucket(number: number) }
 
-    private func usage(_ rows: [Int64: Int], bytesEach: Int = 10) -> [UndoShare: UndoUsage] {
+    private func usage(_ rows: [Int64: Int], bytesEach: Int = 10) -> [UndoBucket: UndoUsage] {
         Dictionary(
             uniqueKeysWithValues: rows.map {
                 (share($0), UndoUsage(rows: $1, bytes: $1 * bytesEach))
@@ -50,10 +50,10 @@ import Testing
     @Test func `decodes stored share numbers, with a fallback for a corrupt class`() {
         for undo in UndoClass.allCases {
             let number = Int64(undo.rawValue) << 60 | 12_345
-            #expect(UndoShare(number: number).undo == undo)
-            #expect(UndoShare(number: number).number == number)
+            #expect(UndoBucket(number: number).undoClass == undo)
+            #expect(UndoBucket(number: number).number == number)
         }
-        #expect(UndoShare(number: .min).undo == .own)
-        #expect(UndoShare(number: -1).undo == .own)
+        #expect(UndoBucket(number: .min).undoClass == .own)
+        #expect(UndoBucket(number: -1).undoClass == .own)
     }
 }

@@ -19,33 +19,37 @@ import Testing
 
     private func version(
         at dot: Dot, stamp: UInt64, seen: [Dot], _ field: Extensions.Field
-    ) throws -> HeldVersion {
+    ) throws -> RecordVersion {
         let record = Record(
             kind: .put, stamp: HybridTime(stamp), key: try RecordKey("k"), context: Context(seen),
             contentType: "", body: [], extensions: Extensions([field]))
-        return HeldVersion(dot: dot, id: .zero, record: record, merge: .register)
+        return RecordVersion(dot: dot, id: .zero, record: record, merge: .register)
     }
 
     @Test func `is rewritten again when another attempt of an older request arrives`() throws {
         // Servers 1 and 2 applied the same request, at times 10 and 20. Server 3 saw the second
         // attempt, wrote a newer value at time 30, and has reasserted it once (depth 1). Now the
         // first attempt arrives, and must be overruled too.
-        let (first, second, original) = (try dot(1, 1), try dot(2, 1), try dot(3, 2))
+        let (firstAttempt, secondAttempt, newerWrite) = (
+            try dot(1, 1), try dot(2, 1), try dot(3, 2)
+        )
         let fingerprint = RequestFingerprint(bits: 7)
-        let mark = Reassertion(
-            of: .init(dot: original, origin: HybridTime(30)), depth: 1,
-            overruling: [.init(dot: second, origin: HybridTime(20))])
-        let paid = try version(at: try dot(3, 9), stamp: 30, seen: [second, original], mark.field)
-        let open = try version(at: first, stamp: 10, seen: [], fingerprint.field)
+        let reassertion = Reassertion(
+            of: .init(dot: newerWrite, firstStamp: HybridTime(30)), depth: 1,
+            superseding: [.init(dot: secondAttempt, firstStamp: HybridTime(20))])
+        let newerValue = try version(
+            at: try dot(3, 9), stamp: 30, seen: [secondAttempt, newerWrite], reassertion.field)
+        let lateAttempt = try version(at: firstAttempt, stamp: 10, seen: [], fingerprint.field)
         // A write that has seen either attempt is known to be newer than the request.
-        let attempts = RequestTrace(
-            fingerprint: fingerprint, origin: HybridTime(10), anchors: [first, second])
+        let attempts = RequestAttempts(
+            fingerprint: fingerprint, firstStamp: HybridTime(10),
+            startDots: [firstAttempt, secondAttempt])
         let repair = VersionRepair(
             versions: [
-                TracedVersion(paid, isLive: true, attempts: nil),
-                TracedVersion(open, isLive: true, attempts: attempts),
-            ], generations: ScopeGenerations(), node: original.author.node, wall: 0)
+                VersionWithAttempts(newerValue, isLive: true, attempts: nil),
+                VersionWithAttempts(lateAttempt, isLive: true, attempts: attempts),
+            ], generations: ScopeGenerations(), node: newerWrite.author.node, nowMilliseconds: 0)
         // One new reassertion replaces both the previous reassertion and the late attempt.
-        #expect(repair.corrections.map(\.supersedes) == [[paid.dot, first]])
+        #expect(repair.corrections.map(\.supersedes) == [[newerValue.dot, firstAttempt]])
     }
 }

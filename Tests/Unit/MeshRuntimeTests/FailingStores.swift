@@ -65,39 +65,39 @@ struct FailingRecords: RecordStore {
     func close() {}
 }
 
-struct FailingNotes: NoteStore {
+struct FailingNotes: LocalStateStore {
     typealias Note = (name: [UInt8], value: [UInt8])
 
-    let base: any NoteStore
+    let base: any LocalStateStore
     let fault: CallFault
 
-    func put(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+    func put(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]?) throws {
         try fault.unlessDue { try base.put(kind, name, value: value) }
     }
 
-    func put(_ kind: NoteKind, _ notes: [Note]) throws {
+    func put(_ kind: LocalStateKind, _ notes: [Note]) throws {
         try fault.unlessDue { try base.put(kind, notes) }
     }
 
-    func update(_ kind: NoteKind, removing names: [[UInt8]], putting notes: [Note]) throws {
+    func update(_ kind: LocalStateKind, removing names: [[UInt8]], putting notes: [Note]) throws {
         try fault.unlessDue { try base.update(kind, removing: names, putting: notes) }
     }
 
-    func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [Note] {
+    func all(_ kind: LocalStateKind, named names: [[UInt8]]) throws -> [Note] {
         try fault.unlessDue { try base.all(kind, named: names) }
     }
 
-    func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [Note] {
+    func page(_ kind: LocalStateKind, from first: [UInt8], limit: Int) throws -> [Note] {
         try fault.unlessDue { try base.page(kind, from: first, limit: limit) }
     }
 
-    func putIfAbsent(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+    func putIfAbsent(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]) throws {
         try fault.unlessDue { try base.putIfAbsent(kind, name, value: value) }
     }
 
-    func all(_ kind: NoteKind) throws -> [Note] { try fault.unlessDue { try base.all(kind) } }
+    func all(_ kind: LocalStateKind) throws -> [Note] { try fault.unlessDue { try base.all(kind) } }
 
-    func all(_ kind: NoteKind, of prefix: [UInt8]) throws -> [Note] {
+    func all(_ kind: LocalStateKind, of prefix: [UInt8]) throws -> [Note] {
         try fault.unlessDue { try base.all(kind, of: prefix) }
     }
 

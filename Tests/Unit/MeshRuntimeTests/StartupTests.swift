@@ -53,9 +53,9 @@ import Testing
         let (fault, scheduler) = (CallFault(failing: number), RecordingScheduler())
         let path = mesh.path(own)
         let records = try SQLiteRecords(
-            path: path, trust: TrustDirectory(root: own.root, own: own.certificate),
+            path: path, trust: TrustDirectory(root: own.root, ownCertificate: own.certificate),
             hasThread: false)
-        let notes = try SQLiteNotes(path: path + "-notes")
+        let notes = try SQLiteLocalState(path: path + "-notes")
         // A store that fails to open closes nothing, so the wrappers leave that to this function.
         defer { records.close() }
         defer { notes.close() }
@@ -64,7 +64,7 @@ import Testing
         do {
             let store = try Store(
                 records: FailingRecords(base: records, fault: fault),
-                notes: FailingNotes(base: notes, fault: fault), identity: own, lock: nil,
+                localState: FailingNotes(base: notes, fault: fault), identity: own, lock: nil,
                 wallMilliseconds: { 1_700_000_000_000 })
             defer { store.close() }
             var observers = StoreObservers()

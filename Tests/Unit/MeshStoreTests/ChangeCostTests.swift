@@ -49,7 +49,7 @@ private struct RevocationRows: TrustRows {
     }
 
     private func revoked(at store: Store) throws -> [UInt8] {
-        let logs: RevokedLogs = try store.reader.read { try $0.fetch(ReadSet()).revoked }
+        let logs: RevokedLogs = try store.reader.read { try $0.fetch(ReadSet()).revokedLogs }
         return (0..<9).filter { logs.contains(TestMesh.bytes($0, 1) as NodeID) }
     }
 
@@ -57,7 +57,8 @@ private struct RevocationRows: TrustRows {
     private func keyReads(afterChanges count: Int) async throws -> [Int] {
         let (identity, records) = (mesh.identity("a\(count)"), DictionaryRecords(root: mesh.root))
         let store = try Store(
-            records: records, notes: SQLiteNotes(path: mesh.path(identity)), identity: identity,
+            records: records, localState: SQLiteLocalState(path: mesh.path(identity)),
+            identity: identity,
             lock: nil, wallMilliseconds: { 1_700_000_000_000 })
         defer { store.close() }
         let republisher = Republisher(writer: store.writer)
@@ -78,7 +79,7 @@ private struct RevocationRows: TrustRows {
         finishStep(atSecond: 3)
         finishStep(atSecond: 3600)
         // The single change and the batch of 70 were added to the initial changes.
-        #expect(store.reader.fleet.state.changes.count == count + 71)
+        #expect(store.reader.fleetConfig.state.changes.count == count + 71)
         return zip(totals.dropFirst(), totals).map { $0 - $1 }
     }
 
@@ -126,7 +127,7 @@ private struct RevocationRows: TrustRows {
     }
 
     @Test func `are reloaded by the writer if a stale reader filled the cache`() throws {
-        let trust = TrustDirectory(root: mesh.root, own: mesh.identity("a").certificate)
+        let trust = TrustDirectory(root: mesh.root, ownCertificate: mesh.identity("a").certificate)
         let node: NodeID = mesh.identity("b").certificate.node
         let revocation = Revocation(
             of: node, created: 1, reason: "", cutoffs: [], key: mesh.revoke, mesh: mesh.root.meshID)

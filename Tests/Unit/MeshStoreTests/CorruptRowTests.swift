@@ -181,7 +181,7 @@ private let prices = Scope("prices@site/s1")!
         let reopened = try mesh.store(identity)
         try reopened.scrubAll()
         // Commit 1 is restored from its copy, so only commits 3 and 4 are signed again.
-        #expect(reopened.reader.statistics.counts.resigned == 2)
+        #expect(reopened.reader.statistics.counts.commitsRebuilt == 2)
         #expect(try reopened.reader.lostRecordCount() == 0)
         #expect(try await reopened.reconcile(with: centre) != nil)
         for index in 1...6 {

@@ -51,7 +51,7 @@ private let orders = Scope("orders@site/s1")!
 
     @Test func `replicates after its holder rewrites it`() async throws {
         let store = try await corruptNeighbour()
-        store.writer.rewriteUnproven()
+        store.writer.rewriteUnsigned()
         store.writer.waitUntilIdle()
         #expect(try store.reader.lostRecordCount() == 0)
         #expect(try await store.reconcile(with: centre) != nil)
@@ -64,7 +64,7 @@ private let orders = Scope("orders@site/s1")!
 
     @Test func `does not conflict with its rewrite when the author returns`() async throws {
         let store = try await corruptNeighbour()
-        store.writer.rewriteUnproven()
+        store.writer.rewriteUnsigned()
         store.writer.waitUntilIdle()
         #expect(try await store.reconcile(with: centre) != nil)
         #expect(try await author.reconcile(with: centre) != nil)
@@ -76,7 +76,7 @@ private let orders = Scope("orders@site/s1")!
         let store = try await corruptNeighbour()
         // Its author has deleted it meanwhile.
         try await author.delete(prices, "k2")
-        store.writer.rewriteUnproven(exceptOf: ["s1"])
+        store.writer.rewriteUnsigned(exceptOf: ["s1"])
         store.writer.waitUntilIdle()
         #expect(store.reader.statistics.counts.rewritten == 0)
         #expect(try await author.reconcile(with: store) != nil)
@@ -88,7 +88,7 @@ private let orders = Scope("orders@site/s1")!
         let store = try await corruptNeighbour()
         let deletion = Write(.delete, try RecordKey("k2"))
         async let deleted = store.writer.write(WriteRequest(scope: prices, writes: [deletion]))
-        store.writer.rewriteUnproven()
+        store.writer.rewriteUnsigned()
         _ = try await deleted
         store.writer.waitUntilIdle()
         #expect(try await store.reconcile(with: centre) != nil)
@@ -99,7 +99,7 @@ private let orders = Scope("orders@site/s1")!
         let store = try await corruptNeighbour()
         #expect(try await author.reconcile(with: store) != nil)
         #expect(try store.reader.lostRecordCount() == 0)
-        store.writer.rewriteUnproven()
+        store.writer.rewriteUnsigned()
         store.writer.waitUntilIdle()
         #expect(store.reader.statistics.counts.rewritten == 0)
         #expect(try store.root(of: prices) == author.root(of: prices))

@@ -115,7 +115,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try store.reader.escrowedKeys.owners() == [node])
         // A corrupt key counts as absent, and can be stored again.
         let corrupt = node.array + StorageCipher.keyID(of: keys[0]).array
-        try store.reader.notes.put(.deposit, corrupt, value: [UInt8](repeating: 0, count: 81))
+        try store.reader.localState.put(.deposit, corrupt, value: [UInt8](repeating: 0, count: 81))
         #expect(
             try store.reader.escrowedKeys.key(StorageCipher.keyID(of: keys[0]), of: node) == nil)
         try store.reader.escrowedKeys.save(keys[0], of: node)

@@ -24,7 +24,8 @@ import Testing
         try db.run("BEGIN")
         for (name, number) in values {
             let receipt = Receipt(dot: nil, live: [], isNew: false, value: number)
-            try table.store(IdempotencyEntry(request: .zero, receipts: [receipt]), forKey: name, db)
+            try table.store(
+                IdempotencyEntry(requestHash: .zero, receipts: [receipt]), forKey: name, db)
             #expect(try value(name, in: table) == number)
         }
         try table.trim(db)

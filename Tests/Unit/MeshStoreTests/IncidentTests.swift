@@ -13,7 +13,7 @@ import Testing
     /// An incident about the discarded orders with these sequence numbers.
     private func found(_ sequences: some Sequence<UInt64>, at time: UInt64 = 1) throws -> Incident {
         var incident = Incident(.discarded, of: node)
-        incident.noticed = time
+        incident.detectedAt = time
         for sequence in sequences {
             let dot = Dot(
                 author: Author(node: node, generation: WriterGeneration(2)), sequence: sequence)
@@ -24,15 +24,15 @@ import Testing
 
     @Test func `counts each record once and lists only some`() throws {
         let all = try #require(Incident.merged([found(1...3000), found(2001...4000)]))
-        #expect(all.count == 4000 && all.isCountComplete && all.items.count == 50)
+        #expect(all.count == 4000 && all.isCountComplete && all.examples.count == 50)
     }
 
     @Test func `lists every scope`() throws {
         var incident = try found(1...200)
         let stock = Scope("stock@site/s1")!
-        incident.add(try RecordKey("soup"), in: stock, at: incident.items[0].dot)
+        incident.add(try RecordKey("soup"), in: stock, at: incident.examples[0].dot)
         let all = try #require(Incident.merged([found(300...400, at: 2), incident]))
-        #expect(all.items.count == 50 && all.items.contains { $0.scope == stock })
+        #expect(all.examples.count == 50 && all.examples.contains { $0.scope == stock })
     }
 
     @Test func `is reopened by new damage only`() throws {
@@ -42,7 +42,7 @@ import Testing
         #expect(try Incident.merged([found(90...100, at: 3), stored])?.acknowledgedAt == 2)
         let reopened = try #require(try found([101], at: 3).updating(stored))
         #expect(reopened.acknowledgedAt == nil && reopened.count == 101)
-        #expect(reopened.items.first?.dot.sequence == 101)
+        #expect(reopened.examples.first?.dot.sequence == 101)
         #expect(Incident.merged([stored, reopened])?.acknowledgedAt == nil)
     }
 

@@ -37,13 +37,13 @@ private let prices = Scope("prices@site/s1")!
         // Delete one commit's row (the table `batch` holds commits). Reopening with `memory` makes
         // the server continue the same log, as a resumed virtual machine would. A clone with the
         // same key then signs rival commits for the lost sequence number.
-        let memory = server.memory
+        let memory = server.resumedState
         server.close()
         try mesh.corrupt(
             identity,
             "DELETE FROM batch WHERE first = \(sequence) AND scope = (SELECT id FROM scope WHERE name = 'prices@site/s1')"
         )
-        server = try mesh.store(identity, memory: memory)
+        server = try mesh.store(identity, resumedState: memory)
         let clone = PeerWriter(identity, generation: memory.generation.value)
         // The hashes decide the fork, so try several rivals.
         for attempt in 0..<4 {

@@ -37,11 +37,11 @@ import Testing
     }
 
     private func open(_ migrations: [SchemaMigration]) throws -> Store {
-        let trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        let trust = TrustDirectory(root: identity.root, ownCertificate: identity.certificate)
         return try Store(
             records: SQLiteRecords(
                 path: path, trust: trust, history: .released.appending(migrations)),
-            notes: SQLiteNotes(path: path + "-notes"), identity: identity, lock: nil,
+            localState: SQLiteLocalState(path: path + "-notes"), identity: identity, lock: nil,
             wallMilliseconds: { 1_800_000_000_000 })
     }
 
@@ -99,7 +99,7 @@ import Testing
 
     @Test func `schema 12 is read as it is, and upgraded after a crash at any frame`() throws {
         _ = try SQLiteRestore.open(path, SchemaHistory.released.revertToBaseline)
-        let trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        let trust = TrustDirectory(root: identity.root, ownCertificate: identity.certificate)
         do {
             let records = try SQLiteRecords(path: path, trust: trust, isReadOnly: true)
             defer { records.close() }

@@ -15,12 +15,12 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
-        try SQLiteNotes(path: file.path).put(.deposit, [1], value: [2])
+        try SQLiteLocalState(path: file.path).put(.deposit, [1], value: [2])
         var bytes = try Data(contentsOf: file)
         // Byte 18 of SQLite's header is the file format's write version.
         bytes[18] ^= 8
         try bytes.write(to: file)
-        let notes = try SQLiteNotes(path: file.path)
+        let notes = try SQLiteLocalState(path: file.path)
         try notes.put(.deposit, [3], value: [4])
         #expect(try notes.all(.deposit).map(\.value) == [[2], [4]])
     }
@@ -29,12 +29,12 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
-        try SQLiteNotes(path: file.path).put(.deposit, [1], value: [2])
+        try SQLiteLocalState(path: file.path).put(.deposit, [1], value: [2])
         var bytes = try Data(contentsOf: file)
         // Zero the first 512 bytes of the second page, which holds the table.
         bytes.resetBytes(in: 4096..<4608)
         try bytes.write(to: file)
-        let notes = try SQLiteNotes(path: file.path)
+        let notes = try SQLiteLocalState(path: file.path)
         try notes.put(.deposit, [3], value: [4])
         #expect(try notes.all(.deposit).map(\.value) == [[4]])
         #expect(try Data(contentsOf: URL(fileURLWithPath: file.path + "-damaged")) == bytes)
@@ -44,7 +44,7 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
-        let old = try SQLiteNotes(path: file.path)
+        let old = try SQLiteLocalState(path: file.path)
         try old.put(.address, (0..<200).map { ([$0], [UInt8](repeating: $0, count: 200)) })
         try old.put(.deposit, [1], value: [2])
         old.close()
@@ -53,7 +53,7 @@ import Testing
         bytes.resetBytes(in: page * 4096..<page * 4096 + 512)
         try bytes.write(to: file)
         var events: [StorageEvent] = []
-        let notes = try SQLiteNotes(path: file.path, on: LocalDisk()) { events.append($0) }
+        let notes = try SQLiteLocalState(path: file.path, on: LocalDisk()) { events.append($0) }
         let names = try notes.all(.address).map(\.name)
         // Only the rows of one page are lost, and a page holds about 20 of the 200.
         #expect(names.first == [0] && names.last == [199] && (175..<200).contains(names.count))
@@ -69,7 +69,7 @@ import Testing
         defer { withExtendedLifetime(mesh) {} }
         #expect(throws: (any Error).self) {
             // The path is a directory, which SQLite cannot open.
-            try NotesFile(path: mesh.directory, disk: LocalDisk()).readableRows()
+            try LocalStateFile(path: mesh.directory, disk: LocalDisk()).readableRows()
         }
     }
 
@@ -81,7 +81,7 @@ import Testing
         // A directory occupies the path of the replacement file.
         try FileManager.default.createDirectory(
             atPath: path + "-new/obstacle", withIntermediateDirectories: true)
-        let notes = try SQLiteNotes(path: path)
+        let notes = try SQLiteLocalState(path: path)
         #expect(try notes.all(.deposit).isEmpty && notes.replacementFailure != nil)
         #expect(throws: StoreError.self) { try notes.put(.deposit, [1], value: [2]) }
     }
@@ -89,12 +89,12 @@ import Testing
     @Test func `finish a replacement that a power cut interrupted`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
-        try SQLiteNotes(path: mesh.directory + "/notes-new").put(.deposit, [1], value: [2])
-        #expect(try SQLiteNotes(path: mesh.directory + "/notes").all(.deposit).count == 1)
+        try SQLiteLocalState(path: mesh.directory + "/notes-new").put(.deposit, [1], value: [2])
+        #expect(try SQLiteLocalState(path: mesh.directory + "/notes").all(.deposit).count == 1)
     }
 
     @Test func `list more than 100,000 of a kind`() throws {
-        let notes = try SQLiteNotes(path: ":memory:")
+        let notes = try SQLiteLocalState(path: ":memory:")
         try notes.put(.delivered, (0...100_000).map { (Array("\($0)".utf8), [1]) })
         #expect(try notes.all(.delivered).count == 100_001)
     }
@@ -118,14 +118,14 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
-        try SQLiteNotes(path: file.path).close()
+        try SQLiteLocalState(path: file.path).close()
         let good = try Data(contentsOf: file)
         for offset in 0..<4096 where offset < 100 || good[offset] != 0 {
             var bytes = good
             bytes[offset] ^= 8
             try bytes.write(to: file)
             #expect(throws: Never.self, "byte \(offset)") {
-                try SQLiteNotes(path: file.path).close()
+                try SQLiteLocalState(path: file.path).close()
             }
         }
     }

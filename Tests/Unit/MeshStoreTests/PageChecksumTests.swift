@@ -69,6 +69,6 @@ import Testing
         #expect(try rebuilt.store.text(menu, "j100") == nil)
         #expect(try rebuilt.store.text(menu, "k99") == "value 99")
         // The rebuild may have lost records, so the scope waits to be fetched from peers again.
-        #expect(rebuilt.journal.awaitsRefill(of: menu))
+        #expect(rebuilt.recoveryStatus.awaitsRefill(of: menu))
     }
 }

@@ -32,7 +32,7 @@ import Testing
         _ = try await store.writer.write(WriteRequest(scope: scope, writes: [write]))
     }
 
-    private func revoke(_ server: Store, at store: Store) async throws {
+    private func revokeServer(_ server: Store, at store: Store) async throws {
         let certificate = server.reader.identity.certificate
         let revocation = Revocation(
             of: certificate.node, created: 1_700_000_000_000, reason: "stolen", cutoffs: [],
@@ -74,19 +74,19 @@ import Testing
         for one in [honest, junk] { try await write(one.revocationKey, in: tokens, at: thief) }
         _ = try await store.reconcile(with: thief)
         republish(Republisher(writer: store.writer), store)
-        try await revoke(thief, at: store)
+        try await revokeServer(thief, at: store)
         #expect(try store.text(tokens, honest.revocationKey) == nil)
         store.close()
 
         store = try mesh.store(identity)
         defer { store.close() }
-        store.reader.permanent.recover()
-        #expect(try store.reader.permanent.revokes(honest, in: tokens))
+        store.reader.permanentRecords.loadCopiesAndSaved()
+        #expect(try store.reader.permanentRecords.revokes(honest, in: tokens))
         republish(Republisher(writer: store.writer), store)
         #expect(try store.text(tokens, honest.revocationKey) == "")
         #expect(try store.text(tokens, junk.revocationKey) == nil)
         // Only the real token's revocation is still remembered.
-        #expect(try store.reader.notes.all(.permanent).count == 1)
+        #expect(try store.reader.localState.all(.permanent).count == 1)
     }
 
     @Test func `keep a namespace dropped after the server that dropped it is revoked`()
@@ -101,7 +101,7 @@ import Testing
             "orders", retired, retention: .dropped, created: 1_700_000_000_001)
         _ = try await thief.writer.write(WriteRequest(scope: NamespacePolicy.scope, writes: [drop]))
         for peer in [centre, thief] { _ = try await store.reconcile(with: peer) }
-        try await revoke(thief, at: store)
+        try await revokeServer(thief, at: store)
 
         await #expect(throws: StoreError.self) { try await store.put(orders, "1", "soup") }
         let republisher = Republisher(writer: store.writer)
@@ -128,7 +128,7 @@ import Testing
                 WriteRequest(scope: NamespacePolicy.scope, writes: [policy]))
         }
         _ = try await centre.reconcile(with: thief)
-        try await revoke(thief, at: centre)
+        try await revokeServer(thief, at: centre)
 
         // Revoking the thief removed the 400-day policy, and the remaining 1-day policy would
         // delete records too early. So `ScopePurge.init` returns nil until it is republished.
@@ -150,11 +150,11 @@ import Testing
             try #require(PermanentRecord(name, body: [])),
             try erasure(of: orders, by: thief.reader.identity.nodeKey),
         ]
-        let status = CopyCodec.scope(at: "s1")
+        let copyScope = CopyCodec.scope(at: "s1")
         let writes = try forged.map { try CopyCodec.write(of: RecordCopy($0)) }
-        _ = try await thief.writer.write(WriteRequest(scope: status, writes: writes))
-        let own = "copy/\(centre.reader.identity.certificate.node)/00"
-        try await write(own, forged[0].encoded, in: status, at: thief)
+        _ = try await thief.writer.write(WriteRequest(scope: copyScope, writes: writes))
+        let keyOfCentre = "copy/\(centre.reader.identity.certificate.node)/00"
+        try await write(keyOfCentre, forged[0].encoded, in: copyScope, at: thief)
 
         _ = try await centre.reconcile(with: thief)
 
@@ -188,13 +188,13 @@ import Testing
             #expect(peer.reader.lastPosition == position)
         }
         // Revoking that server removes the copy, but the site remembers it across a restart.
-        for peer in [siteServer, successor] { try await revoke(first, at: peer) }
+        for peer in [siteServer, successor] { try await revokeServer(first, at: peer) }
         #expect(try copies(at: siteServer, site: "s2") == 0)
         siteServer.close()
 
         siteServer = try mesh.store(identity)
         defer { siteServer.close() }
-        siteServer.reader.permanent.recover()
+        siteServer.reader.permanentRecords.loadCopiesAndSaved()
         let republisher = Republisher(writer: siteServer.writer)
         for time: Int64 in [0, 10] { republish(republisher, siteServer, atSecond: time) }
         _ = try await successor.reconcile(with: siteServer)
@@ -209,23 +209,24 @@ import Testing
 
     @Test func `are limited per endorsing server, across all sites`() throws {
         let centre = mesh.identity("c", site: "hq", central: true)
-        func revocation(_ number: Int) throws -> PermanentRecord {
+        func tokenRevocation(_ number: Int) throws -> PermanentRecord {
             let scope = Scope(namespace: AppToken.namespace, audience: .site("s\(number % 7)"))
             let name = KeyName(scope: scope, key: try RecordKey("revoked/\(number)"))
             return try #require(PermanentRecord(name, body: []))
         }
         let copy = RecordCopy(
-            endorsing: try revocation(0), as: centre.certificate, key: centre.nodeKey,
+            endorsing: try tokenRevocation(0), as: centre.certificate, key: centre.nodeKey,
             mesh: mesh.root.meshID)
         // Fill one endorser's quota with entries that are known only from copies. The quota applies
         // neither to an unendorsed entry nor at a central server.
         var set = PermanentSet()
-        for number in 1...PermanentSet.endorsedAtSiteMax {
+        for number in 1...PermanentSet.perEndorserMax {
             let entry = PermanentSet.Entry(
-                record: try revocation(number), arrival: nil, endorsement: copy.endorsement)
+                record: try tokenRevocation(number), originalPosition: nil,
+                endorsement: copy.endorsement)
             _ = set.insert(entry, isSaved: true)
         }
-        var extra = PermanentSet.Entry(record: copy.record, arrival: nil)
+        var extra = PermanentSet.Entry(record: copy.record, originalPosition: nil)
         #expect(set.hasCapacity(for: extra, isCentral: false))
         extra.endorsement = copy.endorsement
         #expect(!set.hasCapacity(for: extra, isCentral: false))
@@ -264,9 +265,11 @@ import Testing
         let centre = try await mesh.centre([:])
         defer { centre.close() }
         let sites = ["e", "d", "c", "b", "a"]
-        let shops = try sites.map { try mesh.store(mesh.identity($0, site: $0)) }
-        defer { for shop in shops { shop.close() } }
-        for shop in shops { try centre.reader.certificates.add(shop.reader.identity.certificate) }
+        let siteServers = try sites.map { try mesh.store(mesh.identity($0, site: $0)) }
+        defer { for server in siteServers { server.close() } }
+        for server in siteServers {
+            try centre.reader.certificates.add(server.reader.identity.certificate)
+        }
         let republisher = Republisher(writer: centre.writer)
         for site in ["hq", "a"] {
             let scope = Scope(namespace: "orders", audience: .site(site))
@@ -278,7 +281,7 @@ import Testing
         // Each of the two erasures has three copies. Revoking d's server makes other sites step in.
         #expect(try sites.map { try copies(at: centre, site: $0) } == [1, 2, 2, 1, 0])
 
-        try await revoke(shops[1], at: centre)
+        try await revokeServer(siteServers[1], at: centre)
         republish(republisher, centre)
         #expect(try sites.map { try copies(at: centre, site: $0) } == [2, 2, 2, 2, 0])
         let position = centre.reader.lastPosition

@@ -58,9 +58,9 @@ import Testing
     /// at another server.
     @Test func `keep the trace of their request`() throws {
         let receipts = [receipt(try author(1), 5)]
-        let trace = RequestTrace(
-            fingerprint: RequestFingerprint(bits: 7), origin: HybridTime(9),
-            anchors: [Dot(author: try author(2), sequence: 3)])
+        let trace = RequestAttempts(
+            fingerprint: RequestFingerprint(bits: 7), firstStamp: HybridTime(9),
+            startDots: [Dot(author: try author(2), sequence: 3)])
         let decoded = try StoredReceipts.decode(StoredReceipts.encode(receipts, trace: trace))
         #expect(decoded.receipts == receipts && decoded.trace == trace)
     }

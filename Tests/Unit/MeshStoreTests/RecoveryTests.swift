@@ -67,7 +67,7 @@ import Testing
         }
         let (storage, isRebuilt) = try open(bytes)
         defer { storage.store.close() }
-        #expect(isRebuilt && storage.journal.warnings.isEmpty)
+        #expect(isRebuilt && storage.recoveryStatus.warnings.isEmpty)
         #expect(try storage.store.root(of: menu) == peer.root(of: menu))
     }
 
@@ -79,12 +79,13 @@ import Testing
             let storage = try open(bytes).storage
             defer { storage.store.close() }
             let isComplete = try currentCount(in: storage.store) == Self.keys.count
-            #expect(isComplete || storage.journal.awaitsRefill(of: menu), "offset \(page)")
+            #expect(isComplete || storage.recoveryStatus.awaitsRefill(of: menu), "offset \(page)")
             for _ in 0..<2 { _ = try await storage.store.reconcile(with: peer) }
             #expect(try currentCount(in: storage.store) == Self.keys.count, "offset \(page)")
             #expect(try storage.store.root(of: menu) == peer.root(of: menu), "offset \(page)")
             #expect(
-                try storage.journal.finishRefill(of: storage.store.reader) == [], "offset \(page)")
+                try storage.recoveryStatus.finishRefill(of: storage.store.reader) == [],
+                "offset \(page)")
         }
     }
 
@@ -98,7 +99,8 @@ import Testing
             defer { storage.store.close() }
             let current = try currentCount(in: storage.store)
             #expect(isRebuilt && current >= Self.keys.count - 1, "frame \(frame)")
-            #expect(current == Self.keys.count || storage.journal.awaitsRefill, "frame \(frame)")
+            #expect(
+                current == Self.keys.count || storage.recoveryStatus.awaitsRefill, "frame \(frame)")
         }
     }
 
@@ -119,7 +121,7 @@ import Testing
             let (storage, isRebuilt) = try open(crashed.database, log: log)
             defer { storage.store.close() }
             let isComplete = try currentCount(in: storage.store) == Self.keys.count
-            #expect(isRebuilt && (isComplete || storage.journal.awaitsRefill), "\(distance)")
+            #expect(isRebuilt && (isComplete || storage.recoveryStatus.awaitsRefill), "\(distance)")
         }
     }
 
@@ -144,7 +146,8 @@ import Testing
         defer { storage.store.close() }
         #expect(try storage.store.text(menu, "last") == (isCheckpointed ? "order" : nil))
         #expect(
-            try storage.journal.finishRefill(of: storage.store.reader).isEmpty == isCheckpointed)
+            try storage.recoveryStatus.finishRefill(of: storage.store.reader).isEmpty
+                == isCheckpointed)
     }
 
     /// Each argument precedes the byte to corrupt in SQLite's schema table. A row there stores its
@@ -155,7 +158,7 @@ import Testing
         bytes[try #require(bytes.range(of: Data(text.utf8))).upperBound] ^= 3
         let (storage, isRebuilt) = try open(bytes)
         defer { storage.store.close() }
-        #expect(isRebuilt && storage.journal.warnings.isEmpty)
+        #expect(isRebuilt && storage.recoveryStatus.warnings.isEmpty)
         #expect(try storage.store.root(of: menu) == peer.root(of: menu))
     }
 
@@ -215,7 +218,8 @@ import Testing
             for key in Self.keys {
                 let values = try storage.store.values(menu, "k\(key)")
                 #expect(
-                    values == ["new"] || values.isEmpty && storage.journal.awaitsRefill(of: menu))
+                    values == ["new"]
+                        || values.isEmpty && storage.recoveryStatus.awaitsRefill(of: menu))
             }
         }
     }

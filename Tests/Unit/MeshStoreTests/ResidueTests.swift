@@ -115,7 +115,7 @@ import Testing
         let swept = try Data(contentsOf: URL(filePath: path))
         for number in 1...swept.count / 4096 {
             let page = Array(swept[(number - 1) * 4096..<number * 4096])
-            #expect(!PageGap.hasInterimChecksum(page, number: number))
+            #expect(!PageGap.isBeingCleared(page, number: number))
         }
     }
 

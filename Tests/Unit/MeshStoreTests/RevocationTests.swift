@@ -346,7 +346,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         try await thief.put(prices, "k0", "last")
         #expect(try await server.reconcile(with: thief) != nil)
         server.writer.waitUntilIdle()
-        #expect(server.reader.statistics.counts.undoDropped > 0)
+        #expect(server.reader.statistics.counts.supersededTrimmed > 0)
         try await revoke(document, at: server)
         #expect(try server.text(prices, "soup") == "4")
         #expect(try server.reader.liveCount(in: prices) == 1)

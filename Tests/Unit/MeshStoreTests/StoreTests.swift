@@ -116,7 +116,7 @@ private let policies: [String: NamespacePolicy] = [
         try await store.put(menu, "a", "1")
         let writes = [
             Write(.put, try RecordKey("b"), body: [1]),
-            Write(.put, try RecordKey("a"), body: [2], condition: .holdsNone),
+            Write(.put, try RecordKey("a"), body: [2], condition: .hasNoValue),
         ]
         await #expect(throws: StoreError.self) {
             try await store.writer.write(WriteRequest(scope: menu, writes: writes))
@@ -134,13 +134,13 @@ private let policies: [String: NamespacePolicy] = [
                 WriteRequest(
                     scope: menu,
                     writes: [
-                        Write(.put, key, body: [1], condition: .holdsNone),
+                        Write(.put, key, body: [1], condition: .hasNoValue),
                         Write(.put, key, body: [2], condition: second),
                     ]))
         }
-        await #expect(throws: StoreError.self) { try await batch(.holdsNone) }
+        await #expect(throws: StoreError.self) { try await batch(.hasNoValue) }
         #expect(try store.reader.get(key, in: menu)?.value == nil)
-        try await batch(.holdsValue)
+        try await batch(.hasValue)
         #expect(try store.reader.get(key, in: menu)?.value?.record.body == [2])
     }
 

@@ -59,7 +59,7 @@ private let prices = Scope("prices@site/s1")!
             store.writer.waitUntilIdle()
             for name in ["a", "b"] { #expect(try store.values(prices, name) == []) }
         }
-        #expect(store.reader.statistics.counts.undoDropped > 0)
+        #expect(store.reader.statistics.counts.supersededTrimmed > 0)
     }
 
     @Test func `drops only as many large values as the small ones displace`()
@@ -84,7 +84,7 @@ private let prices = Scope("prices@site/s1")!
             _ = try await store.writer.write(WriteRequest(scope: prices, writes: small))
         }
         store.writer.waitUntilIdle()
-        let dropped = store.reader.statistics.counts.undoDropped
+        let dropped = store.reader.statistics.counts.supersededTrimmed
         // The 8,000 superseded small values take about 1.6 MB, and a large one takes 60 KB.
         #expect((1...40).contains(dropped), "\(dropped) were dropped")
     }
@@ -123,7 +123,7 @@ private let prices = Scope("prices@site/s1")!
         }
         store.writer.waitUntilIdle()
         // Only about a third of the junk versions fit, so the rest must have been dropped.
-        #expect(store.reader.statistics.counts.undoDropped > 800)
+        #expect(store.reader.statistics.counts.supersededTrimmed > 800)
         for thief in thieves {
             let revocation = Revocation(
                 of: thief.writer.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,

@@ -60,11 +60,13 @@ import Testing
 
     @Test func `grant one group to one site, and never the centre's privileges`() {
         let state = FleetState([north(true, at: 1)])
-        let shop = state.current(mesh.identity("a").certificate)
+        let shop = state.withCurrentGroups(mesh.identity("a").certificate)
         // The verbs are read, write and govern. Governing means writing what only the centre may.
         #expect(Verb.allCases.map { shop.allows($0, offers) } == [true, true, false])
         #expect(!shop.allows(.read, Scope(namespace: "offers", audience: .group("south"))))
-        #expect(!state.current(mesh.identity("b", site: "s10").certificate).allows(.read, offers))
+        #expect(
+            !state.withCurrentGroups(mesh.identity("b", site: "s10").certificate).allows(
+                .read, offers))
     }
 
     @Test func `remove a server from a group, but still accept its earlier writes`() {
@@ -74,15 +76,15 @@ import Testing
         // `current` gives a server's present groups. `withPastGroups` gives all it ever had, and
         // decides whether its records are accepted.
         var state = FleetState([north(false, at: 2)])
-        #expect(!state.current(member).allows(.read, offers))
-        #expect(state.cumulative(member).allows(.write, offers))
-        #expect(!state.cumulative(plain).allows(.write, offers))
+        #expect(!state.withCurrentGroups(member).allows(.read, offers))
+        #expect(state.withPastGroups(member).allows(.write, offers))
+        #expect(!state.withPastGroups(plain).allows(.write, offers))
         // An older addition arrives late. It loses to the removal, but validates past writes.
         state.insert(north(true, at: 1))
-        #expect(!state.current(plain).allows(.read, offers))
-        #expect(state.cumulative(plain).allows(.write, offers))
+        #expect(!state.withCurrentGroups(plain).allows(.read, offers))
+        #expect(state.withPastGroups(plain).allows(.write, offers))
         let centre = mesh.identity("c", central: true).certificate
-        #expect(state.current(centre).allows(.govern, offers))
+        #expect(state.withCurrentGroups(centre).allows(.govern, offers))
     }
 
     @Test func `need a current enrol key or an allowlist entry`() throws {
@@ -137,7 +139,7 @@ import Testing
         let rewritten = try store.reader.get(RecordKey("\(removal.id)"), in: FleetChange.scope)
         #expect(rewritten?.versions.map(\.dot.author.node) == [identity.certificate.node])
         store.close()
-        let state = try mesh.store(identity).reader.fleet.state
+        let state = try mesh.store(identity).reader.fleetConfig.state
         #expect(state.changes.count == 2 && state.groups(of: "s1") == ["north": false])
     }
 }

@@ -75,11 +75,11 @@ enum AckVectors {
             mesh: mesh)
         let bytes = ack.encoded
         try write("holding", "ok", "ok", bytes, "Acknowledges a log through record 9.")
-        var changed = bytes
+        var tampered = bytes
         // This byte is in the commit's hash, which precedes the 64-byte signature.
-        changed[changed.count - 70] ^= 1
+        tampered[tampered.count - 70] ^= 1
         try write(
-            "holding", "changed", "refused \(Refusal.badSignature)", changed,
+            "holding", "changed", "refused \(Refusal.badSignature)", tampered,
             "An ack whose commit hash was altered after signing.")
         try write(
             "holding", "truncated", "refused \(WireError.truncated(wanted: 64, left: 63))",

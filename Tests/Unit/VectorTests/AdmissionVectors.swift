@@ -82,20 +82,20 @@ struct AdmissionVectors {
 
     private let mesh: TestMesh
     /// An edge server named "till" at site s1, which writes most of the messages.
-    private var till: PeerWriter
+    private var edge: PeerWriter
     private let centre: PeerWriter
     private let prices = Scope("prices@site/s1")!
 
     init() throws {
         mesh = try TestMesh()
-        till = PeerWriter(mesh.identity("till"))
-        till.policies = Self.policies
+        edge = PeerWriter(mesh.identity("till"))
+        edge.policies = Self.policies
         centre = PeerWriter(mesh.identity("centre", site: "hq", central: true))
     }
 
     func write() throws {
         let stolen = PeerWriter(mesh.identity("stolen"))
-        for certificate in [till, centre, stolen].map(\.identity.certificate) {
+        for certificate in [edge, centre, stolen].map(\.identity.certificate) {
             try writeGiven("certificate", certificate.ticket.node, certificate.encoded)
         }
         for (name, policy) in Self.policies {
@@ -136,40 +136,40 @@ struct AdmissionVectors {
 
     private func writeCommits() throws {
         let (records, unknownPeer) = ([try record()], PeerWriter(mesh.identity("stranger")))
-        try add("ok", "ok", till.message(prices, records))
+        try add("ok", "ok", edge.message(prices, records))
         try add("author-unknown", "refused author_unknown", unknownPeer.message(prices, records))
-        try add("gap", "gap", till.message(prices, records, first: 2))
+        try add("gap", "gap", edge.message(prices, records, first: 2))
         // Single commits that do not extend the log (a "fill") cannot lie past its end.
-        try add("fill-past-end", "gap", till.fill([till.commit(prices, records, first: 2)]))
-        var other = till
+        try add("fill-past-end", "gap", edge.fill([edge.commit(prices, records, first: 2)]))
+        var other = edge
         other.policies["prices"] = .orders
         try add("policy-unknown", "waits policy", other.message(prices, records))
         try add("audience", "refused wrong_audience", centre.message(Scope("prices@all")!, records))
-        try add("writers", "refused not_granted", till.message(Scope("menu@all")!, records))
+        try add("writers", "refused not_granted", edge.message(Scope("menu@all")!, records))
         try add(
-            "other-site", "refused not_granted", till.message(Scope("prices@site/s2")!, records))
+            "other-site", "refused not_granted", edge.message(Scope("prices@site/s2")!, records))
         try add(
-            "signature", "refused bad_signature", till.message(prices, records, key: mesh.enrol))
+            "signature", "refused bad_signature", edge.message(prices, records, key: mesh.enrol))
         // Swap the record under a valid signature, so that it no longer matches the signed hash.
-        let good = till.commit(prices, records)
+        let good = edge.commit(prices, records)
         let forged = Commit(
             header: good.header, signature: good.signature, proof: good.proof,
             records: [try record(key: "soup").encoded])
-        try add("proof", "refused bad_signature", till.run([forged]))
-        let unknown = [Inheritance(generation: WriterGeneration(9), through: 1)]
-        try add("inherits-unknown", "waits place", till.message(prices, records, inherits: unknown))
+        try add("proof", "refused bad_signature", edge.run([forged]))
+        let unknown = [LineageEntry(generation: WriterGeneration(9), through: 1)]
+        try add("inherits-unknown", "waits place", edge.message(prices, records, inherits: unknown))
     }
 
     private func writeRecords() throws {
         for (name, expect, record) in try [
             ("newer", "refused newer", record(extensions: Extensions([.init(tag: 99, bytes: [])]))),
-            ("context-own", "refused bad_context", record(seen: [till.dot(1)])),
+            ("context-own", "refused bad_context", record(seen: [edge.dot(1)])),
             ("context-unknown", "waits place", record(seen: [centre.dot(1)])),
-            ("stamp-1970", "ok", till.record("tea", stamp: 0)),
+            ("stamp-1970", "ok", edge.record("tea", stamp: 0)),
             // A timestamp has the milliseconds since 1970 above its low 16 bits.
-            ("stamp-2100", "ok", till.record("tea", stamp: 4_102_444_800_000 << 16)),
+            ("stamp-2100", "ok", edge.record("tea", stamp: 4_102_444_800_000 << 16)),
         ] {
-            try add(name, expect, till.message(prices, [record]))
+            try add(name, expect, edge.message(prices, [record]))
         }
     }
 
@@ -182,7 +182,7 @@ struct AdmissionVectors {
             (entry.count, entry.total) = (1, 5)
             return CounterCell([entry]).encoded
         }
-        let (own, seen) = (cell(till.author.generation), [centre.dot(1)])
+        let (validCell, seen) = (cell(edge.author.generation), [centre.dot(1)])
         let deep = String(repeating: "[", count: 200) + String(repeating: "]", count: 200)
         let cases: [(String, String, Record)] = try [
             ("register-part", "prices", record(part: [97])),
@@ -190,10 +190,10 @@ struct AdmissionVectors {
             ("log-part", "orders", record(part: [97])),
             ("log-delete", "orders", record(.delete)),
             ("log-context", "orders", record(seen: seen)),
-            ("counter-ok", "stock", record(body: own)),
+            ("counter-ok", "stock", record(body: validCell)),
             ("counter-delete", "stock", record(.delete)),
-            ("counter-part", "stock", record(part: [97], body: own)),
-            ("counter-context", "stock", record(seen: seen, body: own)),
+            ("counter-part", "stock", record(part: [97], body: validCell)),
+            ("counter-context", "stock", record(seen: seen, body: validCell)),
             ("counter-life", "stock", record(body: cell(WriterGeneration(9)))),
             ("fields-ok", "cards", record(part: [97], body: "1".utf8)),
             ("fields-body", "cards", record(body: "1".utf8)),
@@ -202,7 +202,7 @@ struct AdmissionVectors {
             ("fields-deep", "cards", record(part: [97], body: deep.utf8)),
         ]
         for (name, namespace, record) in cases {
-            let message = till.message(Scope(namespace: namespace, audience: .site("s1")), [record])
+            let message = edge.message(Scope(namespace: namespace, audience: .site("s1")), [record])
             try add(name, name.hasSuffix("-ok") ? "ok" : "refused wrong_merge", message)
         }
     }
@@ -221,16 +221,18 @@ struct AdmissionVectors {
                 centre.message(NamespacePolicy.scope, records))
         }
         // Each of these system scopes accepts only its own kind of document, not a plain record.
-        let lists = Inventory.scope(of: prices)
+        let inventoryScope = Inventory.scope(of: prices)
         for (name, scope) in [
-            "release": Scope("_content@all")!, "revocation": Revocation.scope, "inventory": lists,
+            "release": Scope("_content@all")!, "revocation": Revocation.scope,
+            "inventory": inventoryScope,
             "purge_list": PurgeList.scope(for: prices), "erasure": Erasure.scope(for: prices),
         ] {
             try add(name, "refused bad_\(name)", centre.message(scope, [record()]))
         }
         // An inventory lists a revoked server's valid commits. No known revocation refers to this
         // one, so the store waits for one that does.
-        let list = try record(key: "\(Inventory.key(of: Inventory.name(of: [1])))", body: [1])
-        try add("inventory-unnamed", "waits revocation", centre.message(lists, [list]))
+        let inventory = try record(key: "\(Inventory.key(of: Inventory.name(of: [1])))", body: [1])
+        try add(
+            "inventory-unnamed", "waits revocation", centre.message(inventoryScope, [inventory]))
     }
 }

@@ -17,8 +17,8 @@ enum FeedVectors {
     static func reencodeProgress(_ bytes: [UInt8]) throws -> [UInt8] {
         let parts: [String] = String(decoding: bytes, as: UTF8.self).components(separatedBy: "=")
         try #require(parts.count == 2)
-        if parts[0] == ScopeMarker.name, let marker = ScopeMarker(parts[1]) {
-            return Array("\(ScopeMarker.name)=\(marker.text)".utf8)
+        if parts[0] == ScopeStatus.name, let marker = ScopeStatus(parts[1]) {
+            return Array("\(ScopeStatus.name)=\(marker.text)".utf8)
         }
         if parts[0] == ErasureProgress.name, let text = ErasureProgress(parts[1])?.text {
             return Array("\(ErasureProgress.name)=\(text)".utf8)
@@ -110,10 +110,10 @@ enum FeedVectors {
     @Test func `carry a reassertion in extension 131`() throws {
         let extensions: Extensions = try record("reassertion").extensions
         let original = Reassertion.Write(
-            dot: Dot(author: author, sequence: 5), origin: HybridTime(time << 16))
+            dot: Dot(author: author, sequence: 5), firstStamp: HybridTime(time << 16))
         let overruled = Reassertion.Write(
-            dot: Dot(author: other, sequence: 6), origin: HybridTime(time << 16 | 1))
-        let reassertion = Reassertion(of: original, depth: 1, overruling: [overruled])
+            dot: Dot(author: other, sequence: 6), firstStamp: HybridTime(time << 16 | 1))
+        let reassertion = Reassertion(of: original, depth: 1, superseding: [overruled])
         #expect(Reassertion(extensions) == reassertion)
         #expect(extensions.fields == [reassertion.field])
     }
@@ -125,8 +125,8 @@ enum FeedVectors {
         let cell: CounterCell = try #require(CounterCell(record))
         var entry = CounterCell.Entry(generation: other.generation)
         entry.count = 300
-        let witness = Cancellation.Witness(entry, of: other.node)
-        #expect(cell.cancellations == [Cancellation(witness: witness, amount: -2)])
+        let witness = Cancellation.KeptCopy(entry, of: other.node)
+        #expect(cell.cancellations == [Cancellation(keptCopy: witness, amount: -2)])
         #expect(cell.record(record.key, stamp: record.stamp) == record)
     }
 
@@ -208,7 +208,7 @@ enum FeedVectors {
             WriterGeneration(7): [1...3, 10...12],
             WriterGeneration(263): [200...200, 202...16_384],
         ]
-        #expect(list.knownCount == 300)
+        #expect(list.frontierSum == 300)
         #expect(list.logs.mapValues(\.ranges) == ranges)
     }
 
@@ -216,17 +216,17 @@ enum FeedVectors {
     /// identifies its key filter, and 40 is a revision counter used in event IDs. The flags say
     /// that it has received merged values of keys, and everything up to its cursor.
     @Test func `restore a consumer's progress`() throws {
-        var progress = ScopeProgress(filter: 0)
+        var progress = ScopeProgress(filterHash: 0)
         for name in ["feed-progress-log-ok", "feed-progress-scope-ok"] {
             let entry: [String] = try text(name).components(separatedBy: "=")
             let isRestored: Bool = progress.restore(entry[0], entry[1])
             #expect(isRestored, "\(name)")
         }
-        progress.resume(with: .valid, filter: 1000)
+        progress.resume(with: .valid, filterHash: 1000)
         #expect(progress.frontier(of: author) == 300)
-        #expect(progress.highest(of: author) == 305)
-        #expect(progress.generation == 40)
-        #expect(progress.hasStates && progress.isAttached && !progress.isResetting)
+        #expect(progress.highestDelivered(of: author) == 305)
+        #expect(progress.eventIDSalt == 40)
+        #expect(progress.hasStates && progress.isCurrentAtCursor && !progress.isResetting)
     }
 
     @Test func `name the server, epoch and position of a paged feed's cursor`() throws {
@@ -245,10 +245,10 @@ enum FeedVectors {
             return EventID.entry(entry, in: orders)
         }
         let others: [String] = [
-            EventID.state(of: key, in: orders, etag: "abc", generation: 40),
+            EventID.state(of: key, in: orders, etag: "abc", salt: 40),
             EventID.retraction(after: dot, in: orders),
-            EventID.reset(of: orders, generation: 40, isComplete: false),
-            EventID.reset(of: orders, generation: 40, isComplete: true),
+            EventID.reset(of: orders, salt: 40, isComplete: false),
+            EventID.reset(of: orders, salt: 40, isComplete: true),
             EventID.removal(of: key, in: orders, at: position),
         ]
         let file: URL = Vector.folder.appendingPathComponent("event-ids")

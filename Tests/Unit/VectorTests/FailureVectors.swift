@@ -101,11 +101,11 @@ enum FailureVectors {
     private static func writeCursors() throws {
         // A cursor is the feed's epoch in hexadecimal and a position. That form (`own`) suits only
         // the server that issued it. With a checkpoint, a client can resume at another server.
-        let own = "0102030405060708-1740800000000000"
-        let carried = FeedCursor(
+        let plain = "0102030405060708-1740800000000000"
+        let withCheckpoint = FeedCursor(
             epoch: Array(1...8),
             .init(position: .beginning, checkpoint: try validBytes("checkpoint")))
-        for (name, text) in ["own": own, "checkpoint": carried.text] {
+        for (name, text) in ["own": plain, "checkpoint": withCheckpoint.text] {
             try `The vectors`().writeValid("cursor", named: name, Array(text.utf8), text)
         }
         for (fault, text) in [

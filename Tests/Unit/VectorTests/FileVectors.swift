@@ -29,7 +29,7 @@ import Testing
         #expect(parts.map(\.description) == Array(lines[1...]))
         #expect(FileHead(contentType: FileHead.contentType, body: head.encoded) == head)
         #expect(parts.map { FileCopy(marker: $0) } == [copy, nil, nil])
-        #expect(parts.allSatisfy { FilePart.owner(of: $0) == key })
+        #expect(parts.allSatisfy { FilePart.fileKey(of: $0) == key })
     }
 
     /// Each argument is a text in the valid head, and its replacement. The cases are a negative

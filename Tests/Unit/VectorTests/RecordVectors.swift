@@ -113,7 +113,7 @@ enum RecordVectors {
 
     private static func header(
         _ old: CommitHeader, first: UInt64? = nil, count: Int? = nil, previous: Digest? = nil,
-        inherits: [Inheritance] = []
+        inherits: [LineageEntry] = []
     ) -> [UInt8] {
         CommitHeader(
             scope: old.scope, author: old.author, first: first ?? old.first,
@@ -126,8 +126,8 @@ enum RecordVectors {
     /// a log's first commit may have `inherits`: the list of the ancestor generations that it
     /// continues, each with its last sequence number.
     private static func writeHeaders(_ old: CommitHeader) throws {
-        let one = Inheritance(generation: WriterGeneration(1), through: 80)
-        let two = Inheritance(generation: WriterGeneration(2), through: 5)
+        let one = LineageEntry(generation: WriterGeneration(1), through: 80)
+        let two = LineageEntry(generation: WriterGeneration(2), through: 5)
         try `The vectors`().writeValid(
             "commit-header", named: "first",
             header(old, first: 1, previous: .zero, inherits: [one, two]),
@@ -158,21 +158,21 @@ enum RecordVectors {
             name, "inherits-itself",
             header(
                 old, first: 1, previous: .zero,
-                inherits: [Inheritance(generation: old.author.generation, through: 1)]),
+                inherits: [LineageEntry(generation: old.author.generation, through: 1)]),
             "A writer generation listed as its own ancestor.")
         try writeRefused(
             name, "inherits-nothing",
             header(
                 old, first: 1, previous: .zero,
-                inherits: [Inheritance(generation: WriterGeneration(1), through: 0)]),
+                inherits: [LineageEntry(generation: WriterGeneration(1), through: 0)]),
             "An ancestor generation that ends at sequence number 0.")
     }
 
     /// A summary commit (`seal` in file names) has no records, and only preserves a list of
     /// ancestor generations (`lineage`). It has a generation number of its own, which is not a
     /// valid ancestor.
-    private static func writeSummaries(_ old: CommitHeader, _ lineage: [Inheritance]) throws {
-        func summary(_ lineage: [Inheritance]) -> CommitHeader {
+    private static func writeSummaries(_ old: CommitHeader, _ lineage: [LineageEntry]) throws {
+        func summary(_ lineage: [LineageEntry]) -> CommitHeader {
             CommitHeader(
                 summarising: lineage, of: old.author.node, in: old.scope, policy: old.policy)
         }
@@ -184,11 +184,11 @@ enum RecordVectors {
             "A summary commit with a record count of 2.")
         try writeRefused(
             name, "inherits-seal",
-            summary([Inheritance(generation: good.author.generation, through: 1)]).encoded,
+            summary([LineageEntry(generation: good.author.generation, through: 1)]).encoded,
             "A summary's generation listed as an ancestor.")
         try writeRefused(
             name, "inherits-65",
-            summary((1...65).map { Inheritance(generation: WriterGeneration($0), through: 1) })
+            summary((1...65).map { LineageEntry(generation: WriterGeneration($0), through: 1) })
                 .encoded,
             "65 ancestor generations; the limit is 64.")
     }

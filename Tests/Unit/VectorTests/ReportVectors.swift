@@ -22,7 +22,7 @@ enum ReportVectors {
         }
         func report(_ change: (inout ServerReport.Content) -> Void) -> [UInt8] {
             var content = ServerReport.Content()
-            content.program = "0.1.0"
+            content.softwareVersion = "0.1.0"
             content.disk = .init(free: 1 << 30, total: 1 << 36)
             // 200 stands for a code that only a later version knows.
             content.healthCodes = [.diskLow, .init(rawValue: 200)]

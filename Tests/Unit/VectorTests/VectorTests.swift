@@ -81,7 +81,7 @@ extension Vector {
         case "policy-document": return try PolicyDocument(decoding: bytes, root: mesh.root).encoded
         case "erasure": return try Erasure(decoding: bytes, root: mesh.root).encoded
         case "erasure-receipt": return try ErasureReceipt(decoding: bytes).encoded
-        case "turn": return try SyncTurn(decoding: bytes).encoded
+        case "turn": return try SyncMessage(decoding: bytes).encoded
         case "probe": return try ProbeMessage(decoding: bytes).encoded
         case "counter": return try CounterCell(decoding: bytes).encoded
         case "checkpoint": return try CheckpointVectors.reencode(bytes)
@@ -92,7 +92,7 @@ extension Vector {
         case "fence": return try RequestFence(decoding: bytes).encoded
         case "want": return try AckRequest(decoding: bytes).encoded
         case "routed-rights": return try RoutedRightsMessage(decoding: bytes).encoded
-        case "custody": return try ShareCustody(decoding: bytes, by: .zero).encoded
+        case "custody": return try RightsCustody(decoding: bytes, by: .zero).encoded
         case "rights": return try RightsMessage(decoding: bytes).encoded
         case "holding": return try AckVectors.reencode(bytes, in: mesh.root.meshID)
         case "report": return try ReportVectors.reencode(bytes, in: mesh.root.meshID)
@@ -125,7 +125,7 @@ extension Vector {
             let copy = try RecordCopy(decoding: bytes)
             _ = try copy.verify(under: mesh.root)
             return copy.encoded
-        case "purge-claim": return try PurgeClaim(decoding: bytes).encoded
+        case "purge-claim": return try RelistRequest(decoding: bytes).encoded
         default: throw WireError.invalid("format")
         }
     }
@@ -300,7 +300,7 @@ extension Vector {
             .subtrees(scope: 0, author: 7, level: 2, [node]),
             .leaves(scope: 0, author: 7, [leaf]), .requests(scope: 0, author: 7, [leaf]),
         ]
-        let turn = SyncTurn(parts)
+        let turn = SyncMessage(parts)
         try writeValid("turn", turn.encoded, "An anti-entropy message with every part type.")
         try LinkVectors.write()
         let presence = Presence(

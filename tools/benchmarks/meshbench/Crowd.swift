@@ -215,7 +215,7 @@ final class Crowd: Sendable {
                     let outcome = (try? result.get().first) ?? .unavailable
                     continuation.yield(.input(index, .ingested(link, ticket, outcome)))
                 }
-            case .store(.compare(let link, var session, let message)):
+            case .store(.computeSync(let link, var session, let message)):
                 let outcome = try? store.reader.readDigests {
                     let index = OrderIndex(base: $0, orders: member.orders)
                     if let message { return try session.receive(message, index) }
@@ -223,8 +223,8 @@ final class Crowd: Sendable {
                     first.reply = try session.begin(index)
                     return first
                 }
-                let result = outcome.map(SyncTurnResult.outcome) ?? .failed
-                continuation.yield(.input(index, .compared(link, session, result)))
+                let result = outcome.map(SyncStepResult.outcome) ?? .failed
+                continuation.yield(.input(index, .syncComputed(link, session, result)))
             default:
                 if case .store(let request) = effect,
                     let response = StoreRequestHandler(writer: store.writer).respond(to: request)

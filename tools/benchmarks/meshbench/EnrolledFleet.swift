@@ -51,7 +51,7 @@ struct EnrolledFleet {
     /// - Returns: the lines for the key directory's list of tickets.
     private func addServers(to sites: [String]) throws -> [String] {
         var content: ServerReport.Content = ServerReport.Content()
-        content.program = meshVersion
+        content.softwareVersion = meshVersion
         var reports: [(NodeID, [UInt8], Duration)] = []
         var lines: [String] = []
         for site in sites {

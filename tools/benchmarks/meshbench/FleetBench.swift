@@ -24,7 +24,7 @@ enum FleetBench {
                 "till-\(number)", site: "s\(number / perSite)", central: false)
             try store.reader.certificates.add(server.certificate)
             var content = ServerReport.Content()
-            content.program = "0.1.0"
+            content.softwareVersion = "0.1.0"
             content.disk = .init(free: 1 << 36, total: 1 << 38)
             content.recordCounts = [
                 Scope(namespace: "orders", audience: .site("s\(number / perSite)")): 7

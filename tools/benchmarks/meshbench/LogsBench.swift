@@ -80,10 +80,10 @@ enum LogsBench {
         var message = try stores.0.reader.readDigests { try initiator.begin($0) }
         while true {
             let response = try stores.1.reader.readDigests {
-                try responder.receive(try SyncTurn(decoding: message.encoded), $0)
+                try responder.receive(try SyncMessage(decoding: message.encoded), $0)
             }
             let outcome = try stores.0.reader.readDigests {
-                try initiator.receive(try SyncTurn(decoding: response.reply.encoded), $0)
+                try initiator.receive(try SyncMessage(decoding: response.reply.encoded), $0)
             }
             if outcome.isInSync || outcome.reply.parts.isEmpty {
                 guard outcome.isInSync == isInSync else { fatalError("unexpected sync result") }

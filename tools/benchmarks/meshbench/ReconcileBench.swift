@@ -180,13 +180,13 @@ enum ReconcileBench {
             bytes += request.count
             trips += 1
             let response = try second.reader.readDigests {
-                try responder.receive(try SyncTurn(decoding: request), $0)
+                try responder.receive(try SyncMessage(decoding: request), $0)
             }
             found += differenceCount(response.streams)
             let reply = response.reply.encoded
             bytes += reply.count
             let outcome = try first.reader.readDigests {
-                try initiator.receive(try SyncTurn(decoding: reply), $0)
+                try initiator.receive(try SyncMessage(decoding: reply), $0)
             }
             found += differenceCount(outcome.streams)
             if outcome.isInSync || outcome.reply.parts.isEmpty { break }

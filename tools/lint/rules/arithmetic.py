@@ -9,7 +9,7 @@ The rule reads names, not types. It does not follow a number into a variable of 
 """
 import re
 
-DERIVED = {"behind", "frontier", "lacked", "provenTo", "sequence", "through"}
+DERIVED = {"behind", "frontier", "lacked", "signedThrough", "sequence", "through"}
 # Everywhere else these name sizes and indexes of our own.
 COMMON = {"byteCount", "count", "index", "position", "recordCount", "written"}
 READ = r"(?:try\?? )?\w+\.(?:u64|varint|signed|sequence)\(\)"

@@ -59,7 +59,7 @@ package struct PostgresSourceSettings: Sendable {
         guard !mapping.addressFields.isEmpty else {
             throw section.failure("key", "must contain a column, as {json.COLUMN}")
         }
-        if !columns.isEmpty, let missing = mapping.identityFields.subtracting(columns).min() {
+        if !columns.isEmpty, let missing = mapping.routingFields.subtracting(columns).min() {
             throw section.failure("columns", "must include '\(missing)', which the mapping uses")
         }
     }
@@ -102,5 +102,5 @@ extension SourceSettings {
 
 extension Mapping {
     /// The columns that decide whether a row is mirrored, and into which record.
-    var identityFields: Set<String> { addressFields.union(conditionFields) }
+    var routingFields: Set<String> { addressFields.union(conditionFields) }
 }

@@ -9,7 +9,7 @@ package struct RowBatch: Sendable {
     private var indexes: [RecordAddress: Int] = [:]
     private var byteCount = 0
     /// Counts the inserted and updated rows, including those that the filter excluded.
-    package internal(set) var matches: MatchTally = MatchTally()
+    package internal(set) var matches: FilterMatches = FilterMatches()
 
     package init() {}
 

@@ -12,7 +12,7 @@ package struct RowMapper: Sendable {
     private let isFiltered: Bool
     private let rowEncoder: RowEncoder
     /// Encodes only the columns that decide whether a row is mirrored, and into which record.
-    private let identityEncoder: RowEncoder
+    private let routingEncoder: RowEncoder
 
     package init(_ table: SourceTable, settings: PostgresSourceSettings, mapping: Mapping) {
         (self.table, self.mapping, topic) = (table, mapping, settings.topic)
@@ -22,7 +22,7 @@ package struct RowMapper: Sendable {
                 + table.partitions.map(\.version))
         isFiltered = !mapping.conditionFields.isEmpty
         rowEncoder = RowEncoder(columns)
-        identityEncoder = RowEncoder(columns, only: mapping.identityFields)
+        routingEncoder = RowEncoder(columns, only: mapping.routingFields)
     }
 
     /// Returns a row's message, or nil if the filter excludes the row. A row that cannot be mapped
@@ -42,7 +42,8 @@ package struct RowMapper: Sendable {
     /// returns nil if the row is gone. Such a query can see values newer than the WAL position.
     /// `columnsToRequery` names the columns affected, so that `change` cannot set them back.
     package func add(
-        _ change: RowChange, layout: RowLayout, to batch: inout RowBatch, readAhead: Set<String>,
+        _ change: RowChange, layout: RowLayout, to batch: inout RowBatch,
+        columnsToRequery: Set<String>,
         readCurrent: (RowLookup) throws -> [ColumnValue]?
     ) throws {
         let relation = layout.relation
@@ -60,31 +61,33 @@ package struct RowMapper: Sendable {
         if layout.hasOldValues, selected == old { return }
         if let oldAddress { batch.add(Message(topic: topic, row: nil, record: oldAddress)) }
         guard let selected else { return }
-        let partial: Message? = message(for: selected)
-        batch.matches.record(isMatch: partial != nil)
-        guard let partial else { return }
+        let walMessage: Message? = message(for: selected)
+        batch.matches.record(isMatch: walMessage != nil)
+        guard let walMessage else { return }
         let omitted = layout.indexes.filter {
             new[$0] == .unchanged
-                || readAhead.contains(relation.columns[$0]) && !relation.identity.contains($0)
+                || columnsToRequery.contains(relation.columns[$0])
+                    && !relation.identity.contains($0)
         }
-        if omitted.isEmpty { return batch.add(partial) }
+        if omitted.isEmpty { return batch.add(walMessage) }
         let lookup = RowLookup(
             relation: relation.id, columns: omitted.map { relation.columns[$0] },
             identity: relation.identity.map { (relation.columns[$0], new[$0]) })
         guard let values = try readCurrent(lookup) else {
             // The change that removed the row comes later, and will update the record.
-            if let record = partial.record { batch.withdraw(record) }
+            if let record = walMessage.record { batch.withdraw(record) }
             return
         }
         for (index, value) in zip(omitted, values) { new[index] = value }
         batch.add(
-            Message(topic: topic, row: rowEncoder.json(layout.select(new)), record: partial.record))
+            Message(
+                topic: topic, row: rowEncoder.json(layout.select(new)), record: walMessage.record))
     }
 
     package func layout(of relation: Relation) throws(SnapshotNeeded) -> RowLayout {
         let indexes = columns.compactMap { relation.columns.firstIndex(of: $0.name) }
         guard indexes.count == columns.count,
-            mapping.identityFields.isSubset(of: relation.identity.map { relation.columns[$0] })
+            mapping.routingFields.isSubset(of: relation.identity.map { relation.columns[$0] })
         else { throw .definitionChanged }
         return RowLayout(
             relation: relation, indexes: indexes,
@@ -92,7 +95,7 @@ package struct RowMapper: Sendable {
     }
 
     private func address(of row: [ColumnValue]) throws -> RecordAddress? {
-        let json = identityEncoder.json(row)
+        let json = routingEncoder.json(row)
         if isFiltered, try !mapping.admits(row: json) { return nil }
         return RecordAddress(try mapping.deletion(row: json, topic: topic))
     }

@@ -28,9 +28,9 @@ package struct DeliveryQueue: Sendable {
     /// Why the target last asked for a retry, and since when it has confirmed nothing.
     package private(set) var deferral: (reason: String, since: Duration)?
     /// The dead letters from the current streak of refusals. A pause puts them back in the queue.
-    package private(set) var streakLetters: [Delivery] = []
+    package private(set) var streakDeadLetters: [Delivery] = []
     /// Requeued dead letters that the target has confirmed. Remove them after the batch's commit.
-    package private(set) var deliveredLetters: [Delivery] = []
+    package private(set) var deliveredDeadLetters: [Delivery] = []
 
     private var batch = PendingBatch([])
     private var inFlight: [Int] = []
@@ -56,7 +56,7 @@ package struct DeliveryQueue: Sendable {
     /// Replaces the batch. If the last one was not done, the feed must repeat its events.
     package mutating func load(_ deliveries: [Delivery]) {
         if !suspects.isEmpty, pauseReason == nil { endStreak() }
-        (batch, suspects, unstoredLetters, requeuedIDs, deliveredLetters) = (
+        (batch, suspects, unstoredLetters, requeuedIDs, deliveredDeadLetters) = (
             PendingBatch(deliveries), [], [], [], []
         )
     }
@@ -155,17 +155,17 @@ package struct DeliveryQueue: Sendable {
     package mutating func drop(at now: Duration, where isDropped: (Delivery) -> Bool) {
         batch.remove(where: isDropped)
         suspects.removeAll { [batch] in isDropped(batch.deliveries[$0.index]) }
-        streakLetters.removeAll(where: isDropped)
+        streakDeadLetters.removeAll(where: isDropped)
         resolveSuspects(at: now)
         if batch.pending.isEmpty, !isHalted { pauseReason = nil }
     }
 
     /// Call this when dead letters were replayed, discarded or erased.
-    package mutating func forgetLetters() { streakLetters = [] }
+    package mutating func forgetStreakDeadLetters() { streakDeadLetters = [] }
 
     private mutating func confirm(_ delivery: Delivery) {
         if !requeuedIDs.isEmpty, requeuedIDs.remove(delivery.id) != nil {
-            deliveredLetters.append(delivery)
+            deliveredDeadLetters.append(delivery)
         }
         noteConfirmation()
     }
@@ -178,7 +178,7 @@ package struct DeliveryQueue: Sendable {
 
     private mutating func endStreak() {
         streak.reset()
-        (streakLetters, probeLength) = ([], RefusalStreak.limit)
+        (streakDeadLetters, probeLength) = ([], RefusalStreak.limit)
     }
 
     private mutating func refuse(_ index: Int, reason: String) {
@@ -201,7 +201,7 @@ package struct DeliveryQueue: Sendable {
             let isProbing = pauseReason != nil && suspects.count < probeLength
             if !isProbing || batch.pending.isEmpty { pause(reason, at: now) }
         } else if batch.pending.isEmpty {
-            streakLetters += suspects.map { batch.deliveries[$0.index] }.filter {
+            streakDeadLetters += suspects.map { batch.deliveries[$0.index] }.filter {
                 $0.event.type == .change
             }
             deadLetterSuspects()
@@ -215,11 +215,11 @@ package struct DeliveryQueue: Sendable {
     }
 
     private mutating func pause(_ reason: String, at now: Duration) {
-        refusalBudget.size = max(refusalBudget.size, streakLetters.count + suspects.count)
-        requeuedIDs.formUnion(streakLetters.map(\.id))
+        refusalBudget.size = max(refusalBudget.size, streakDeadLetters.count + suspects.count)
+        requeuedIDs.formUnion(streakDeadLetters.map(\.id))
         batch.requeue(suspects.map(\.index))
-        batch = PendingBatch(streakLetters + pending)
-        (suspects, streakLetters) = ([], [])
+        batch = PendingBatch(streakDeadLetters + pending)
+        (suspects, streakDeadLetters) = ([], [])
         probeLength = min(2 * probeLength, Self.probeLengthMax)
         pacer.narrow(to: 1)
         notBefore = max(notBefore, now + streak.nextProbeDelay())

@@ -10,7 +10,7 @@ package struct SinkDestination: Codable, Equatable, Sendable {
     private let servers: [String]
     /// The table, stream or topic. It is nil for a target that only passes events on.
     private let storage: String?
-    private let selection: ConnectorErasures
+    private let selection: ExportSelection
     /// Changes whenever events may go to another place.
     package let fingerprint: String
 
@@ -41,7 +41,7 @@ package struct SinkDestination: Codable, Equatable, Sendable {
             route = [target.url]
         }
         type = sink.type
-        selection = ConnectorErasures(namespaces: sink.filter.namespaces, sites: sink.filter.sites)
+        selection = ExportSelection(namespaces: sink.filter.namespaces, sites: sink.filter.sites)
         fingerprint = Fingerprint.of([sink.type, storage ?? ""] + servers + route)
     }
 
@@ -70,7 +70,7 @@ package struct SinkDestination: Codable, Equatable, Sendable {
 
     /// A status that lists this destination as a stopped sink, so that erasures stay pending for
     /// it. Returns nil if the target stores nothing.
-    package func formerStatus(of sink: ConnectorStatus) -> ConnectorStatus? {
+    package func stoppedSinkStatus(of sink: ConnectorStatus) -> ConnectorStatus? {
         guard let storage else { return nil }
         var status = ConnectorStatus(
             bridge: sink.bridge, connector: formerName(of: sink.connector), direction: .sink,

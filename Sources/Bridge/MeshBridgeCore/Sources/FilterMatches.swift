@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Detects a source's filter that excludes every message, which usually means a typo in it.
-package struct MatchTally: Sendable {
+package struct FilterMatches: Sendable {
     /// A stream causes a warning only after this many exclusions without any match.
     private static let missesMin: Int = 20
 
@@ -12,8 +12,8 @@ package struct MatchTally: Sendable {
     package init() {}
 
     /// A tally for all rows of a table, which is conclusive at any size.
-    package static var wholeTable: MatchTally {
-        var tally: MatchTally = MatchTally()
+    package static var wholeTable: FilterMatches {
+        var tally: FilterMatches = FilterMatches()
         tally.coversTable = true
         return tally
     }
@@ -30,7 +30,7 @@ package struct MatchTally: Sendable {
         }
     }
 
-    package mutating func add(_ other: MatchTally) {
+    package mutating func add(_ other: FilterMatches) {
         // An empty table says nothing about the rows to come.
         coversTable = coversTable && misses > 0
         misses += other.misses

@@ -19,10 +19,10 @@ actor NATSSink: CheckpointingSink {
 
     private let settings: NATSSettings
     private let subject: Route
-    private let owner: String
+    private let sinkName: String
     private let encoder: CloudEventEncoder
     private var stream: NATSStream?
-    private var created: Int64 = 0
+    private var streamCreatedAt: Int64 = 0
     private var checkedAt = ContinuousClock.now
     private var ordering = StreamOrdering()
     private var progress = FeedProgress()
@@ -31,14 +31,14 @@ actor NATSSink: CheckpointingSink {
     /// The ids of the events already published beyond the saved feed position, oldest first.
     private var publishedAhead: [String] = []
     /// Whether the journal already has the current `publishedAhead`, so a checkpoint can omit it.
-    private var isAheadSaved = false
+    private var isIDListSaved = false
     /// The ids that were confirmed since the last commit, and how many of them the journal has.
     private var uncommitted: (ids: [String], saved: Int) = ([], 0)
 
-    init(_ settings: NATSSettings, subject: Route, owner: String, encoder: CloudEventEncoder) {
+    init(_ settings: NATSSettings, subject: Route, sinkName: String, encoder: CloudEventEncoder) {
         self.settings = settings
         self.subject = subject
-        self.owner = owner
+        self.sinkName = sinkName
         self.encoder = encoder
     }
 
@@ -58,7 +58,7 @@ actor NATSSink: CheckpointingSink {
 
     func check() throws {
         let events = try connect()
-        let journal = NATSJournal.stream(beside: events, owner: owner)
+        let journal = NATSJournal.stream(beside: events, owner: sinkName)
         try events.probe("STREAM.INFO", "STREAM.MSG.GET")
         let replicas = try events.state()?.replicas ?? 1
         try NATSAccount.checkCreation(of: [
@@ -71,22 +71,22 @@ actor NATSSink: CheckpointingSink {
     func open() throws {
         let stream = try connect()
         let journal = try NATSJournal(
-            NATSJournal.stream(beside: stream, owner: owner),
+            NATSJournal.stream(beside: stream, owner: sinkName),
             replicas: stream.ensure(spec).replicas)
         // Read the state again, because the previous lock holder may have published until now.
         let state = try stream.requireState()
-        let (progress, covered, known) = try journal.load(for: state)
-        var found: [String] = []
-        let start = max((covered ?? state.last) &+ 1, state.first)
+        let (progress, savedSequence, savedIDs) = try journal.load(for: state)
+        var unsavedIDs: [String] = []
+        let start = max((savedSequence ?? state.last) &+ 1, state.first)
         for position in stride(from: start, through: state.last, by: 1).prefix(Self.aheadMax) {
             let message = try stream.entry(position)?.message
             if message?.contentType == CloudEventEncoder.contentType, let id = message?.id {
-                found.append(StreamOrdering.deliveryID(of: id))
+                unsavedIDs.append(StreamOrdering.deliveryID(of: id))
             }
         }
         (self.stream, self.journal, self.progress) = (stream, journal, progress)
-        (sequence, created, uncommitted) = (state.last, state.created, ([], 0))
-        publishedAhead = (known + found).suffix(Self.aheadMax)
+        (sequence, streamCreatedAt, uncommitted) = (state.last, state.created, ([], 0))
+        publishedAhead = (savedIDs + unsavedIDs).suffix(Self.aheadMax)
         ordering.update(state)
         try save(nil)
     }
@@ -105,12 +105,14 @@ actor NATSSink: CheckpointingSink {
 
     private func requireSameStream() throws {
         let state = try stream.requireOpen().requireState()
-        guard state.created == created, state.last >= sequence else { throw replaced }
+        guard state.created == streamCreatedAt, state.last >= sequence else {
+            throw streamReplacedError
+        }
         ordering.update(state)
         checkedAt = .now
     }
 
-    private var replaced: BridgeError {
+    private var streamReplacedError: BridgeError {
         BridgeError("NATS: the stream \(settings.stream) was replaced or has lost messages")
     }
 
@@ -165,7 +167,7 @@ actor NATSSink: CheckpointingSink {
             unsent.removeAll { stored.contains($0.id) }
             publishedAhead.removeAll(where: stored.contains)
             uncommitted.ids += stored
-            isAheadSaved = isAheadSaved && stored.isEmpty
+            isIDListSaved = isIDListSaved && stored.isEmpty
         }
         let responses = try stream.connection.publish(
             unsent.indices.lazy.map { [subject, encoder, settings, ordering, unsent] position in
@@ -184,7 +186,7 @@ actor NATSSink: CheckpointingSink {
         var previous: StreamResponse?
         for ((index, id), response) in zip(unsent, responses) {
             if case .stored(let position) = response {
-                guard position > sequence else { throw replaced }
+                guard position > sequence else { throw streamReplacedError }
                 sequence = position
             }
             let outcome = try ordering.outcome(of: response, after: previous, id: id)
@@ -201,9 +203,9 @@ actor NATSSink: CheckpointingSink {
 
     private func save(_ update: FeedProgressUpdate?) throws {
         let ids = uncommitted.ids
-        let omitsAhead = try isAheadSaved && ids.isEmpty && !journal.requireOpen().needsSnapshot
-        let base = Checkpoint(sequence: sequence, ahead: omitsAhead ? nil : publishedAhead + ids)
+        let omitsIDList = try isIDListSaved && ids.isEmpty && !journal.requireOpen().needsSnapshot
+        let base = Checkpoint(sequence: sequence, ahead: omitsIDList ? nil : publishedAhead + ids)
         try journal?.append(update, of: progress, base: base)
-        (isAheadSaved, uncommitted.saved) = (ids.isEmpty, ids.count)
+        (isIDListSaved, uncommitted.saved) = (ids.isEmpty, ids.count)
     }
 }

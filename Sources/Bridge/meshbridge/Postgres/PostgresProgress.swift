@@ -9,26 +9,30 @@ import MeshPQ
 /// The metadata is kept in rows of the progress table, keyed by `[sink, scope, name]`, under sink
 /// names that no real sink can have. It needs no further privilege, and version 0.2.0 ignores it.
 struct PostgresProgress {
-    private static let creator = "#created"
+    private static let creationSinkName = "#created"
 
     private let schema: PostgresSchema
-    private let owner: String
+    private let sinkName: String
     /// A query whose result changes when a table, a column or the session is replaced.
-    private let identity: PostgresStatement
+    private let identityQuery: PostgresStatement
     private let expectedIdentity: String
     private var epoch = ""
 
     private var connection: PostgresConnection { schema.connection }
-    private var metadataOwner: String { "#tables/\(owner)" }
+    private var metadataSinkName: String { "#tables/\(sinkName)" }
 
-    init(schema: PostgresSchema, owner: String) throws {
-        (self.schema, self.owner, identity) = (schema, owner, schema.identity)
-        expectedIdentity = try schema.connection.query(identity.sql, identity.parameters)
+    init(schema: PostgresSchema, sinkName: String) throws {
+        (self.schema, self.sinkName, identityQuery) = (schema, sinkName, schema.identity)
+        expectedIdentity = try schema.connection.query(identityQuery.sql, identityQuery.parameters)
             .joined().joined()
     }
 
     func requireSameTables() throws {
-        guard try connection.query(identity.sql, identity.parameters) == [[expectedIdentity]] else {
+        guard
+            try connection.query(identityQuery.sql, identityQuery.parameters) == [
+                [expectedIdentity]
+            ]
+        else {
             throw BridgeError("PostgreSQL: a table or the session has changed")
         }
     }
@@ -41,24 +45,24 @@ struct PostgresProgress {
         for namespace in schema.namespaces {
             let table = schema.table(for: namespace)
             let current = try database + objectID(of: table)
-            let (own, creation) = (
-                [metadataOwner, namespace, "table"], [Self.creator, table, "table"]
+            let (lastSeenKey, creationKey) = (
+                [metadataSinkName, namespace, "table"], [Self.creationSinkName, table, "table"]
             )
-            if createdTables.contains(table) { try setMetadata(creation, to: current) }
-            let known = try metadata(own)
-            if known == current { continue }
+            if createdTables.contains(table) { try setMetadata(creationKey, to: current) }
+            let lastSeen = try metadata(lastSeenKey)
+            if lastSeen == current { continue }
             // The table is new if this sink saw another OID in the same database, or if any sink
             // has recorded creating it. Blank the stored hashes of this sink's settings: that looks
             // like a change of settings, which makes the sink resend everything.
-            if try known?.hasPrefix(database) == true || metadata(creation) == current {
+            if try lastSeen?.hasPrefix(database) == true || metadata(creationKey) == current {
                 try connection.query(
                     """
                     UPDATE \(schema.progressTable) SET value = ''
                     WHERE sink = $1::text AND scope = $2::text AND name IN ($3::text, $4::text)
-                    """, text: owner, SinkProgress.filterScope, SinkProgress.snapshotEntry,
+                    """, text: sinkName, SinkProgress.filterScope, SinkProgress.snapshotEntry,
                     SinkProgress.destinationEntry)
             }
-            try setMetadata(own, to: current)
+            try setMetadata(lastSeenKey, to: current)
         }
     }
 
@@ -69,12 +73,14 @@ struct PostgresProgress {
     func detectTruncation() throws -> DataGap? {
         var emptied: Set<String> = []
         for namespace in schema.namespaces {
-            let (table, key) = (schema.table(for: namespace), [metadataOwner, namespace, "file"])
+            let (table, key) = (
+                schema.table(for: namespace), [metadataSinkName, namespace, "file"]
+            )
             let prefix = try objectID(of: table) + "/"
             let file = try connection.query("SELECT pg_relation_filenode($1::text)", text: table)
-            let (known, current) = (try metadata(key), prefix + file.joined().joined())
-            if known == current { continue }
-            if known?.hasPrefix(prefix) == true, try hasProgressWithoutRows(in: namespace) {
+            let (lastSeen, current) = (try metadata(key), prefix + file.joined().joined())
+            if lastSeen == current { continue }
+            if lastSeen?.hasPrefix(prefix) == true, try hasProgressWithoutRows(in: namespace) {
                 emptied.insert(table)
             }
             try setMetadata(key, to: current)
@@ -90,17 +96,17 @@ struct PostgresProgress {
             SELECT 1 FROM \(schema.progressTable)
             WHERE sink = $1::text AND split_part(scope, '@', 1) = $2::text AND NOT EXISTS (
                 SELECT FROM \(schema.table(for: namespace)) WHERE namespace = $2::text) LIMIT 1
-            """, text: owner, namespace
+            """, text: sinkName, namespace
         ).isEmpty
     }
 
     /// Identifies the typed columns that all rows of a namespace have.
     func filledColumns(of namespace: String) throws -> String {
-        try metadata([metadataOwner, namespace, "columns"]) ?? ""
+        try metadata([metadataSinkName, namespace, "columns"]) ?? ""
     }
 
     func setFilledColumns(of namespace: String, to columns: String) throws {
-        try setMetadata([metadataOwner, namespace, "columns"], to: columns)
+        try setMetadata([metadataSinkName, namespace, "columns"], to: columns)
     }
 
     private func objectID(of table: String) throws -> String {
@@ -130,13 +136,13 @@ struct PostgresProgress {
             """
             INSERT INTO \(schema.sinksTable) AS s (sink, epoch) VALUES ($1::text, 1)
             ON CONFLICT (sink) DO UPDATE SET epoch = s.epoch + 1 RETURNING epoch, cursor
-            """, text: owner
+            """, text: sinkName
         ).first
         epoch = row?.first ?? ""
         var progress = FeedProgress(cursor: row?.last)
         let entries = try connection.query(
             "SELECT scope, name, value FROM \(schema.progressTable) WHERE sink = $1::text",
-            text: owner)
+            text: sinkName)
         for entry in entries { progress.scopes[entry[0], default: [:]][entry[1]] = entry[2] }
         return progress
     }
@@ -148,12 +154,12 @@ struct PostgresProgress {
             sql: """
                 WITH held AS (
                     UPDATE \(schema.sinksTable) SET cursor = coalesce(($6::text[])[1], cursor)
-                    WHERE (\(identity.sql)) = $3::text AND sink = $4::text
+                    WHERE (\(identityQuery.sql)) = $3::text AND sink = $4::text
                     AND epoch = $5::text::bigint RETURNING epoch)
                 SELECT 1 / count(*) FROM held
                 """,
-            parameters: identity.parameters
-                + [expectedIdentity, owner, epoch].map { Array($0.utf8) }
+            parameters: identityQuery.parameters
+                + [expectedIdentity, sinkName, epoch].map { Array($0.utf8) }
                 + [PostgresArray.text([update]) { $0?.cursor }], isPrepared: true)
         do {
             try pipeline.commit(after: update.map { [fence, store($0)] } ?? [fence])
@@ -178,7 +184,7 @@ struct PostgresProgress {
                 ON CONFLICT (sink, scope, name) DO UPDATE SET value = excluded.value
                 """,
             parameters: [
-                Array(owner.utf8), PostgresArray.text(entries) { $0.0 },
+                Array(sinkName.utf8), PostgresArray.text(entries) { $0.0 },
                 PostgresArray.text(entries) { $0.1 }, PostgresArray.text(entries) { $0.2 },
             ], isPrepared: true)
     }

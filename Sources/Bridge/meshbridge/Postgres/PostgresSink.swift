@@ -74,7 +74,7 @@ actor PostgresSink: CheckpointingSink {
             SET LOCAL lock_timeout = '2s'
             """)
         let created = try schema.create()
-        let progress = try PostgresProgress(schema: schema, owner: owner)
+        let progress = try PostgresProgress(schema: schema, sinkName: owner)
         try progress.reconcile(createdTables: created)
         // A TRUNCATE is detected by a change of the table's file (its filenode). Commit the new
         // filenodes only after the loss is reported, so that no crash can hide the loss.

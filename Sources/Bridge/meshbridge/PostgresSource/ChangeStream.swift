@@ -34,7 +34,7 @@ final class ChangeStream {
     }
 
     /// Waits up to a second for a batch. Returns nil while rereading already checkpointed changes.
-    func next(matches: inout MatchTally) throws -> Received? {
+    func next(matches: inout FilterMatches) throws -> Received? {
         let deadline = ContinuousClock.now + .seconds(1)
         var isDrained = false
         while !isDrained, .now < deadline, !(batch.isFull && cursor.mayEndBatch) {
@@ -81,7 +81,7 @@ final class ChangeStream {
         case .change(let change):
             guard let layout = layouts[change.relation], try cursor.admitChange() else { return }
             try mapper.add(
-                change, layout: layout, to: &batch, readAhead: cursor.columnsReadAhead,
+                change, layout: layout, to: &batch, columnsToRequery: cursor.columnsReadAhead,
                 readCurrent: read)
         case .truncate(let relations):
             if relations.contains(where: mapper.table.contains) { throw SnapshotNeeded.truncated }

@@ -40,7 +40,7 @@ actor PostgresSource: RowSource {
     private var checkpoint = ReplicationCheckpoint()
     private var etag: String?
     /// Detects a row filter that excludes every row, which raises the warning `no_match`.
-    private var matches: MatchTally = MatchTally()
+    private var filterMatches: FilterMatches = FilterMatches()
     /// The position after the batch that is being written to the mesh.
     private var unacknowledged: ReplicationCheckpoint.Position?
     /// If the stored checkpoint is one of these, no other bridge took over while the last batch was
@@ -152,13 +152,13 @@ actor PostgresSource: RowSource {
         if let received = try snapshot.next() { return received }
         try await store(snapshot.position)
         Log.info(source.name, "the snapshot is complete")
-        (phase, matches) = (.disconnected, snapshot.matches)
+        (phase, filterMatches) = (.disconnected, snapshot.matches)
         return Received()
     }
 
     private func receive(from stream: ChangeStream) async throws -> Received {
-        let received = try stream.next(matches: &matches)
-        monitor?.setWarning("no_match", matches.warning(for: source.mapping))
+        let received = try stream.next(matches: &filterMatches)
+        monitor?.setWarning("no_match", filterMatches.warning(for: source.mapping))
         if received?.messages.isEmpty == false {
             // Store the batch's end first, so that a restart knows it may be partly written. The
             // position that marks it as applied is stored only by `acknowledge`.

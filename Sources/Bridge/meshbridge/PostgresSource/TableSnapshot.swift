@@ -13,7 +13,7 @@ final class TableSnapshot {
     /// Nil after the last row.
     private var connection: ReplicationConnection?
     private var rowsRead: UInt64 = 0
-    private(set) var matches: MatchTally = .wholeTable
+    private(set) var matches: FilterMatches = .wholeTable
 
     init(_ database: SourceDatabase, inventory: RecordInventory, whileWaiting report: () -> Void)
         throws

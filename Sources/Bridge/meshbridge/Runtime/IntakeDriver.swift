@@ -12,7 +12,7 @@ struct IntakeDriver {
     private static let clockTick = Duration.milliseconds(1)
 
     private var intake: IntakeQueue
-    private var matches: MatchTally = MatchTally()
+    private var matches: FilterMatches = FilterMatches()
     private let mapper: MessageMapper
     private let writer: MessageWriter
     private let letters: DeadLetters<Message>

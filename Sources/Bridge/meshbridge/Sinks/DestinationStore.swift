@@ -22,15 +22,15 @@ struct DestinationStore: Sendable {
         let key = "destination/\(sink.name)"
         let earlier: SinkDestination? = try await load(key)
         if let earlier, !earlier.isSameTarget(as: destination) {
-            try await leave(earlier, sink: sink)
+            try await moveToStoppedSink(earlier, sink: sink)
         }
         if earlier != destination { try await mesh.write([.put(key, json: destination)]) }
         // If the sink was pointed back at an old destination, stop listing that one as stopped.
-        if let former = destination.formerStatus(of: sink),
-            try await mesh.value(former.keys.status) != nil
+        if let stopped = destination.stoppedSinkStatus(of: sink),
+            try await mesh.value(stopped.keys.status) != nil
         {
-            try await deleteRecords(under: former.receiptPrefix)
-            try await mesh.write([.delete(former.keys.status)])
+            try await deleteRecords(under: stopped.appliedErasurePrefix)
+            try await mesh.write([.delete(stopped.keys.status)])
         }
     }
 
@@ -41,13 +41,13 @@ struct DestinationStore: Sendable {
         }
     }
 
-    private func leave(_ earlier: SinkDestination, sink: ConnectorStatus) async throws {
-        if let former = earlier.formerStatus(of: sink) {
-            try await copyRecords(from: sink.refusalPrefix, to: former.refusalPrefix)
-            try await copyRecords(from: sink.receiptPrefix, to: former.receiptPrefix)
-            try await mesh.reportOrphanedTarget(former)
+    private func moveToStoppedSink(_ earlier: SinkDestination, sink: ConnectorStatus) async throws {
+        if let stopped = earlier.stoppedSinkStatus(of: sink) {
+            try await copyRecords(from: sink.refusedErasurePrefix, to: stopped.refusedErasurePrefix)
+            try await copyRecords(from: sink.appliedErasurePrefix, to: stopped.appliedErasurePrefix)
+            try await mesh.reportOrphanedTarget(stopped)
         }
-        try await deleteRecords(under: sink.receiptPrefix)
+        try await deleteRecords(under: sink.appliedErasurePrefix)
     }
 
     private func copyRecords(from old: String, to new: String) async throws {
@@ -63,9 +63,11 @@ struct DestinationStore: Sendable {
 }
 
 extension ConnectorStatus {
-    fileprivate var receiptPrefix: String {
-        ConnectorErasures.receiptPrefix(bridge: bridge, connector: connector)
+    fileprivate var appliedErasurePrefix: String {
+        ExportSelection.receiptPrefix(bridge: bridge, connector: connector)
     }
 
-    fileprivate var refusalPrefix: String { ConnectorErasures.refusalPrefix(connector: connector) }
+    fileprivate var refusedErasurePrefix: String {
+        ExportSelection.refusalPrefix(connector: connector)
+    }
 }

@@ -50,7 +50,7 @@ actor EventReplayer {
                     return refusal
                 }
             }
-            try await letters.receipts.markDelivered(event)
+            try await letters.erasureReceipts.markDelivered(event)
         }
         return nil
     }

@@ -9,20 +9,20 @@ actor SinkDeadLetters {
     private static let maintenanceInterval = Duration.seconds(2)
 
     let store: DeadLetters<FeedEvent>
-    let receipts: ErasureReceipts
+    let erasureReceipts: ErasureReceipts
     private let monitor: Monitor
     private var nextMaintenance = ContinuousClock.now
     private var isFull = false
 
     init(filter: FeedFilter, mesh: MeshSession, monitor: Monitor) {
         store = DeadLetters(mesh: mesh, monitor: monitor, ack: nil)
-        receipts = ErasureReceipts(filter: filter, mesh: mesh, monitor: monitor)
+        erasureReceipts = ErasureReceipts(filter: filter, mesh: mesh, monitor: monitor)
         self.monitor = monitor
     }
 
     func add(_ delivery: Delivery, reason: String) async throws {
         let event = delivery.event
-        try await receipts.markRefused(event)
+        try await erasureReceipts.markRefused(event)
         do {
             try await store.add(
                 event, id: event.letterID, subject: delivery.partitionKey, reason: reason)
@@ -33,7 +33,7 @@ actor SinkDeadLetters {
     }
 
     /// Returns whether the last failed `add` hit the dead letter limit, and clears that flag.
-    func takeIsFull() -> Bool { exchange(&isFull, with: false) }
+    func takeLimitReached() -> Bool { exchange(&isFull, with: false) }
 
     func containsAll(_ deliveries: [Delivery]) async -> Bool {
         for delivery in deliveries where await !store.contains(delivery.event.letterID) {

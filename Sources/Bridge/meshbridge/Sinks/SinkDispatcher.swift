@@ -18,7 +18,7 @@ actor SinkDispatcher {
     private static let filteredBatches = ReadAhead.batchesMax + 32
 
     private let connection: SinkConnection
-    private let letters: SinkDeadLetters
+    private let deadLetters: SinkDeadLetters
     private let progress: ProgressStore
     private let monitor: Monitor
     private let erasures: RecentErasures
@@ -37,15 +37,15 @@ actor SinkDispatcher {
     /// Whether the target refused an event in the previous send on this connection.
     private var followsRefusal: Bool = false
     /// The start of the stall, or the last check for erasures during it.
-    private var uncheckedSince: Duration?
+    private var erasuresUncheckedSince: Duration?
     private var erased = (removals: Removals(), batchesLeft: 0)
 
     init(
-        _ connection: SinkConnection, letters: SinkDeadLetters, progress: ProgressStore,
+        _ connection: SinkConnection, deadLetters: SinkDeadLetters, progress: ProgressStore,
         erasures: RecentErasures, monitor: Monitor
     ) {
         self.connection = connection
-        self.letters = letters
+        self.deadLetters = deadLetters
         self.progress = progress
         self.erasures = erasures
         self.monitor = monitor
@@ -65,8 +65,8 @@ actor SinkDispatcher {
     /// Call this once the feed position has advanced past the batch.
     func finishBatch() async throws {
         deadLetterIDs = []
-        for delivery in queue.deliveredLetters {
-            try await letters.store.remove(delivery.event.letterID)
+        for delivery in queue.deliveredDeadLetters {
+            try await deadLetters.store.remove(delivery.event.letterID)
         }
         queue.load([])
     }
@@ -83,7 +83,7 @@ actor SinkDispatcher {
     /// Keeps the connection alive between batches.
     func idle() async throws {
         do { try await connection.keepAlive() } catch {
-            uncheckedSince = uncheckedSince ?? now
+            erasuresUncheckedSince = erasuresUncheckedSince ?? now
             throw error
         }
     }
@@ -105,7 +105,7 @@ actor SinkDispatcher {
             clearStall()
             return true
         } catch {
-            noteStall()
+            reportStall()
             throw error
         }
     }
@@ -116,7 +116,7 @@ actor SinkDispatcher {
         switch queue.step(at: now) {
         case .done: return false
         case .storeLetter(let delivery, let reason):
-            try await letters.add(delivery, reason: reason)
+            try await deadLetters.add(delivery, reason: reason)
             queue.didStoreLetter()
             deadLetterIDs.insert(delivery.id)
             // Storing many dead letters can take longer than the broker's heartbeat interval.
@@ -146,9 +146,11 @@ actor SinkDispatcher {
     private func send() async throws {
         if blocker != nil, announcedPause != nil { await renewCredentials() }
         try await connect()
-        if await !letters.containsAll(queue.streakLetters) { queue.forgetLetters() }
-        if let since = uncheckedSince, now - since >= Self.erasureCheckInterval {
-            uncheckedSince = nil
+        if await !deadLetters.containsAll(queue.streakDeadLetters) {
+            queue.forgetStreakDeadLetters()
+        }
+        if let since = erasuresUncheckedSince, now - since >= Self.erasureCheckInterval {
+            erasuresUncheckedSince = nil
             if let removals = await erasures.latest() { erased = (removals, Self.filteredBatches) }
             dropErased()
             guard case .send = queue.step(at: now) else { return }
@@ -156,7 +158,7 @@ actor SinkDispatcher {
         let window = await connection.window
         let sent: [Delivery] = queue.beginSend(window)
         let (report, failure) = await connection.send(sent)
-        noteRefusals(in: report, of: sent)
+        rememberRefusals(in: report, of: sent)
         let isDeferred = report.outcomes.contains { if case .deferred = $0 { true } else { false } }
         if isDeferred, failure == nil { monitor.countFailure() }
         // The outcomes may belong to a transaction that was rolled back.
@@ -167,7 +169,7 @@ actor SinkDispatcher {
         failedID = hasFailed ? queue.blocking?.id : nil
         let hasProgress = !isRolledBack && report.hasProgress
         if hasProgress {
-            uncheckedSince = nil
+            erasuresUncheckedSince = nil
             clearStall()
             // A checkpointing sink that failed earlier may fail again before its commit.
             if exchange(&isWaitShown, with: false) || !connection.isCheckpointing,
@@ -176,9 +178,11 @@ actor SinkDispatcher {
                 monitor.markRunning()
             }
         }
-        let isExpected = exchange(&followsRefusal, with: failure == nil && report.hasRefusal)
+        let wasLastSendRefused = exchange(
+            &followsRefusal, with: failure == nil && report.hasRefusal)
         guard let failure else { return }
-        guard hasProgress || isExpected, !isRolledBack, !(failure is Standby), !Task.isCancelled
+        guard hasProgress || wasLastSendRefused, !isRolledBack, !(failure is Standby),
+            !Task.isCancelled
         else {
             throw failure
         }
@@ -188,7 +192,7 @@ actor SinkDispatcher {
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 
-    private func noteRefusals(in report: SendReport, of sent: [Delivery]) {
+    private func rememberRefusals(in report: SendReport, of sent: [Delivery]) {
         for (index, outcome) in zip(sent.indices, report.outcomes) {
             guard case .refused(let reason) = outcome else { continue }
             refusals.append((reason, KeyRedaction(sent[index].event)))
@@ -197,7 +201,7 @@ actor SinkDispatcher {
     }
 
     private func wait(_ delay: Duration) async throws {
-        noteStall()
+        reportStall()
         if let (reason, since) = queue.deferral, now - since >= Self.deferralGrace {
             monitor.markWaiting(reason)
             isWaitShown = true
@@ -206,7 +210,7 @@ actor SinkDispatcher {
         try await connect()
         try await connection.keepAlive()
         await progress.saveIfDue()
-        await letters.maintain()
+        await deadLetters.maintain()
         try await Task.sleep(for: delay)
     }
 
@@ -221,10 +225,10 @@ actor SinkDispatcher {
         if !removals.isEmpty { queue.drop(at: now) { removals.covers($0.event) } }
     }
 
-    private func noteStall() {
+    private func reportStall() {
         blocker = queue.pauseReason != nil || queue.blocking?.id == failedID ? queue.blocking : nil
         monitor.setBlocking(blocker?.event.id, subject: nil)
-        uncheckedSince = uncheckedSince ?? now
+        erasuresUncheckedSince = erasuresUncheckedSince ?? now
     }
 
     private func clearStall() {

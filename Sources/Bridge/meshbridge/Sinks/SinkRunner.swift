@@ -23,7 +23,7 @@ final class SinkRunner: Sendable {
     private let connection: SinkConnection
     private let progress: ProgressStore
     private let destinations: DestinationStore
-    private let letters: SinkDeadLetters
+    private let deadLetters: SinkDeadLetters
     private let dispatcher: SinkDispatcher
     private let replayer: EventReplayer
     private let lag: LagMeter
@@ -44,13 +44,13 @@ final class SinkRunner: Sendable {
             monitor: monitor)
         destinations = DestinationStore(destination: destination, mesh: mesh, monitor: monitor)
         lag = LagMeter(progress: progress, mesh: mesh, monitor: monitor)
-        letters = SinkDeadLetters(filter: filter, mesh: mesh, monitor: monitor)
+        deadLetters = SinkDeadLetters(filter: filter, mesh: mesh, monitor: monitor)
         dispatcher = SinkDispatcher(
-            connection, letters: letters, progress: progress,
+            connection, deadLetters: deadLetters, progress: progress,
             erasures: RecentErasures(filter: filter, mesh: mesh, monitor: monitor),
             monitor: monitor)
         replayer = EventReplayer(
-            connection, letters: letters, progress: progress, mesh: mesh, monitor: monitor)
+            connection, letters: deadLetters, progress: progress, mesh: mesh, monitor: monitor)
     }
 
     func run() async throws {
@@ -58,7 +58,7 @@ final class SinkRunner: Sendable {
             defer { group.cancelAll() }
             group.addTask { await self.lag.run() }
             // Reports to the mesh which erasures (permanent removals) the target has applied.
-            group.addTask { await self.letters.receipts.run() }
+            group.addTask { await self.deadLetters.erasureReceipts.run() }
             try await monitor.retrying {
                 do { try await attempt() } catch {
                     lag.setCaughtUp(false)
@@ -80,14 +80,14 @@ final class SinkRunner: Sendable {
     private func attempt() async throws {
         try await mesh.require(namespaces)
         try await progress.prepare()
-        try await letters.store.load()
+        try await deadLetters.store.load()
         try await dispatcher.connect()
         try await destinations.record()
         try await progress.load()
         while let start = await progress.current {
-            letters.receipts.load(start.progress)
+            deadLetters.erasureReceipts.load(start.progress)
             var planner = DeliveryPlanner(skippedOrigins: skippedOrigins)
-            var hasPage = false
+            var hasDeliveredBatch = false
             defer {
                 if planner.isResetting, !Task.isCancelled {
                     monitor.setWarning("reset", Self.resetWarning)
@@ -97,14 +97,14 @@ final class SinkRunner: Sendable {
                 // A batch has no progress if no page of the feed has arrived since the last one.
                 if batch.progress != nil {
                     try await deliver(batch, from: buffer, planner: &planner)
-                    hasPage = true
+                    hasDeliveredBatch = true
                 }
                 await progress.saveIfDue()
                 try await retryingInPlace {
                     if batch.events.isEmpty { try await dispatcher.idle() }
                     try await replayer.serveRequests(planner)
                 }
-                if hasPage, batch.progress == nil { monitor.markRunning() }
+                if hasDeliveredBatch, batch.progress == nil { monitor.markRunning() }
             }
         }
     }
@@ -137,7 +137,7 @@ final class SinkRunner: Sendable {
     {
         let deliveries = planner.deliveries(for: batch.events)
         for removal in planner.removals {
-            try await retryingInPlace { try await letters.store.erase(removal) }
+            try await retryingInPlace { try await deadLetters.store.erase(removal) }
         }
         return deliveries
     }
@@ -145,7 +145,7 @@ final class SinkRunner: Sendable {
     private func drain(_ planner: DeliveryPlanner) async throws -> Bool {
         var isDone = false
         try await retryingInPlace {
-            if await letters.takeIsFull() { try await replayer.serveRequests(planner) }
+            if await deadLetters.takeLimitReached() { try await replayer.serveRequests(planner) }
             isDone = try await dispatcher.drain()
         }
         return isDone
@@ -156,7 +156,7 @@ final class SinkRunner: Sendable {
         if let gap = batch.gap { try await retryingInPlace { try await monitor.reportGap(gap) } }
         try await progress.advance(by: update, events: events, isCaughtUp: batch.isCaughtUp)
         if events > 0 { try await retryingInPlace { try await dispatcher.finishBatch() } }
-        letters.receipts.advance(by: update)
+        deadLetters.erasureReceipts.advance(by: update)
         lag.setCaughtUp(batch.isCaughtUp)
         if batch.isCaughtUp { monitor.setWarning("reset", nil) }
         monitor.setMissing(batch.missing)
@@ -170,7 +170,7 @@ final class SinkRunner: Sendable {
             do { try await work() } catch let standby as Standby { return standby } catch {
                 lag.setCaughtUp(false)
                 await progress.saveIfDue()
-                await letters.maintain()
+                await deadLetters.maintain()
                 throw error
             }
             return nil

@@ -13,7 +13,7 @@ struct BackupCoverage {
     ///
     /// - Parameter site: a name, or `*` for all.
     func reportGap(selecting site: String) {
-        guard site != ticket.appSite else { return }
+        guard site != ticket.defaultSite else { return }
         guard let range = ticket.servedRange else {
             return Console.report("! the backup holds only what the site \(ticket.site) receives")
         }

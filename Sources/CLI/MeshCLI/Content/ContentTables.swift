@@ -149,7 +149,7 @@ struct ContentStatus: AsyncParsableCommand {
         _ server: ServerContentView, of channel: ChannelView, _ schedule: ChannelSchedule,
         isOwn: Bool
     ) -> [String] {
-        let share: Double =
+        let fraction: Double =
             server.bytesAll == 0 ? 1 : Double(server.bytesHere) / Double(server.bytesAll)
         var rate = "-"
         if isOwn, channel.bytesPerSecond > 1 {
@@ -157,11 +157,11 @@ struct ContentStatus: AsyncParsableCommand {
         }
         let node: String = isOwn ? "\(server.node)*" : server.node
         let active: String = server.active ?? "-"
-        let percent: Double = min(share, 1) * 100
+        let percent: Double = min(fraction, 1) * 100
         let remaining: Double? = isOwn ? channel.expectedSeconds : nil
         return [
-            channel.channel, server.site, node, active, server.goal, server.label,
-            server.isUnaware ? "-" : "\(percent.fixed(places: 0))%", rate,
+            channel.channel, server.site, node, active, server.newestTarget, server.stateText,
+            server.isReportOutdated ? "-" : "\(percent.fixed(places: 0))%", rate,
             Console.age(remaining), Console.age(server.toldSeconds),
             waitingFor(server, target: schedule[server.target]),
         ]
@@ -170,12 +170,12 @@ struct ContentStatus: AsyncParsableCommand {
     /// Names the servers that keep the next stage of the newest release from opening.
     private static func obstacles(in channel: ChannelView) -> [String] {
         guard let release = channel.releases.last, !release.isHalted,
-            let open = release.stages?.firstIndex(where: { !$0.isOpened })
+            let firstClosed = release.stages?.firstIndex(where: { !$0.isOpened })
         else { return [] }
         return ([channel.own] + channel.servers)
-            .filter { $0.stage == open && ($0.issue != nil || $0.state == .unknown) }
+            .filter { $0.stage == firstClosed && ($0.issue != nil || $0.state == .unknown) }
             .map {
-                "! \(channel.channel) \(release.release): stage \(open) is waiting for \($0.site)/\($0.node)"
+                "! \(channel.channel) \(release.release): stage \(firstClosed) is waiting for \($0.site)/\($0.node)"
             }
     }
 
@@ -230,21 +230,22 @@ struct ContentStatus: AsyncParsableCommand {
 
 extension ServerContentView {
     /// The newer of the release that the server reports (`target`) and should have (`intended`).
-    fileprivate var goal: String {
-        guard let intended, let wanted = ReleaseNumber(intended), let known = ReleaseNumber(target)
+    fileprivate var newestTarget: String {
+        guard let intended, let wanted = ReleaseNumber(intended),
+            let reported = ReleaseNumber(target)
         else { return target }
-        return wanted > known ? intended : target
+        return wanted > reported ? intended : target
     }
 
     /// Whether its last report predates a release that it should have.
-    fileprivate var isUnaware: Bool {
-        goal != target || phase.rawValue == "unknown"
+    fileprivate var isReportOutdated: Bool {
+        newestTarget != target || phase.rawValue == "unknown"
             || (phase == .active && state != nil && state != .current)
     }
 
     /// The phase that the server last reported, or `state` if that report is out of date.
-    fileprivate var label: String {
-        guard let state, isUnaware || state == .behind || state == .unknown else {
+    fileprivate var stateText: String {
+        guard let state, isReportOutdated || state == .behind || state == .unknown else {
             return phase.rawValue
         }
         return state.rawValue

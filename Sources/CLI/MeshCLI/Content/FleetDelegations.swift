@@ -21,41 +21,41 @@ struct FleetDelegations {
     /// - Parameter channels: nil for all.
     init(of channels: [String]? = nil, at client: NodeClient, root: RootDocument) async throws {
         (self.channels, self.root) = (channels, root)
-        let partitions: PartitionClients
-        do { partitions = try await PartitionClients(allowingGaps: client) } catch let problem
+        let shards: PartitionClients
+        do { shards = try await PartitionClients(allowingGaps: client) } catch let problem
             as Problem
             where problem.status == 403
         {
             // A token that only grants access to content is not allowed to list the shards. The
             // connected server still lists the channels of all shards for it.
-            try await read(client, isHome: true)
+            try await read(client, isConnectedShard: true)
             return
         }
-        gaps = partitions.uncovered.map(\.message)
-        try await read(partitions.home, isHome: true)
-        for other in partitions.all {
-            guard let name = other.partition, name != partitions.home.partition else { continue }
-            do { try await read(other, isHome: false) } catch {
+        gaps = shards.uncovered.map(\.message)
+        try await read(shards.home, isConnectedShard: true)
+        for other in shards.all {
+            guard let name = other.partition, name != shards.home.partition else { continue }
+            do { try await read(other, isConnectedShard: false) } catch {
                 gaps.append(Self.reason(error, at: name))
             }
         }
     }
 
     /// Explains why a request about content failed at another shard.
-    static func reason(_ error: any Error, at partition: String) -> String {
+    static func reason(_ error: any Error, at shard: String) -> String {
         (error as? Problem)?.status == 403
-            ? "partition \(partition) does not answer for its content here; upgrade it, or run this there"
-            : "cannot reach the content of partition \(partition): \(Failure(of: error)?.message ?? "\(error)")"
+            ? "partition \(shard) does not answer for its content here; upgrade it, or run this there"
+            : "cannot reach the content of partition \(shard): \(Failure(of: error)?.message ?? "\(error)")"
     }
 
-    private mutating func read(_ client: NodeClient, isHome: Bool) async throws {
+    private mutating func read(_ client: NodeClient, isConnectedShard: Bool) async throws {
         let view: ContentView = try await client.content()
         gaps += view.missing?.map(\.message) ?? []
         let listed: [String: [ChannelView]] = Dictionary(grouping: view.channels, by: \.channel)
         for channel in channels ?? listed.keys.sorted() {
             let unseen: Set<String> = Set(listed[channel]?.first?.releases.map(\.release) ?? [])
                 .subtracting(releasesSeen[channel] ?? [])
-            guard isHome || !unseen.isEmpty else { continue }
+            guard isConnectedShard || !unseen.isEmpty else { continue }
             if let signed = try await Publication.latest(client, channel, root: root) {
                 delegations.append(signed.delegation)
                 releasesSeen[channel, default: []].formUnion(unseen)

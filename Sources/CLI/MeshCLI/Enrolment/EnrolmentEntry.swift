@@ -15,7 +15,7 @@ struct EnrolmentEntry {
     let ticket: IssuedTicket
     /// Whether the key directory lists the ticket.
     let isRecorded: Bool
-    let isTrusted: Bool
+    let isKeptByDefault: Bool
 
     var name: String { "\(ticket.site)/\(ticket.node)" }
 
@@ -25,7 +25,7 @@ struct EnrolmentEntry {
         id = certificate.node.description
         ticket = IssuedTicket(certificate.ticket)
         isRecorded = recorded.contains(document)
-        isTrusted = certificate.isTrusted && (isRecorded || root.allowlist.contains(document))
+        isKeptByDefault = certificate.isTrusted && (isRecorded || root.allowlist.contains(document))
     }
 
     /// An unused ticket may be stolen, so it is kept only if an earlier rotation kept it.
@@ -33,7 +33,7 @@ struct EnrolmentEntry {
         id = ticket.name
         self.ticket = ticket
         isRecorded = true
-        isTrusted = ticket.ticketHash.map(root.allowlist.contains) ?? false
+        isKeptByDefault = ticket.ticketHash.map(root.allowlist.contains) ?? false
     }
 
     /// Resolves the values of `--include` among the enrolments that are not kept by default.
@@ -50,7 +50,7 @@ struct EnrolmentEntry {
             guard !matches.isEmpty else {
                 throw Failure("--include: no server or ticket is called '\(selector)'")
             }
-            let untrusted: Set<String> = Set(matches.filter { !$0.isTrusted }.map(\.id))
+            let untrusted: Set<String> = Set(matches.filter { !$0.isKeptByDefault }.map(\.id))
             guard untrusted.count <= 1 else {
                 let names: String = untrusted.sorted().map { $0.prefix(8) }.joined(separator: ", ")
                 throw Failure(

@@ -56,7 +56,7 @@ struct Replace: AsyncParsableCommand {
         var order = TicketOrder(
             site: known.site, node: known.node, isCentral: known.isCentral, groups: known.groups,
             seeds: seeds, needsApproval: known.needsApproval)
-        if let role = known.partition { order.partition = (known.servedRange ?? .all, role) }
+        if let role = known.shard { order.partition = (known.servedRange ?? .all, role) }
         if let fault = order.problem { throw ValidationError(fault) }
         // The old ticket's details may come from the connected server. A script may skip confirming
         // them only if they grant nothing beyond the SITE/NAME on the command line.

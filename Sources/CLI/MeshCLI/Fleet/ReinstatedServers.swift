@@ -33,8 +33,8 @@ struct ReinstatedServers {
             let revoked: [PeerView] = hosts.filter { $0.state == .revoked }
             let offline: [PeerView] = hosts.filter { $0.state == .left || $0.state == .away }
             guard !revoked.isEmpty, !offline.isEmpty, revoked.count + offline.count == hosts.count,
-                try await newestSerial(of: offline).lexicographicallyPrecedes(
-                    newestSerial(of: revoked))
+                try await newestTicketSerial(of: offline).lexicographicallyPrecedes(
+                    newestTicketSerial(of: revoked))
             else { continue }
             commands += offline.map { "\n  # \($0.node)\n  meshctl revoke \($0.id)" }
         }
@@ -46,7 +46,7 @@ struct ReinstatedServers {
     }
 
     /// A serial begins with the ticket's creation time, so serials sort in the order of issue.
-    private func newestSerial(of hosts: [PeerView]) async throws -> [UInt8] {
+    private func newestTicketSerial(of hosts: [PeerView]) async throws -> [UInt8] {
         let root: RootDocument = try folder.root()
         var serials: [[UInt8]] = []
         for host in hosts {

@@ -122,7 +122,7 @@ struct Import: AsyncParsableCommand {
 
     private func scan(_ source: ImportSource, policy: NamespaceView?) throws -> FileScan {
         var scan: FileScan = FileScan(
-            limits: RecordLimits(hasFields: policy?.merge == "fields"),
+            limits: RecordLimits(mergesByField: policy?.merge == "fields"),
             isForAllSites: isForAllSites,
             comparesValues: dryRun)
         var progress: ImportProgress = ImportProgress("read", size: source.input.file.size)

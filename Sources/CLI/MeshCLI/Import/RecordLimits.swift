@@ -7,14 +7,15 @@ import MeshTable
 
 /// Checks a value against those server limits that do not depend on stored data.
 struct RecordLimits {
-    let hasFields: Bool
+    let mergesByField: Bool
 
     /// Describes the exceeded limit, if any. `.count` is a counter's value, which has no body.
     func violation(by value: ImportRecord.Value) -> String? {
         switch value {
         case .count: nil
         case .json(let json) where Self.isTooDeep(json): JSONObject.tooDeep
-        case .exported(let members) where !hasFields && members.count <= Record.bodyBytesMax: nil
+        case .exported(let jsonBytes)
+        where !mergesByField && jsonBytes.count <= Record.bodyBytesMax: nil
         case .json, .exported: value.body.flatMap(violation(byBody:))
         }
     }
@@ -27,7 +28,7 @@ struct RecordLimits {
             FieldSpecification.fieldsMax, FieldSpecification.nameBytesMax
         )
         // A short body cannot exceed the field limits. A non-object is left to the server.
-        guard hasFields, body.count > nameMax, let fields = try? FieldObject.members(of: body)
+        guard mergesByField, body.count > nameMax, let fields = try? FieldObject.members(of: body)
         else { return nil }
         guard fields.count <= countMax else {
             return
@@ -52,8 +53,8 @@ extension ImportRecord.Value {
         switch self {
         case .count: return nil
         case .json(let json): return json
-        case .exported(let members):
-            let json: [UInt8] = [UInt8(ascii: "{")] + members + [UInt8(ascii: "}")]
+        case .exported(let jsonBytes):
+            let json: [UInt8] = [UInt8(ascii: "{")] + jsonBytes + [UInt8(ascii: "}")]
             guard let object = try? JSONObject(json, line: 0) else { return nil }
             if let text = object.string("text") { return Array(text.utf8) }
             guard let base64 = object.string("base64") else { return object["value"] }

@@ -75,7 +75,7 @@ struct Erase: AsyncParsableCommand {
         }
         let ids = erasures.map(\.id)
         var reports = try await ErasureReports(
-            connection, keys: keys, isKnownOnly: waiting.knownOnly)
+            connection, keys: keys, skipsTicketCheck: waiting.knownOnly)
         let open = try await waiting.incomplete(of: ids, &reports)
         guard open.isEmpty else {
             for view in open { Erasures.show(view, noHeaders: false) }

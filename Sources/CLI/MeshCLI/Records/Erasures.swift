@@ -27,7 +27,7 @@ struct Erasures: AsyncParsableCommand {
 
     func run() async throws {
         var reports = try await ErasureReports(
-            connection, keys: keys, isKnownOnly: waiting.knownOnly)
+            connection, keys: keys, skipsTicketCheck: waiting.knownOnly)
         if waiting.wait != nil {
             _ = try await waiting.incomplete(of: id.map { [$0] }, &reports)
         }

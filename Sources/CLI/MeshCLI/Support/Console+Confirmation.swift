@@ -17,7 +17,7 @@ extension Console {
         Console.line(
             "role:      \(ticket.isCentral ? "central (can write policies and content)" : "edge")"
         )
-        if ticket.partition != nil { Console.line("range:     \(ticket.servedRange ?? .all)") }
+        if ticket.shard != nil { Console.line("range:     \(ticket.servedRange ?? .all)") }
         if !ticket.groups.isEmpty {
             Console.line("groups:    \(ticket.groups.joined(separator: ", "))")
         }

@@ -48,7 +48,7 @@ struct KeysRefresh: AsyncParsableCommand {
         problems += try await missingPublishKeys(in: folder, root: root, client)
         // A directory without the secret, such as one that only revokes, issues no tickets.
         if FileManager.default.fileExists(atPath: "\(folder.path)/mesh.secret") {
-            problems += try refreshSecrets(in: folder, root: root, served: view.secretEpoch)
+            problems += try refreshSecrets(in: folder, root: root, serverEpoch: view.secretEpoch)
             problems += try await refreshTickets(in: folder, root: root, client)
         }
         for problem in problems { Console.line("! \(problem)") }
@@ -57,34 +57,36 @@ struct KeysRefresh: AsyncParsableCommand {
     }
 
     private func refreshRoot(in folder: KeyDirectory, from view: RootView) throws -> RootDocument {
-        let own: RootDocument = try folder.root()
-        switch RootComparison(own, view) {
+        let localRoot: RootDocument = try folder.root()
+        switch RootComparison(localRoot, view) {
         case .unrelated(let reason): throw Failure("\(reason); nothing was done")
         case .unsent(let version):
             throw Failure(
-                "the server has only version \(version) of the root document, and \(folder.path) has version \(own.version); nothing was done (run: meshctl keys send)"
+                "the server has only version \(version) of the root document, and \(folder.path) has version \(localRoot.version); nothing was done (run: meshctl keys send)"
             )
         case .same:
-            Console.line("root:     version \(own.version)")
-            return own
-        case .outdated(let served):
+            Console.line("root:     version \(localRoot.version)")
+            return localRoot
+        case .outdated(let serverRoot):
             // The document's allowlist of retired keys' signatures may not have arrived yet.
-            guard own.isSucceeded(by: served) else {
+            guard localRoot.isSucceeded(by: serverRoot) else {
                 throw Failure(
                     "the server lacks the retained signatures of its root document until it has linked with a peer; use another server"
                 )
             }
-            try folder.write(served)
-            Console.line("root:     version \(served.version) (was \(own.version))")
-            return served
+            try folder.write(serverRoot)
+            Console.line("root:     version \(serverRoot.version) (was \(localRoot.version))")
+            return serverRoot
         }
     }
 
     /// Reports each role for which the directory holds only retired keys.
     private func missingKeys(in folder: KeyDirectory, root: RootDocument) throws -> [String] {
         try [KeyUse.Role.enrol, .revoke, .root].compactMap { role in
-            let held: [Bytes32] = try folder.signingKeys(role.rawValue).map(\.publicKey.id)
-            guard !held.isEmpty, Set(held).isDisjoint(with: role.keys(in: root)) else { return nil }
+            let keyIDs: [Bytes32] = try folder.signingKeys(role.rawValue).map(\.publicKey.id)
+            guard !keyIDs.isEmpty, Set(keyIDs).isDisjoint(with: role.keys(in: root)) else {
+                return nil
+            }
             let rotation: String = role == .root ? "" : ", or run 'meshctl keys rotate \(role)'"
             return
                 "the \(role) key was replaced, and a private key cannot be fetched: copy \(role)-*.key from the directory that rotated it\(rotation)"
@@ -114,7 +116,7 @@ struct KeysRefresh: AsyncParsableCommand {
     }
 
     private func refreshSecrets(
-        in folder: KeyDirectory, root: RootDocument, served: UInt32
+        in folder: KeyDirectory, root: RootDocument, serverEpoch: UInt32
     ) throws -> [String] {
         var history: SecretHistory = try SecretHistory(folder, root: root)
         let old: MeshSecrets = history.secrets
@@ -128,9 +130,9 @@ struct KeysRefresh: AsyncParsableCommand {
         Console.line(
             "secret:   epoch \(epoch)"
                 + (epoch == old.newest.epoch ? "" : " (was \(old.newest.epoch))"))
-        guard epoch < served else { return [] }
+        guard epoch < serverEpoch else { return [] }
         return [
-            "the mesh secret of epoch \(served) is missing: run this on a server's host with --data, or run 'meshctl keys rotate secret' with --after-epoch"
+            "the mesh secret of epoch \(serverEpoch) is missing: run this on a server's host with --data, or run 'meshctl keys rotate secret' with --after-epoch"
         ]
     }
 
@@ -147,11 +149,11 @@ struct KeysRefresh: AsyncParsableCommand {
             EnrolmentEntry($0, recorded: recorded, root: root)
         }
         let included: Set<String> = try EnrolmentEntry.identifiers(of: include, among: servers)
-        let unknown: [EnrolmentEntry] = servers.filter { !$0.isRecorded }.sorted {
+        let unrecorded: [EnrolmentEntry] = servers.filter { !$0.isRecorded }.sorted {
             $0.name < $1.name
         }
-        var unconfirmed: [EnrolmentEntry] = unknown.filter {
-            !$0.isTrusted && !included.contains($0.id)
+        var unconfirmed: [EnrolmentEntry] = unrecorded.filter {
+            !$0.isKeptByDefault && !included.contains($0.id)
         }
         if !unconfirmed.isEmpty {
             Console.line("servers whose tickets were issued from another copy of the keys:")
@@ -166,7 +168,7 @@ struct KeysRefresh: AsyncParsableCommand {
         }
         let refused: Set<String> = Set(unconfirmed.map(\.id))
         var seen: Set<Digest?> = []
-        let added: [IssuedTicket] = unknown.filter { !refused.contains($0.id) }.map(\.ticket)
+        let added: [IssuedTicket] = unrecorded.filter { !refused.contains($0.id) }.map(\.ticket)
             .filter { seen.insert($0.ticketHash).inserted }
         if let newest = added.map(\.created).max() {
             try SigningClock(.ticket, in: folder).advance(to: newest)

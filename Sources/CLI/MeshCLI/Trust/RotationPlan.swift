@@ -62,16 +62,16 @@ struct RotationPlan {
     mutating func collect(_ client: NodeClient, _ folder: KeyDirectory) async throws {
         switch role {
         case .enrol:
-            let partitions: PartitionClients = try await PartitionClients(client)
-            try await collectServers(partitions, folder)
+            let shards: PartitionClients = try await PartitionClients(client)
+            try await collectServers(shards, folder)
             try await collectPolicies(client)
-            for erasure in try await ErasureDocuments(partitions: partitions, root: root).all() {
+            for erasure in try await ErasureDocuments(partitions: shards, root: root).all() {
                 keep(
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
             }
             // Superseded changes are kept too: they authorise what a site wrote while in a group.
-            let fleet: FleetState = try await FleetOverview.state(at: partitions.home, root: root)
+            let fleet: FleetState = try await FleetOverview.state(at: shards.home, root: root)
             for change in fleet.changes.map(\.value) {
                 keep(
                     "changes of groups and seeds", change.document.body, context: .fleet,
@@ -95,10 +95,10 @@ struct RotationPlan {
         }
     }
 
-    private mutating func collectServers(_ partitions: PartitionClients, _ folder: KeyDirectory)
+    private mutating func collectServers(_ shards: PartitionClients, _ folder: KeyDirectory)
         async throws
     {
-        let certificates: [Certificate] = try await partitions.certificates(under: root)
+        let certificates: [Certificate] = try await shards.certificates(under: root)
         let recorded: Set<Digest> = Set(issued.compactMap(\.ticketHash))
         let servers: [EnrolmentEntry] = certificates.map {
             EnrolmentEntry($0, recorded: recorded, root: root)
@@ -113,7 +113,7 @@ struct RotationPlan {
             // A valid signature (`isTrusted`) is not enough, because the key may be stolen. By
             // default, the ticket must be from this key directory or already on the allowlist.
             let isKept =
-                server.isTrusted || included.contains(server.id)
+                server.isKeptByDefault || included.contains(server.id)
                 || (keepsAll && certificate.isTrusted)
             classify("servers", document, name: server.id, text: server.name, isKept: isKept)
             if !isKept, certificate.isTrusted, notes.isEmpty {
@@ -134,7 +134,7 @@ struct RotationPlan {
     ) throws {
         let approvals: [Digest: [Digest]] = try log.byTicket()
         for entry in unused {
-            let isKept: Bool = entry.isTrusted || included.contains(entry.id)
+            let isKept: Bool = entry.isKeptByDefault || included.contains(entry.id)
             guard let document = entry.ticket.ticketHash else {
                 guard !isKept else {
                     throw Failure(

@@ -103,7 +103,7 @@ package struct ContentExchange: Sendable {
     /// Applies a change of groups. A peer that has joined one is offered its releases.
     package mutating func regroup(by fleet: FleetState) {
         for (link, peer) in peers.sorted(by: { $0.key < $1.key }) {
-            let certificate = fleet.current(peer.certificate)
+            let certificate = fleet.withCurrentGroups(peer.certificate)
             guard certificate.groups != peer.certificate.groups else { continue }
             peers[link]?.certificate = certificate
             for manifest in seeder.manifests { offer(manifest, to: [link]) }

@@ -22,22 +22,22 @@ struct ChannelRetention {
     /// release that this server will serve or that other sites still get from it.
     var essential: Set<Digest> {
         var manifests = inUse.union([serving.manifest, rollback(of: active)].compactMap { $0 })
-        if serving.probe != nil || serving.servesRefused, let fallback {
+        if serving.probe != nil || serving.servesFailedRelease, let fallback {
             manifests.insert(fallback)
         }
-        let current = currentNumbers
-        for release in catalog.releases where !server.isExcluded(from: release) {
-            let isCurrent = current.contains(release.number)
-            let isAhead = release.number > active && release.number != serving.refused
+        let unreplaced = unreplacedNumbers
+        for release in catalog.releases where !server.isOutsideGroup(of: release) {
+            let isUnreplaced = unreplaced.contains(release.number)
+            let isUpcoming = release.number > active && release.number != serving.failedRelease
             // Keep an upcoming release unless it is replaced, and even then while its staged
             // rollout has not opened it to this server. The rollout's coordinator, a central
             // server, also keeps every unreplaced release for the sites to download.
-            if isAhead, isCurrent || !catalog.isOpen(release, to: server) {
+            if isUpcoming, isUnreplaced || !catalog.isOpen(release, to: server) {
                 manifests.insert(release.manifest)
                 if let rollbackFiles = rollback(of: release.number) {
                     manifests.insert(rollbackFiles)
                 }
-            } else if isCurrent, server.isCoordinator {
+            } else if isUnreplaced, server.isCoordinator {
                 manifests.insert(release.manifest)
             }
         }
@@ -76,11 +76,11 @@ struct ChannelRetention {
     }
 
     /// The releases that no later one has replaced for their whole audience.
-    private var currentNumbers: Set<ReleaseNumber> {
+    private var unreplacedNumbers: Set<ReleaseNumber> {
         var numbers: Set<ReleaseNumber> = []
         // For each audience, the local time from which a later release takes over.
         var replacedFrom: [Audience: String] = [:]
-        for release in catalog.releases.reversed() where !server.isExcluded(from: release) {
+        for release in catalog.releases.reversed() where !server.isOutsideGroup(of: release) {
             let start = max(release.activateAt, localTime)
             let times = [replacedFrom[.all], replacedFrom[release.audience]].compactMap { $0 }
             guard times.allSatisfy({ $0 > start }) else { continue }

@@ -68,10 +68,10 @@ package struct ChannelRollout: Sendable {
     /// Whether a formerly active release's files may still be served, for web pages that a browser
     /// loaded from that release and still has open.
     package func keepsServing(_ number: ReleaseNumber) -> Bool {
-        guard let active, let past = release(number), !server.isExcluded(from: past) else {
+        guard let active, let past = release(number), !server.isOutsideGroup(of: past) else {
             return false
         }
-        return number < active || number == serving.refused
+        return number < active || number == serving.failedRelease
     }
 
     var isSwitching: Bool { serving.switching != nil }
@@ -122,10 +122,10 @@ package struct ChannelRollout: Sendable {
         let now = time.monotonic
         if let failure, failure.retryAt <= now { self.failure = nil }
         var effects = isStarting ? resume(at: time) : []
-        if let active = release(serving.active), server.isExcluded(from: active) {
+        if let active = release(serving.active), server.isOutsideGroup(of: active) {
             effects += serving.deactivate()
         }
-        effects += offers()
+        effects += offerToPeers()
         effects += checkActivationTime(at: time)
         effects += retarget(at: time)
         if let earlyRelease, let due = target?.release, due.number < earlyRelease.number,
@@ -133,7 +133,8 @@ package struct ChannelRollout: Sendable {
         {
             return effects + serving.revert(to: due)
         }
-        if serving.servesRefused, serving.probe == nil, let fallback = release(serving.fallback),
+        if serving.servesFailedRelease, serving.probe == nil,
+            let fallback = release(serving.fallback),
             canActivate(fallback)
         {
             return effects + serving.revert(to: fallback)
@@ -155,22 +156,22 @@ package struct ChannelRollout: Sendable {
 
     private func canActivate(_ release: Release) -> Bool {
         stored.contains(release.manifest) && failure?.manifest != release.manifest
-            && !server.isExcluded(from: release)
+            && !server.isOutsideGroup(of: release)
     }
 
     /// The lowest release to serve, except as a fallback or to undo an early activation.
-    private var floor: ReleaseNumber {
-        let numbers: [ReleaseNumber] = [serving.active, serving.refused].compactMap { $0 }
+    private var releaseMin: ReleaseNumber {
+        let numbers: [ReleaseNumber] = [serving.active, serving.failedRelease].compactMap { $0 }
         return numbers.filter {
-            !catalog.isRetired($0) && release($0).map(server.isExcluded) != true
+            !catalog.hasRetiredSigner($0) && release($0).map(server.isOutsideGroup) != true
         }.max() ?? .zero
     }
 
     /// Notes an early activation, and stops serving the channel if no other release is due.
     private mutating func checkActivationTime(at time: RolloutTime) -> [RolloutEffect] {
-        let known = earlyRelease
+        let alreadyReported = earlyRelease
         earlyRelease = nil
-        guard let active = release(serving.active), let latest = time.latest,
+        guard let active = release(serving.active), let latest = time.latestPossible,
             active.activateAt > latest
         else { return [] }
         let notice = RolloutEffect.notice(channel: name, active.number, .activatedEarly)
@@ -178,14 +179,14 @@ package struct ChannelRollout: Sendable {
             return [notice] + serving.deactivate()
         }
         earlyRelease = active
-        return known == active ? [] : [notice]
+        return alreadyReported == active ? [] : [notice]
     }
 
     private func dueRelease(before later: Release, at time: RolloutTime) -> Release? {
         catalog.releases.last { release in
             release.number < later.number && release.activateAt <= time.local
-                && release.number != serving.refused && catalog.isOpen(release, to: server)
-                && !server.isExcluded(from: release)
+                && release.number != serving.failedRelease && catalog.isOpen(release, to: server)
+                && !server.isOutsideGroup(of: release)
         }
     }
 
@@ -196,7 +197,7 @@ package struct ChannelRollout: Sendable {
         guard let active = release(serving.active) else { return [] }
         if serving.lacksFallbackMarker {
             let earlier = catalog.releases.last { release in
-                release.number < active.number && release.number != serving.refused
+                release.number < active.number && release.number != serving.failedRelease
                     && release.activateAt <= time.local && stored.contains(release.manifest)
             }
             serving.assume(fallback: earlier?.number)
@@ -205,7 +206,7 @@ package struct ChannelRollout: Sendable {
     }
 
     /// Lets peers download stored files, if the newest release with those files is meant for them.
-    private mutating func offers() -> [RolloutEffect] {
+    private mutating func offerToPeers() -> [RolloutEffect] {
         var effects: [RolloutEffect] = []
         var remaining = stored
         for release in catalog.releases.reversed() {
@@ -220,12 +221,13 @@ package struct ChannelRollout: Sendable {
 
     /// Chooses the target and downloads it: first the release that is due, then each scheduled one.
     private mutating func retarget(at time: RolloutTime) -> [RolloutEffect] {
-        let floor = floor
+        let releaseMin = releaseMin
         // The candidates are the newer releases that this server may use, and the active release if
         // it has to be reloaded.
-        let open = catalog.releases.reversed().prefix { $0.number >= floor }.filter { release in
-            catalog.isOpen(release, to: server) && !server.isExcluded(from: release)
-                && (release.number > floor || needsReload(release))
+        let open = catalog.releases.reversed().prefix { $0.number >= releaseMin }.filter {
+            release in
+            catalog.isOpen(release, to: server) && !server.isOutsideGroup(of: release)
+                && (release.number > releaseMin || needsReload(release))
         }
         let timeline = ReleaseTimeline(newestFirst: open, at: time.local)
         let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
@@ -245,7 +247,7 @@ package struct ChannelRollout: Sendable {
         var effects: [RolloutEffect] = []
         // Download the target. If this server lacks nothing itself, prefetch for the sites.
         var needed: Release? = next.flatMap { stored.contains($0.manifest) ? nil : $0 }
-        if needed == nil, missing == nil { needed = neededBySites(above: floor) }
+        if needed == nil, missing == nil { needed = neededBySites(above: releaseMin) }
         // One download at a time: partial files take space that the needed release may require.
         if let running = download?.manifest, running != (needed ?? missing)?.manifest {
             download = nil
@@ -259,9 +261,9 @@ package struct ChannelRollout: Sendable {
     }
 
     /// A shard of the centre downloads a staged release before its own stage opens, to pass it on.
-    private func neededBySites(above floor: ReleaseNumber) -> Release? {
+    private func neededBySites(above releaseMin: ReleaseNumber) -> Release? {
         guard server.isShard else { return nil }
-        return catalog.releases.reversed().prefix { $0.number > floor }.first {
+        return catalog.releases.reversed().prefix { $0.number > releaseMin }.first {
             !stored.contains($0.manifest) && !catalog.isOpen($0, to: server)
                 && !catalog.isHalted($0)
         }
@@ -270,7 +272,7 @@ package struct ChannelRollout: Sendable {
     /// Whether the active release's files are missing, or another release with the same number but
     /// different files has replaced it in the catalog.
     private func needsReload(_ release: Release) -> Bool {
-        release.number == serving.active && !serving.servesRefused
+        release.number == serving.active && !serving.servesFailedRelease
             && (release.manifest != serving.manifest || !stored.contains(release.manifest))
     }
 
@@ -311,21 +313,21 @@ package struct ChannelRollout: Sendable {
 
     /// What this server reports about the channel; nil until it knows a release.
     package var progress: ChannelProgress? {
-        guard let latest = catalog.releases.last(where: { !server.isExcluded(from: $0) }) else {
+        guard let latest = catalog.releases.last(where: { !server.isOutsideGroup(of: $0) }) else {
             return nil
         }
-        let floor = floor
+        let releaseMin = releaseMin
         // Nobody may rely on a release before its probe has passed.
         if let active, let probe = serving.probe {
             let reason =
                 "the probe for release \(active) could not be started; check the server's process and memory limits"
             return status(active, .ready, reason: probe.isPostponed ? reason : "")
         }
-        if let refused = serving.refused, refused == floor {
+        if let failed = serving.failedRelease, failed == releaseMin {
             let reason =
-                "the probe failed after release \(refused) was activated; publish a corrected release"
-            guard let target, target.isDue else { return status(refused, .refused, reason: reason) }
-            if serving.servesRefused {
+                "the probe failed after release \(failed) was activated; publish a corrected release"
+            guard let target, target.isDue else { return status(failed, .refused, reason: reason) }
+            if serving.servesFailedRelease {
                 return status(target.release.number, .failed, reason: reason)
             }
         }
@@ -343,7 +345,7 @@ package struct ChannelRollout: Sendable {
             return status(
                 release.number, .fetching, bytes: download.bytes, reason: download.stall ?? "")
         }
-        if let active, latest.number <= floor { return status(active, .active) }
+        if let active, latest.number <= releaseMin { return status(active, .active) }
         return status(latest.number, .held)
     }
 

@@ -37,7 +37,7 @@ package struct ReleaseCatalog: Sendable {
     mutating func retire(_ number: ReleaseNumber) { retired.insert(number) }
 
     /// Whether the only release with this number was authorised by retired keys.
-    func isRetired(_ number: ReleaseNumber) -> Bool {
+    func hasRetiredSigner(_ number: ReleaseNumber) -> Bool {
         retired.contains(number) && signed[number] == nil
     }
 

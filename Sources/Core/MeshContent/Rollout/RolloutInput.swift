@@ -78,12 +78,13 @@ package struct RolloutTime: Sendable {
     /// Whether `local` is reliable enough to activate a scheduled release.
     let mayActivate: Bool
     /// An upper bound on the true local time. An active release scheduled after it is reverted.
-    let latest: String?
+    let latestPossible: String?
 
-    package init(monotonic: Instant, local: String, mayActivate: Bool = true, latest: String? = nil)
-    {
+    package init(
+        monotonic: Instant, local: String, mayActivate: Bool = true, latestPossible: String? = nil
+    ) {
         self.mayActivate = mayActivate
-        self.latest = latest
+        self.latestPossible = latestPossible
         self.monotonic = monotonic
         self.local = local
     }
@@ -111,7 +112,7 @@ package struct RolloutMember: Sendable {
     }
 
     /// Whether a release is for a group that this server does not belong to.
-    func isExcluded(from release: Release) -> Bool {
+    func isOutsideGroup(of release: Release) -> Bool {
         guard case .group(let name) = release.audience, !isCoordinator else { return false }
         return !groups.contains(name)
     }

@@ -28,7 +28,7 @@ package struct ScheduleClock: Equatable, Sendable {
     /// Whether a scheduled release may be activated by `now`.
     package private(set) var mayActivate = true
     /// An upper bound on the true time; nil if the clocks are too unreliable to undo an activation.
-    package private(set) var latest: Int64?
+    package private(set) var latestPossible: Int64?
 
     /// - Parameter signed: when the oldest and the newest known release were signed.
     package init(own: Int64, _ evidence: Evidence, signed: ClosedRange<Int64>?) {
@@ -44,15 +44,15 @@ package struct ScheduleClock: Equatable, Sendable {
         now = own
         switch evidence {
         case .pending: mayActivate = false
-        case .absent: latest = own >= newest ? own : nil
-        case .agreement: latest = own
+        case .absent: latestPossible = own >= newest ? own : nil
+        case .agreement: latestPossible = own
         case .dispute(let offset):
             now = choice(offset: offset, leapMax: 0)
-            latest = max(own, own + offset) >= newest ? max(own, own + offset) : nil
+            latestPossible = max(own, own + offset) >= newest ? max(own, own + offset) : nil
         case .overruled(let offset):
             now = choice(offset: offset, leapMax: Self.leapMax)
-            latest = max(now, own + offset)
+            latestPossible = max(now, own + offset)
         }
-        if let bound = latest, bound < oldest { latest = nil }
+        if let bound = latestPossible, bound < oldest { latestPossible = nil }
     }
 }

@@ -13,7 +13,7 @@ struct ServingState: Sendable {
     private(set) var active: ReleaseNumber?
     private(set) var manifest: Digest?
     /// The latest release that failed its probe. It is persisted in the marker `.refused`.
-    private(set) var refused: ReleaseNumber?
+    private(set) var failedRelease: ReleaseNumber?
     /// The last release before the active one that was served and passed its probe.
     private(set) var fallback: ReleaseNumber?
     private(set) var probe: ReleaseProbe?
@@ -26,21 +26,24 @@ struct ServingState: Sendable {
         self.hasProbe = hasProbe
         active = stored.active
         manifest = stored.activeManifest
-        refused = stored.markers[.refused]
-        guard let active, let unproven = stored.markers[.unproven] else { return }
+        failedRelease = stored.markers[.refused]
+        guard let active, let awaitingProbe = stored.markers[.unproven] else { return }
         // The marker `.unproven` names the release that awaits its probe. Resume probing if:
         // - it is the active release; or
         // - it is newer, so a crash interrupted its activation, and the active release had not
         //   passed its probe either. Had it passed, it would have been saved as the fallback.
-        let marked = stored.markers[.fallback]
-        guard unproven == active || (unproven > active && marked != nil && marked != active) else {
+        let savedFallback = stored.markers[.fallback]
+        guard
+            awaitingProbe == active
+                || (awaitingProbe > active && savedFallback != nil && savedFallback != active)
+        else {
             return
         }
-        fallback = marked
+        fallback = savedFallback
         if hasProbe { probe = ReleaseProbe() }
     }
 
-    var servesRefused: Bool { active != nil && active == refused }
+    var servesFailedRelease: Bool { active != nil && active == failedRelease }
 
     /// Whether an older server version, which wrote no fallback marker, began the pending probe.
     var lacksFallbackMarker: Bool { probe != nil && fallback == nil }
@@ -50,7 +53,7 @@ struct ServingState: Sendable {
 
     /// Starts serving a newer release.
     mutating func activate(_ release: Release) -> [RolloutEffect] {
-        if probe == nil, !servesRefused { fallback = active }
+        if probe == nil, !servesFailedRelease { fallback = active }
         // A release cannot fall back to another with the same number, because it replaces that one.
         if fallback == release.number { fallback = nil }
         switching = (release, false)
@@ -96,17 +99,17 @@ struct ServingState: Sendable {
         case .undecided: return []
         case .postponed: return [.notice(channel: channel, active, .probeNotRun)]
         case .failed:
-            (probe, refused) = (nil, active)
+            (probe, failedRelease) = (nil, active)
             return [
                 .mark(channel: channel, .refused, active),
                 .notice(channel: channel, active, .probeFailed),
             ]
         case .passed:
             probe = nil
-            let proven = RolloutEffect.mark(channel: channel, .unproven, nil)
-            guard servesRefused else { return [proven] }
-            refused = nil
-            return [.mark(channel: channel, .refused, nil), proven]
+            let markProbed = RolloutEffect.mark(channel: channel, .unproven, nil)
+            guard servesFailedRelease else { return [markProbed] }
+            failedRelease = nil
+            return [.mark(channel: channel, .refused, nil), markProbed]
         }
     }
 }

@@ -13,13 +13,13 @@ internal import MeshTrust
 /// A draining server is about to leave the mesh. It acknowledges nothing, because records that
 /// arrive now may not be handed over to another server.
 struct AckResponder {
-    private static let runsMax: Int = 1024
+    private static let rangesMax: Int = 1024
 
     private let identity: Membership.Identity
     /// Each log's latest range that was stored without gaps. It answers most requests from memory.
-    private var runs: BoundedCache<LogName, StoredRange> = BoundedCache(capacity: runsMax)
+    private var storedRanges: BoundedCache<LogName, StoredRange> = BoundedCache(capacity: rangesMax)
     private var requests: PendingAckRequests<LinkID> = PendingAckRequests()
-    private var relayed: PendingAckRequests<LinkID> = PendingAckRequests()
+    private var relayedRequests: PendingAckRequests<LinkID> = PendingAckRequests()
     /// The logs that the store is looking up.
     private var pendingLookups: Set<LogName> = []
     /// Several peers ask for the same acknowledgement, which is signed only once.
@@ -29,7 +29,7 @@ struct AckResponder {
 
     mutating func linkDown(_ id: LinkID) {
         requests.removeAll(id)
-        relayed.removeAll(id)
+        relayedRequests.removeAll(id)
     }
 
     mutating func receive(
@@ -43,23 +43,23 @@ struct AckResponder {
         guard !isRevoked,
             link.node == log.author.node || membership.member(log.author.node)?.site == link.site,
             links.own.allows(.read, log.scope), link.peer.replicates(log.scope)
-        else { return out.count(.wantRefused) }
+        else { return out.count(.ackRequestRefused) }
         // A request asks either for its receiver's own acknowledgement or for the centre's.
         guard request.target == .receiver || links.own.ticket.isCentral else {
             return relay(request, from: link.id, links: links, &out)
         }
         let isRepeat: Bool = requests.contains(log, through: request.through, by: link.id)
         guard requests.add(log, through: request.through, by: link.id) else {
-            return out.count(.wantOverLimit)
+            return out.count(.ackRequestsOverLimit)
         }
-        if let run = runs[log] {
-            if run.contains(request.through) {
-                if !isDraining { acknowledge(run, of: log, &out) }
+        if let range = storedRanges[log] {
+            if range.contains(request.through) {
+                if !isDraining { acknowledge(range, of: log, &out) }
                 return
             }
             // The commit is still on its way to the disk, and `didStore` will answer. A repeat goes
             // to the store, because a transaction that timed out may have committed after all.
-            if run.through < request.through, !isRepeat { return }
+            if range.through < request.through, !isRepeat { return }
         }
         findCommit(request.through, of: log, for: link.id, &out)
     }
@@ -71,21 +71,22 @@ struct AckResponder {
     }
 
     mutating func commitFound(
-        _ log: LogName, end: StoredRange?, isDraining: Bool, _ out: inout Output
+        _ log: LogName, range: StoredRange?, isDraining: Bool, _ out: inout Output
     ) {
         pendingLookups.remove(log)
-        if let end, !isDraining { acknowledge(end, of: log, &out) }
+        if let range, !isDraining { acknowledge(range, of: log, &out) }
     }
 
     /// Acknowledges the commits that the store has taken, if they are complete.
     ///
     /// A sender omits records that it claims are superseded. Only the author is trusted with that
     /// claim, so a log that advances without its records is not acknowledged.
-    mutating func stored(
+    mutating func didStore(
         _ message: CommitsMessage, outcome: IngestOutcome, isFromAuthor: Bool, isDraining: Bool,
         _ out: inout Output
     ) {
-        guard message.isRun, outcome.hasAdvanced, outcome.frontier > outcome.previousFrontier else {
+        guard message.advancesLog, outcome.hasAdvanced, outcome.frontier > outcome.previousFrontier
+        else {
             return
         }
         let log: LogName = message.log
@@ -99,27 +100,29 @@ struct AckResponder {
         guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
             // The cached range cannot be extended. The particular commit that a request awaits may
             // still be complete, so ask the store for it.
-            if runs[log].take() != nil, let open = requests.first(for: log) {
-                findCommit(open.through, of: log, for: open.requester, &out)
+            if storedRanges[log].take() != nil, let waiting = requests.first(for: log) {
+                findCommit(waiting.through, of: log, for: waiting.requester, &out)
             }
             return
         }
-        let start: UInt64? = runs[log].flatMap {
+        let start: UInt64? = storedRanges[log].flatMap {
             $0.through == outcome.previousFrontier ? $0.after : nil
         }
-        let run = StoredRange(
+        let range = StoredRange(
             after: start ?? outcome.previousFrontier, through: outcome.frontier, commit: commit)
-        runs[log] = run
-        if !isDraining { acknowledge(run, of: log, &out) }
+        storedRanges[log] = range
+        if !isDraining { acknowledge(range, of: log, &out) }
     }
 
     /// Answers the open requests that a durable range satisfies.
-    mutating func acknowledge(_ run: StoredRange, of log: LogName, _ out: inout Output) {
+    mutating func acknowledge(_ range: StoredRange, of log: LogName, _ out: inout Output) {
         guard !requests.isEmpty else { return }
-        let requesters: [LinkID] = requests.take(log, through: run.through)
+        let requesters: [LinkID] = requests.take(log, through: range.through)
         guard !requesters.isEmpty else { return }
-        let cached: ReplicaAck? = lastSigned.flatMap { $0.log == log && $0.range == run ? $0 : nil }
-        let ack = cached ?? ReplicaAck(of: log, run, key: identity.key, mesh: identity.mesh)
+        let cached: ReplicaAck? = lastSigned.flatMap {
+            $0.log == log && $0.range == range ? $0 : nil
+        }
+        let ack = cached ?? ReplicaAck(of: log, range, key: identity.key, mesh: identity.mesh)
         lastSigned = ack
         for id in requesters { out.send(.ack(ack.encoded), to: id) }
     }
@@ -130,9 +133,9 @@ struct AckResponder {
         let centres: [Link] = links.sorted {
             $0.isCentral && $0.id != id && $0.peer.replicates(request.log.scope)
         }
-        guard !centres.isEmpty else { return out.count(.wantRefused) }
-        guard relayed.add(request.log, through: request.through, by: id) else {
-            return out.count(.wantOverLimit)
+        guard !centres.isEmpty else { return out.count(.ackRequestRefused) }
+        guard relayedRequests.add(request.log, through: request.through, by: id) else {
+            return out.count(.ackRequestsOverLimit)
         }
         let forwarded = AckRequest(request.log, through: request.through, .receiver)
         for centre in centres { out.send(.ackRequest(forwarded.encoded), to: centre.id) }
@@ -140,12 +143,12 @@ struct AckResponder {
 
     /// Passes the centre's acknowledgement of a neighbour's log to those who asked for it.
     mutating func relay(_ ack: ReplicaAck, from link: Link, _ out: inout Output) throws(PeerFault) {
-        guard link.node == ack.holder, link.isCentral, !relayed.isEmpty else {
-            return out.count(.holdingUnasked)
+        guard link.node == ack.holder, link.isCentral, !relayedRequests.isEmpty else {
+            return out.count(.ackUnsolicited)
         }
         try ack.verify(in: identity.mesh, &out)
-        let requesters: [LinkID] = relayed.take(ack.log, through: ack.range.through)
-        guard !requesters.isEmpty else { return out.count(.holdingUnasked) }
+        let requesters: [LinkID] = relayedRequests.take(ack.log, through: ack.range.through)
+        guard !requesters.isEmpty else { return out.count(.ackUnsolicited) }
         for id in requesters { out.send(.ack(ack.encoded), to: id) }
     }
 }

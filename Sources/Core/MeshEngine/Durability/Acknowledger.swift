@@ -27,7 +27,7 @@ struct Acknowledger {
         writes = AckTracker(own: own.node, isCentral: own.ticket.isCentral, mesh: mesh)
     }
 
-    mutating func committed(_ message: CommitsMessage) {
+    mutating func didCommit(_ message: CommitsMessage) {
         for commit in message.commits { writes.didCommit(commit.header) }
     }
 
@@ -90,24 +90,24 @@ struct Acknowledger {
     ) throws(PeerFault) {
         if writes.isRedundant(ack) { return }
         guard writes.isWaiting(ack.log), !isHolderRevoked else {
-            return out.count(.holdingUnasked)
+            return out.count(.ackUnsolicited)
         }
         // The link authenticates its peer. Only a relayed acknowledgement needs a signature check.
         var role = AckTracker.ReplicaRole(isSameSite: link.isSameSite, isCentral: link.isCentral)
         if link.node != ack.holder {
             guard let member = membership.member(ack.holder) else {
-                out.count(.holdingUnknown)
+                out.count(.ackSignerUnknown)
                 return credentials.requestCertificate(of: ack.holder, on: link.id, &out)
             }
-            guard member.state != .revoked else { return out.count(.holdingUnknown) }
+            guard member.state != .revoked else { return out.count(.ackSignerUnknown) }
             try ack.verify(in: membership.identity.mesh, &out)
             role = AckTracker.ReplicaRole(
                 isSameSite: member.site == links.own.ticket.site, isCentral: member.isCentral)
         }
         let (verdict, effects) = writes.receive(ack, from: role)
-        if verdict == .commitMismatch { out.count(.holdingOther) }
+        if verdict == .commitMismatch { out.count(.ackCommitMismatch) }
         if role.isSameSite, case .complete(_, let status)? = effects.last {
-            hedging.quickest = status.holders
+            hedging.fastestReplicas = status.holders
         }
         perform(effects, links: links, &out)
     }
@@ -120,22 +120,22 @@ struct Acknowledger {
         for effect in effects {
             switch effect {
             case .requestAck(let log, let through, let level):
-                request(log, through: through, level: level, links: links, hedgingAt: now, &out)
+                requestAcks(log, through: through, level: level, links: links, hedgingAt: now, &out)
             case .readLogEnd(let log):
                 // No peer has asked (nil), and sequence number 0 selects the log's last commit.
                 if pendingLookups.insert(log).inserted { out.request(.findCommit(nil, log, 0)) }
-            case .complete(let number, let status):
+            case .complete(let writeID, let status):
                 out.count(status.isMet ? .ackMet : .ackLate)
-                out.emit(.acknowledged(number, status))
+                out.emit(.acknowledged(writeID, status))
             }
         }
     }
 
-    private mutating func request(
+    private mutating func requestAcks(
         _ log: LogName, through: UInt64, level: AckLevel, links: LinkTable, hedgingAt now: Instant?,
         _ out: inout Output
     ) {
-        let replicas: [Link] = links.ids(concerning: links.own.ticket.site)
+        let replicas: [Link] = links.ids(carryingSite: links.own.ticket.site)
             .compactMap { links[$0] }.filter { $0.peer.replicates(log.scope) }
         var targets: [Link] = replicas.filter(\.isSameSite)
         var message = AckRequest(log, through: through, .receiver)
@@ -157,7 +157,7 @@ struct Acknowledger {
 extension ReplicaAck {
     func verify(in mesh: MeshID, _ out: inout Output) throws(PeerFault) {
         if isAuthentic(in: mesh) { return }
-        out.count(.holdingForged)
+        out.count(.ackForged)
         throw .forgery(.holdings)  // The log's word for acknowledgements.
     }
 }

@@ -21,7 +21,7 @@ package struct StoredDelivery: Sendable {
 /// The figures serve monitoring and routing. Nothing is deleted or acknowledged because of them.
 struct DeliveryLedger {
     /// Consecutive records of a log, and when the first of them arrived.
-    private struct Run {
+    private struct Segment {
         var last: UInt64
         let since: Instant
     }
@@ -29,11 +29,11 @@ struct DeliveryLedger {
     private static let logsMax = 65_536
     /// With more segments in a log, neighbouring segments are merged, which can only overstate an
     /// age.
-    private static let runsMax = 64
+    private static let segmentsMax = 64
     private static let resolution = Duration.seconds(1)
 
     private(set) var confirmed: [LogName: UInt64] = [:]
-    private var unsent: [LogName: [Run]] = [:]
+    private var unsent: [LogName: [Segment]] = [:]
     private var unsaved: Set<LogName> = []
     /// False once a log was left out because of `logsMax`.
     private(set) var isComplete = true
@@ -48,15 +48,15 @@ struct DeliveryLedger {
 
     /// The logs with a record that has waited at least this long.
     func logs(waiting age: Duration, now: Instant) -> [LogName] {
-        unsent.compactMap { log, runs in
-            runs.first.flatMap { now.since($0.since) >= age ? log : nil }
+        unsent.compactMap { log, segments in
+            segments.first.flatMap { now.since($0.since) >= age ? log : nil }
         }
     }
 
     func backlog(now: Instant) -> [Scope: PendingRecords] {
         var backlog: [Scope: PendingRecords] = [:]
-        for (log, runs) in unsent {
-            guard let first = runs.first, let end = runs.last?.last else { continue }
+        for (log, segments) in unsent {
+            guard let first = segments.first, let end = segments.last?.last else { continue }
             let count = end - min(end, confirmed[log] ?? 0)
             backlog[log.scope, default: .zero].add(
                 PendingRecords(count: count, age: now.since(first.since)))
@@ -85,42 +85,44 @@ struct DeliveryLedger {
         }
         let known = confirmed[log] ?? 0
         confirmed[log] = known
-        if frontier > known { unsent[log] = [Run(last: frontier, since: now)] }
+        if frontier > known { unsent[log] = [Segment(last: frontier, since: now)] }
     }
 
-    private static func extend(_ runs: inout [Run], to frontier: UInt64, now: Instant) {
-        if let newest = runs.last, now.since(newest.since) < resolution {
-            runs[runs.count - 1].last = frontier
+    private static func extend(_ segments: inout [Segment], to frontier: UInt64, now: Instant) {
+        if let newest = segments.last, now.since(newest.since) < resolution {
+            segments[segments.count - 1].last = frontier
             return
         }
-        if runs.count == runsMax {
-            let all = runs
-            runs = stride(from: 0, to: runsMax, by: 2).map {
-                Run(last: all[$0 + 1].last, since: all[$0].since)
+        if segments.count == segmentsMax {
+            let all = segments
+            segments = stride(from: 0, to: segmentsMax, by: 2).map {
+                Segment(last: all[$0 + 1].last, since: all[$0].since)
             }
         }
-        runs.append(Run(last: frontier, since: now))
+        segments.append(Segment(last: frontier, since: now))
     }
 
     /// Marks `log` as stored at the centre up to `through`, but not beyond its local end.
     ///
     /// - Returns: whether this confirmed any record.
     mutating func confirm(_ log: LogName, through: UInt64) -> Bool {
-        guard let runs = unsent[log], let end = runs.last?.last, through > confirmed[log] ?? 0
+        guard let segments = unsent[log], let end = segments.last?.last,
+            through > confirmed[log] ?? 0
         else { return false }
         confirmed[log] = min(through, end)
-        unsent[log] = through < end ? runs.filter { $0.last > through } : nil
+        unsent[log] = through < end ? segments.filter { $0.last > through } : nil
         unsaved.insert(log)
         return true
     }
 
     /// A fork replaced the end of `log`, which may now be shorter.
     mutating func truncate(_ log: LogName, to frontier: UInt64) {
-        guard let runs = unsent[log], let split = runs.first(where: { $0.last > frontier }) else {
+        guard let segments = unsent[log], let split = segments.first(where: { $0.last > frontier })
+        else {
             return
         }
         let remaining =
-            runs.filter { $0.last < frontier } + [Run(last: frontier, since: split.since)]
+            segments.filter { $0.last < frontier } + [Segment(last: frontier, since: split.since)]
         unsent[log] = frontier > confirmed[log] ?? 0 ? remaining : nil
     }
 

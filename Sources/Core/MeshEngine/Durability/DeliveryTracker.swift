@@ -111,7 +111,7 @@ struct DeliveryTracker {
         if isFromCentre { _ = ledger.confirm(log, through: frontier) }
     }
 
-    mutating func stored(
+    mutating func didStore(
         _ log: LogName, _ outcome: IngestOutcome, from id: LinkID, links: LinkTable, now: Instant
     ) {
         guard outcome.authorSite == links.own.ticket.site else { return }
@@ -140,7 +140,8 @@ struct DeliveryTracker {
         }
         for link in targets {
             if link.isCentral || link.node == gateway {
-                replicator.send(withdrawn: withdrawnTails(for: link, links: links), to: link, &out)
+                replicator.send(
+                    ofFormerGroups: formerGroupTails(for: link, links: links), to: link, &out)
             }
             let limit: Int = link.isSameSite ? LinkMessage.deliveredMax : Self.logsPerWANPoll
             sendPositions(of: polling.page(of: logs, limit: limit), to: link, links: links, &out)
@@ -155,7 +156,7 @@ struct DeliveryTracker {
     }
 
     /// The unconfirmed records of groups that this site has left.
-    private func withdrawnTails(for link: Link, links: LinkTable) -> [LogTail] {
+    private func formerGroupTails(for link: Link, links: LinkTable) -> [LogTail] {
         let wasShared = links.everShared(on: link)
         return ledger.frontiers
             .filter { links.fleet.withdraws($0.key.scope, from: links.own.ticket) }

@@ -23,7 +23,7 @@ struct RequestHedging {
     static let raceInterval: Int = 32
 
     /// The servers that had stored the last write when it had enough copies in the site.
-    var quickest: [NodeID] = []
+    var fastestReplicas: [NodeID] = []
     private var hedges: [Hedge] = []
     private var requestCount: Int = 0
 
@@ -37,7 +37,9 @@ struct RequestHedging {
             hedges.count < AckTracker.waitingMax
         else { return neighbours }
         requestCount = (requestCount + 1) % Self.raceInterval
-        let chosen: [Link] = neighbours.filter { quickest.contains($0.node) && !$0.isDeparting }
+        let chosen: [Link] = neighbours.filter {
+            fastestReplicas.contains($0.node) && !$0.isDeparting
+        }
         guard requestCount != 0, chosen.count >= count - 1 else { return neighbours }
         let others: [LinkID] = neighbours.map(\.id).filter { id in !chosen.contains { $0.id == id }
         }

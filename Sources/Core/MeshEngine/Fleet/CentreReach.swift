@@ -24,7 +24,7 @@ package enum CentreReach: Hashable, Sendable {
 
     /// Whether to report an unreachable seed (bootstrap) address. It matters only while no route to
     /// the centre exists, and not to a sole central server that has links.
-    package func needsSeed(isCentral: Bool, isLinked: Bool) -> Bool {
+    package func isSeedFailureAFault(isCentral: Bool, isLinked: Bool) -> Bool {
         !hasPath && !(self == .unknown && isCentral && isLinked)
     }
 }
@@ -42,29 +42,30 @@ extension CentreReach {
             .compactMap { membership.member($0.node) }
             .filter { !$0.isFormer }.sorted { $0.node < $1.node }
         func responds(_ member: Member) -> Bool {
-            member.state == .alive && !member.isDoubtful && !overdue.contains(member.node)
+            member.state == .alive && !member.areAllPathsSilent && !overdue.contains(member.node)
         }
         // Of the servers that claim to reach `centre`, returns those that can carry our records.
         // Only a server of this site with a working WAN path does that. A claim is remembered after
         // our link to its sender has ended, so we also need current proof: a link to that server,
         // or fresh health reports of the centre and a link within the site.
-        func relays(to centre: Member) -> [Member] {
-            let isHeard: Bool =
+        func gateways(to centre: Member) -> [Member] {
+            let getsCentreReports: Bool =
                 reports.all[centre.node]?.isFresh(now: now) == true
                 && links.unordered.contains(where: \.isSameSite)
-            return centre.vouchers.compactMap { membership.member($0) }.filter {
-                $0.site == own.site && $0.presence?.wan != .broken && ($0.isLinked || isHeard)
+            return centre.reachableVia.compactMap { membership.member($0) }.filter {
+                $0.site == own.site && $0.presence?.wan != .broken
+                    && ($0.isLinked || getsCentreReports)
             }
         }
         var doubtful: NodeID?
         for centre in centres where centre.state != .away {
-            let witnesses: [Member] =
-                centre.isLinked || own.isCentral ? [centre] : relays(to: centre)
-            if responds(centre), witnesses.contains(where: responds) {
+            let nextHops: [Member] =
+                centre.isLinked || own.isCentral ? [centre] : gateways(to: centre)
+            if responds(centre), nextHops.contains(where: responds) {
                 self = .reachable
                 return
             }
-            if !witnesses.isEmpty { doubtful = doubtful ?? centre.node }
+            if !nextHops.isEmpty { doubtful = doubtful ?? centre.node }
         }
         let last: Member? = centres.max { $0.inStateSince < $1.inStateSince }
         self = doubtful.map(Self.doubtful) ?? last.map { .unreachable($0.node) } ?? .unknown

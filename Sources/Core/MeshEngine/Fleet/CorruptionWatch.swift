@@ -35,7 +35,7 @@ struct CorruptionWatch {
         let isDue: Bool = lastRewrite.map { now.since($0) >= rewriteInterval } ?? true
         if isDue, !absent.contains(where: \.isCentral) {
             lastRewrite = now
-            out.request(.rewriteUnproven(exceptOf: Set(absent.map(\.site))))
+            out.request(.rewriteUnsigned(exceptOf: Set(absent.map(\.site))))
         }
         return false
     }

@@ -125,11 +125,11 @@ package struct DiskWatch: Sendable {
         }
         if running == .reopen, outcome == .accepted { needsRestart = true }
         running = nil
-        noteRefusal(outcome)
+        recordRefusal(outcome)
     }
 
     /// Takes the result of a probe that was made at the start or after a failed transaction.
-    package mutating func noteRefusal(_ outcome: Outcome) {
+    package mutating func recordRefusal(_ outcome: Outcome) {
         if outcome == .refused || outcome == .noInodes { refusal = refusal ?? outcome }
     }
 

@@ -14,7 +14,7 @@ package enum DiskCondition: Hashable, Sendable {
 /// The state of the machine, which the runtime measures and the engine reports to peers.
 package struct HostState: Sendable {
     /// The program's version, for display.
-    package var program: String = ""
+    package var softwareVersion: String = ""
     /// The disk that holds the database; nil if its size is unknown.
     package var disk: ServerReport.Disk?
     /// The runtime posts a new state as soon as this changes, without waiting for the disk.

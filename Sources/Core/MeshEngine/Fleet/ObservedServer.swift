@@ -44,13 +44,13 @@ package struct ObservedServer: Sendable {
         name: String, site: String, _ member: Member?, _ syncState: PeerSyncState?,
         peer: PeerStatus?,
         reports: ReportTable, node: NodeID, isRevoked: Bool = false, overdue: Set<NodeID> = [],
-        undelivered: PendingRecords? = nil, now: Instant
+        unconfirmed: PendingRecords? = nil, now: Instant
     ) {
         self.name = name
         self.site = site
-        let known = isRevoked ? .revoked : member?.state ?? (peer == nil ? .away : .alive)
-        let isDoubtful = overdue.contains(node) || member?.isDoubtful == true
-        state = known == .alive && isDoubtful ? .suspect : known
+        let memberState = isRevoked ? .revoked : member?.state ?? (peer == nil ? .away : .alive)
+        let isDoubtful = overdue.contains(node) || member?.areAllPathsSilent == true
+        state = memberState == .alive && isDoubtful ? .suspect : memberState
         let entry = reports.all[node]
         report = entry?.report.content
         reportAge = entry.map { max(.zero, now.since($0.issuedAt)) }
@@ -58,43 +58,44 @@ package struct ObservedServer: Sendable {
         isReportFresh = isFresh
         healthCodes = isFresh ? entry?.report.content.healthCodes ?? [] : []
         let since = member?.inStateSince ?? peer?.since
-        let wasHeard = member?.presence != nil || peer != nil
+        let wasSeenSinceStart = member?.presence != nil || peer != nil
         inStateFor =
-            state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
-        let isStuck = healthCodes.contains { $0 == .behind || $0.stopsWrites }
+            state == .away && !wasSeenSinceStart
+            ? reportAge : since.map { max(.zero, now.since($0)) }
+        let reportsStall = healthCodes.contains { $0 == .behind || $0.stopsWrites }
         // A central server's report omits the scopes of individual edge sites, so it understates
         // the lag. That server lacks at least our records that are stuck awaiting its confirmation.
-        let isWaiting: Bool =
-            state == .alive ? undelivered?.isStalled == true : state == .away || state == .suspect
-        let minimum: UInt64 = isWaiting ? undelivered?.count ?? 0 : 0
-        func withUndelivered(_ reported: RecordLag) -> RecordLag {
+        let isUploadStuck: Bool =
+            state == .alive ? unconfirmed?.isStalled == true : state == .away || state == .suspect
+        let minimum: UInt64 = isUploadStuck ? unconfirmed?.count ?? 0 : 0
+        func atLeastMinimum(_ reported: RecordLag) -> RecordLag {
             reported.count < minimum ? RecordLag(count: minimum, age: .zero) : reported
         }
-        if peer != nil, isStuck || (isFresh && syncState?.behind == nil),
+        if peer != nil, reportsStall || (isFresh && syncState?.behind == nil),
             let reported = entry.flatMap({ Self.lag($0, now) })
         {
             // Linked, but it may have refused what we sent, or we have no count: trust its report.
-            lag = withUndelivered(reported)
+            lag = atLeastMinimum(reported)
         } else if let peer {
             // Linked: what anti-entropy found missing, plus what may not have arrived yet.
             let pending: UInt64 = max(
-                peer.recordsInFlight, state == .alive ? 0 : peer.recordsUnanswered)
+                peer.recordsInFlight, state == .alive ? 0 : peer.recordsSinceHeard)
             lag = syncState?.behind.map {
                 let (sum, overflow) = $0.addingReportingOverflow(pending)
                 return RecordLag(count: overflow ? .max : sum, age: .zero)
             }
         } else if state == .alive {
             // It replicates through other servers, so only its own report shows what it has.
-            lag = isFresh ? entry.flatMap { Self.lag($0, now) }.map(withUndelivered) : nil
+            lag = isFresh ? entry.flatMap { Self.lag($0, now) }.map(atLeastMinimum) : nil
         } else if let syncState, let count = syncState.behind,
-            !syncState.hasEnded(before: entry?.issuedAt)
+            !syncState.wasDisconnected(before: entry?.issuedAt)
         {
             // Not reachable, and it has sent no report since our link ended: use our own count.
             lag = RecordLag(count: count, age: .zero)
         } else {
             // Its last report also covers what it received through other servers.
             lag = reports.lag(of: node, inSite: site).map { [reportAge] in
-                withUndelivered(RecordLag(count: $0, age: reportAge ?? .zero))
+                atLeastMinimum(RecordLag(count: $0, age: reportAge ?? .zero))
             }
         }
     }

@@ -28,7 +28,7 @@ struct ReportGossip {
         return true
     }
 
-    mutating func counted(_ counts: StoreCounts, now: Instant) {
+    mutating func didCountRecords(_ counts: StoreCounts, now: Instant) {
         table.recordSample(counts.records, now: now)
     }
 
@@ -45,7 +45,7 @@ struct ReportGossip {
             report.node == known.certificate.node, report.isAuthentic(in: mesh)
         else { return }
         table.restore(report, age: age, now: now)
-        routing.note(report, ofSite: known.certificate.ticket.site)
+        routing.updateRequesters(report, ofSite: known.certificate.ticket.site)
     }
 
     /// The reports that are due to be stored for the next start.
@@ -138,10 +138,10 @@ struct ReportGossip {
                 throw .forgery(.reports)
             }
             table.insert(report, ofSite: member.site, age: age, isMetered: isMetered, now: now)
-            routing.note(report, ofSite: member.site)
+            routing.updateRequesters(report, ofSite: member.site)
             flood(report, from: link.id, links: links, membership: membership, now: now, &out)
         }
-        if membership.isPartitioned, !wantedRelay,
+        if membership.isCentreSharded, !wantedRelay,
             routing.wantsRelay(member.site, table: table, now: now)
         {
             beginRelay(to: member.site, links: links, membership: membership, now: now, &out)
@@ -152,7 +152,7 @@ struct ReportGossip {
     private func beginRelay(
         to site: String, links: LinkTable, membership: Membership, now: Instant, _ out: inout Output
     ) {
-        for id in links.ids(concerning: site) {
+        for id in links.ids(carryingSite: site) {
             guard let link = links[id], link.site == site else { continue }
             resendFresh(to: link, now: now, &out) {
                 ReportRouting.isRelay(of: $0, to: link, membership: membership)
@@ -179,7 +179,7 @@ struct ReportGossip {
             if report.node != ownNode, let member = membership.member(report.node),
                 !member.isCentral
             {
-                links.ids(concerning: member.site)
+                links.ids(carryingSite: member.site)
             } else {
                 links.ids
             }

@@ -16,19 +16,20 @@ struct ReportRouting {
 
     /// Whether all the reports that this server needs reach it without a relay.
     static func canDeclineRelay(_ membership: Membership) -> Bool {
-        guard membership.isPartitioned else { return false }
+        guard membership.isCentreSharded else { return false }
         let own: Membership.Identity = membership.identity
         guard own.isCentral else { return true }
         return membership.byNode.values.allSatisfy { member in
             guard member.isCentral, member.state == .alive, !member.isLinked else { return true }
-            let sources: [String] = member.vouchers.compactMap(membership.site(of:))
+            let reportingSites: [String] = member.reachableVia.compactMap(membership.site(of:))
             // The member's reports arrive directly if a server of its own site connects us to it.
             // If only our neighbours do, the one with the WAN link asks for a relay when necessary.
-            return sources.contains(member.site) || sources.allSatisfy { $0 == own.site }
+            return reportingSites.contains(member.site)
+                || reportingSites.allSatisfy { $0 == own.site }
         }
     }
 
-    mutating func note(_ report: ServerReport, ofSite site: String) {
+    mutating func updateRequesters(_ report: ServerReport, ofSite site: String) {
         if report.content.declinesRelay {
             requesters[site]?.remove(report.node)
         } else {
@@ -51,7 +52,7 @@ struct ReportRouting {
 
     /// Whether a peer gets the reports of `author` from this server only on request.
     static func isRelay(of author: NodeID, to link: Link, membership: Membership) -> Bool {
-        guard membership.isPartitioned, !link.isSameSite, let member = membership.member(author),
+        guard membership.isCentreSharded, !link.isSameSite, let member = membership.member(author),
             member.isCentral, member.site != membership.identity.site, member.site != link.site
         else { return false }
         // A central server may know of an edge server exactly if its shard serves that site.

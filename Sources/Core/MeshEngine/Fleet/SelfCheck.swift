@@ -13,7 +13,7 @@ struct SelfCheck {
     private static let lowDiskDivisor: UInt64 = 20
     /// A clone is another process with this server's key. Its beacons may get lost, so it counts as
     /// running for this long after the last sighting.
-    private static let duplicateMemory: Duration = .seconds(60)
+    private static let cloneTimeout: Duration = .seconds(60)
 
     var host: HostState = HostState() {
         didSet { if host.diskCondition != oldValue.diskCondition { isReportDue = true } }
@@ -22,7 +22,7 @@ struct SelfCheck {
     private var certificateExpiry: UInt64?
     /// Nil if no backup is expected.
     private var isBackupOverdue: Bool?
-    private var isExpiryFailing: Bool = false
+    private var isRecordExpiryFailing: Bool = false
     private var isFileContentMissing: Bool = false
     /// The detailed results of the health assessment. Health codes, in contrast, are bare flags.
     private var issues: [ReportedIssue] = []
@@ -37,7 +37,7 @@ struct SelfCheck {
     private var store: (counts: StoreCounts, isCorrupt: Bool)?
     private var corruption: CorruptionWatch
     private var blocked: BlockedNeighbours = BlockedNeighbours()
-    private var lastDuplicateBeacon: Instant?
+    private var cloneLastSeen: Instant?
 
     init(tuning: EngineTuning) {
         corruption = CorruptionWatch(rewriteInterval: tuning.rewriteInterval)
@@ -46,24 +46,24 @@ struct SelfCheck {
     /// User records that neighbours or the centre report and this server lacks, by scope.
     var missing: [Scope: PendingRecords] { lag.missing.filter { !$0.key.isBuiltIn } }
 
-    func hasDuplicate(now: Instant) -> Bool {
-        lastDuplicateBeacon.map { now.since($0) < Self.duplicateMemory } ?? false
+    func hasClone(now: Instant) -> Bool {
+        cloneLastSeen.map { now.since($0) < Self.cloneTimeout } ?? false
     }
 
     var isDiskFull: Bool { store?.counts.isDiskFull == true }
 
     var isDiskFailing: Bool { isDiskFull || host.diskCondition != .working }
 
-    mutating func receiveDuplicateBeacon(now: Instant) { lastDuplicateBeacon = now }
+    mutating func cloneDetected(now: Instant) { cloneLastSeen = now }
 
     var mayReport: Bool { !awaitsIssues || isDiskFailing }
 
     /// - Returns: whether a report may be due.
     @discardableResult
-    mutating func note(_ fact: MaintenanceFact) -> Bool {
+    mutating func update(_ fact: MaintenanceFact) -> Bool {
         switch fact {
         case .certificateExpiry(let time): certificateExpiry = time
-        case .expiryFailing(let isFailing): isExpiryFailing = isFailing
+        case .expiryFailing(let isFailing): isRecordExpiryFailing = isFailing
         case .fileContentMissing(let isMissing): isFileContentMissing = isMissing
         case .backupOverdue(let isOverdue): isBackupOverdue = isOverdue
         case .issuesPending: awaitsIssues = true
@@ -77,7 +77,7 @@ struct SelfCheck {
     }
 
     /// Takes the store's counts, and compares them with those that other servers report.
-    mutating func counted(
+    mutating func compareCounts(
         _ stored: StoreCounts, reports: ReportTable, progress: PeerProgress, links: LinkTable,
         membership: Membership, now: Instant, _ out: inout Output
     ) {
@@ -118,13 +118,13 @@ struct SelfCheck {
         content.certificateExpiry = certificateExpiry
         content.isBackupOverdue = isBackupOverdue
         content.unsent = unsent.map { PendingRecords(sum: $0.values) }
-        content.program = host.program
+        content.softwareVersion = host.softwareVersion
         content.wireVersion = LinkSpecification.versions.upperBound
         content.disk = host.disk
         content.issues = issues
 
         var codes: [ServerReport.HealthCode] = hostCodes(clock: clock, now: now)
-        if hasDuplicate(now: now) { codes.append(.copied) }  // The wire name for a clone.
+        if hasClone(now: now) { codes.append(.copied) }  // The wire name for a clone.
         if content.unsent?.isStalled == true { codes.append(.unsent) }
         if missing.values.contains(where: \.isStalled) { codes.append(.behind) }
         if content.blockedNeighbour != nil { codes.append(.linkBlocked) }
@@ -132,20 +132,22 @@ struct SelfCheck {
         // dialling the centre, so they would never notice the address working again.
         if targets.contains(where: { $0.source == .seed && $0.failures >= Engine.seedFailuresMax }),
             membership.gateway == own.node,
-            centre.needsSeed(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
+            centre.isSeedFailureAFault(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
         {
             codes.append(.seedSilent)
         }
         content.healthCodes = codes.sorted()
 
         // Omit other sites' scopes, which those sites report, and groups that this site has left.
-        let known: [Scope: UInt64] = store?.counts.records ?? [:]
-        let listed = known.keys.sorted().filter { scope in
+        let recordCounts: [Scope: UInt64] = store?.counts.records ?? [:]
+        let listed = recordCounts.keys.sorted().filter { scope in
             if case .site(let site) = scope.audience { return site == own.ticket.site }
             return !links.fleet.withdraws(scope, from: own.ticket)
         }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount)
-        content.recordCounts = known.filter { listed.contains($0.key) }
-        let scopeCount: Int = known.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
+        content.recordCounts = recordCounts.filter { listed.contains($0.key) }
+        let scopeCount: Int = recordCounts.keys.count {
+            !links.fleet.withdraws($0, from: own.ticket)
+        }
         content.isComplete = store != nil && content.recordCounts.count == scopeCount
         return content
     }
@@ -162,7 +164,7 @@ struct SelfCheck {
         } else if let disk = host.disk, disk.free < disk.total / Self.lowDiskDivisor {
             codes.append(.diskLow)
         }
-        if isExpiryFailing { codes.append(.expiryFailed) }
+        if isRecordExpiryFailing { codes.append(.expiryFailed) }
         if isFileContentMissing { codes.append(.fileMissing) }
         if host.lacksDescriptors { codes.append(.noDescriptors) }
         if store?.isCorrupt == true { codes.append(.corrupt) }
@@ -186,7 +188,7 @@ struct SelfCheck {
         guard !failed.isEmpty else { return [] }
         return membership.summary.neighbours.filter { node in
             guard let member = membership.member(node), member.state == .alive, !member.isLinked,
-                membership.isNeighbour(node)
+                membership.isOverlayNeighbour(node)
             else { return false }
             // Match by address too: a seed's node ID is unknown if that node always dialled first.
             return failed.contains { $0.node == node || $0.address == member.address }

@@ -3,9 +3,9 @@
 internal import MeshCore
 
 /// Something that a server waits for, and that has to cross the WAN link of its site's gateway.
-enum Demand: Hashable, Comparable, CustomStringConvertible {
+enum AwaitedData: Hashable, Comparable, CustomStringConvertible {
     /// The gateway answers promptly on a replication link, and the centre answers the gateway.
-    case route
+    case workingRoute
     /// The centre confirms a log of the site. One author's progress says nothing about another's.
     case upload(LogName)
     /// Missing records arrive, which other servers have reported having.
@@ -23,7 +23,7 @@ enum Demand: Hashable, Comparable, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .route: "there is no working route through it"
+        case .workingRoute: "there is no working route through it"
         case .upload(let log): "the centre does not confirm the records of \(log.scope)"
         case .download(let scope): "the records of \(scope) do not arrive"
         case .release: "the files of a release do not arrive"

@@ -14,7 +14,7 @@ struct GatewayMonitor {
     struct Observation {
         /// The neighbour that this server relies on; nil if it relies on none.
         var gateway: NodeID?
-        var demands: Set<Demand> = []
+        var awaited: Set<AwaitedData> = []
         /// Whether this server has its own link to the centre.
         var hasUplink: Bool = false
         /// Whether the gateway's traffic is relayed by other neighbours, as in a large site.
@@ -24,7 +24,7 @@ struct GatewayMonitor {
     }
 
     /// What is known of a neighbour that is bypassed.
-    enum Evidence {
+    enum NeighbourState {
         /// It has left the site or stopped, so the election ignores it anyway.
         case absent
         case unresponsive
@@ -34,15 +34,15 @@ struct GatewayMonitor {
     }
 
     enum Event: Equatable {
-        case bypassed(NodeID, Demand)
+        case bypassed(NodeID, AwaitedData)
         case restored(NodeID)
     }
 
     private struct Trial {
         let gateway: NodeID
-        var demands: Set<Demand>
+        var awaited: Set<AwaitedData>
         /// The items that have made progress since the last step.
-        var advanced: Set<Demand> = []
+        var progressed: Set<AwaitedData> = []
         var hasUplink: Bool = false
     }
 
@@ -65,39 +65,39 @@ struct GatewayMonitor {
     /// The neighbours that are bypassed, and since when.
     private(set) var bypassed: [NodeID: Instant] = [:]
 
-    var isInTrial: Bool { trial != nil }
+    var isTryingOwnLink: Bool { trial != nil }
 
-    var isSearching: Bool { searchEnd != nil }
+    var triesOtherCentres: Bool { searchEnd != nil }
 
-    var isActive: Bool { trial != nil || !bypassed.isEmpty }
+    var needsOwnLink: Bool { trial != nil || !bypassed.isEmpty }
 
     func isDue(now: Instant) -> Bool { lastStep.map { now.since($0) >= Self.interval } ?? true }
 
-    mutating func progressed(_ demand: Demand, now: Instant) {
-        detector.progressed(demand, now: now)
-        if trial?.demands.contains(demand) == true { trial?.advanced.insert(demand) }
+    mutating func progressed(_ item: AwaitedData, now: Instant) {
+        detector.progressed(item, now: now)
+        if trial?.awaited.contains(item) == true { trial?.progressed.insert(item) }
     }
 
-    mutating func saturated(now: Instant) { detector.saturated(now: now) }
+    mutating func wanIsBusy(now: Instant) { detector.wanIsBusy(now: now) }
 
     mutating func step(
-        _ observation: Observation, evidence: [NodeID: Evidence], now: Instant
+        _ observation: Observation, neighbours: [NodeID: NeighbourState], now: Instant
     ) -> [Event] {
         let wasPaused: Bool = lastStep.map { now.since($0) > Self.gapMax } ?? false
         lastStep = now
-        detector.observe(observation.demands, now: now)
+        detector.observe(observation.awaited, now: now)
         if wasPaused || (trial == nil && observation.gateway != gateway) {
             detector.restart(now: now)
         }
         gateway = observation.gateway
-        search(isPossible: observation.hasOtherCentre, now: now)
-        let restored: [Event] = review(evidence, now: now)
+        updateSearch(isPossible: observation.hasOtherCentre, now: now)
+        let restored: [Event] = endBypasses(neighbours, now: now)
         if let trial {
-            return restored + advance(trial, hasUplink: observation.hasUplink, now: now)
+            return restored + evaluateTrial(trial, hasUplink: observation.hasUplink, now: now)
         }
         let factor: Int = observation.isIndirect ? Self.indirectFactor : 1
-        let stalled: Set<Demand> = detector.stalled(factor: factor, now: now)
-        if let gateway, !stalled.isEmpty { trial = Trial(gateway: gateway, demands: stalled) }
+        let stalled: Set<AwaitedData> = detector.stalled(factor: factor, now: now)
+        if let gateway, !stalled.isEmpty { trial = Trial(gateway: gateway, awaited: stalled) }
         return restored
     }
 
@@ -109,49 +109,54 @@ struct GatewayMonitor {
     /// Starts or ends a search. An item counts as stalled even on a busy link, since a faulty
     /// centre may fetch the same records repeatedly. After a failed search, its items are ignored
     /// (muted) for a while, so that the server does not dial continuously.
-    private mutating func search(isPossible: Bool, now: Instant) {
-        let stalled: Set<Demand> =
-            isPossible ? detector.stalled(excusingSaturation: false, now: now) : []
+    private mutating func updateSearch(isPossible: Bool, now: Instant) {
+        let stalled: Set<AwaitedData> =
+            isPossible ? detector.stalled(excusingBusyWAN: false, now: now) : []
         searchEnd = stalled.isEmpty ? nil : searchEnd ?? now.advanced(by: Self.searchPeriod)
         guard let end = searchEnd, end <= now else { return }
-        for demand in stalled { detector.mute(demand, now: now) }
+        for item in stalled { detector.mute(item, now: now) }
         searchEnd = nil
     }
 
-    private mutating func advance(_ current: Trial, hasUplink: Bool, now: Instant) -> [Event] {
+    private mutating func evaluateTrial(_ current: Trial, hasUplink: Bool, now: Instant) -> [Event]
+    {
         var next: Trial = current
-        let met: Set<Demand> = current.demands.filter {
-            current.advanced.contains($0) || !detector.isOpen($0)
+        let unblocked: Set<AwaitedData> = current.awaited.filter {
+            current.progressed.contains($0) || !detector.isAwaited($0)
         }
-        next.advanced = []
+        next.progressed = []
         if hasUplink, !current.hasUplink { detector.restart(now: now) }
         next.hasUplink = hasUplink
         // If our own link has unblocked anything, the gateway was at fault. For `.workingRoute`,
         // having that link is enough.
-        if hasUplink, let demand = met.union(current.demands.intersection([.route])).min() {
+        if hasUplink,
+            let item = unblocked.union(current.awaited.intersection([.workingRoute])).min()
+        {
             trial = nil
             bypassed[current.gateway] = now
             holdDowns[current.gateway, default: HoldDown()].failed(now: now)
-            return [.bypassed(current.gateway, demand)]
+            return [.bypassed(current.gateway, item)]
         }
         // Drop the items that moved without our link, and those that stall in spite of it.
-        next.demands.subtract(met)
+        next.awaited.subtract(unblocked)
         if hasUplink {
-            for demand in next.demands.intersection(detector.stalled(now: now)) {
-                detector.mute(demand, now: now)
-                next.demands.remove(demand)
+            for item in next.awaited.intersection(detector.stalled(now: now)) {
+                detector.mute(item, now: now)
+                next.awaited.remove(item)
             }
         }
-        trial = next.demands.isEmpty ? nil : next
+        trial = next.awaited.isEmpty ? nil : next
         return []
     }
 
     /// Ends the bypass of each neighbour that was responsive for a whole hold-down period and has
     /// caught up. A download that has begun on this server's link finishes there.
-    private mutating func review(_ evidence: [NodeID: Evidence], now: Instant) -> [Event] {
+    private mutating func endBypasses(_ neighbours: [NodeID: NeighbourState], now: Instant)
+        -> [Event]
+    {
         var events: [Event] = []
         for (node, since) in bypassed.sorted(by: { $0.key < $1.key }) {
-            switch evidence[node] ?? .absent {
+            switch neighbours[node] ?? .absent {
             case .absent: bypassed[node] = nil
             case .unresponsive: holdDowns[node]?.extend(now: now)
             case .responsive: break

@@ -17,15 +17,15 @@ struct GatewayRole {
     /// The normal time for a write to be confirmed; only after it does the stall timer start. A
     /// gateway with a longer round trip counts as unresponsive.
     private static let transitTime: Duration = .seconds(2)
-    private static let noticeInterval: Duration = .seconds(2)
+    private static let busySignalInterval: Duration = .seconds(2)
 
     private var uplink: Uplink = Uplink()
     private var monitor: GatewayMonitor = GatewayMonitor()
     /// The bytes that have arrived of each release (published set of files) being downloaded.
-    private var releases: [Digest: UInt64] = [:]
-    private var lastNotice: Instant?
+    private var releaseBytes: [Digest: UInt64] = [:]
+    private var lastBusySignal: Instant?
 
-    var isSearching: Bool { monitor.isSearching }
+    var triesOtherCentres: Bool { monitor.triesOtherCentres }
 
     func isCheckDue(now: Instant) -> Bool { monitor.isDue(now: now) }
 
@@ -33,7 +33,7 @@ struct GatewayRole {
     func reliesOnGateway(
         links: LinkTable, keepAlive: KeepAlive, membership: Membership, plan: DialPlan, now: Instant
     ) -> Bool {
-        guard membership.hasOtherGateway, !monitor.isInTrial else { return false }
+        guard membership.hasOtherGateway, !monitor.isTryingOwnLink else { return false }
         // Do not give up a working uplink for a gateway that does not respond.
         if Self.hasUplink(links, membership, plan: plan),
             !Self.isResponsive(
@@ -41,7 +41,7 @@ struct GatewayRole {
         {
             return false
         }
-        return !(membership.hasPriorityOverGateway && uplink.mayReclaim(now: now))
+        return !(membership.hasPriorityOverGateway && uplink.mayBeGatewayAgain(now: now))
     }
 
     /// Closes the links to other sites of a server that relies on its gateway.
@@ -53,11 +53,11 @@ struct GatewayRole {
         _ links: LinkTable, membership: Membership, isDiskFailing: Bool, _ out: inout Output
     ) {
         let servesSites: Bool =
-            links.own.ticket.isCentral && !membership.isPartitioned && !isDiskFailing
+            links.own.ticket.isCentral && !membership.isCentreSharded && !isDiskFailing
         let gateway: NodeID = membership.gateway
         func isKept(_ link: Link) -> Bool {
             servesSites && !link.isCentral && link.origin.dialled == nil
-                && membership.member(link.node)?.vouchers.contains(gateway) == false
+                && membership.member(link.node)?.reachableVia.contains(gateway) == false
         }
         for link in links.sorted(where: { !$0.isSameSite && !isKept($0) }) {
             out.close(link, .otherGateway)
@@ -70,7 +70,7 @@ struct GatewayRole {
     ) {
         let needsLink: Bool =
             membership.gateway == links.own.node
-            && Self.hasUplinkAddress(home: links.own.ticket.site, membership, plan: plan)
+            && Self.hasUplinkAddress(ownSite: links.own.ticket.site, membership, plan: plan)
         let hasLink: Bool = Self.hasUplink(links, membership, plan: plan)
         membership.declare(wan: uplink.state(hasLink: hasLink, needsLink: needsLink, now: now))
     }
@@ -92,25 +92,25 @@ struct GatewayRole {
 
     /// The gateway fetches one release after another, so the progress of any counts for all.
     mutating func downloading(_ current: [Digest: UInt64], now: Instant) {
-        if current.contains(where: { $0.value > releases[$0.key] ?? $0.value }) {
+        if current.contains(where: { $0.value > releaseBytes[$0.key] ?? $0.value }) {
             for manifest in current.keys { monitor.progressed(.release(manifest), now: now) }
         }
-        releases = current
+        releaseBytes = current
     }
 
     /// Tells the neighbours that a backlog is moving to or from the centre, so that they do not
     /// mistake the delay for a stall. The signal is a `delivered` message that lists no logs.
-    mutating func uplinkSaturated(links: LinkTable, now: Instant, _ out: inout Output) {
-        monitor.saturated(now: now)
-        if let lastNotice, now.since(lastNotice) < Self.noticeInterval { return }
-        lastNotice = now
+    mutating func signalBusyWAN(links: LinkTable, now: Instant, _ out: inout Output) {
+        monitor.wanIsBusy(now: now)
+        if let lastBusySignal, now.since(lastBusySignal) < Self.busySignalInterval { return }
+        lastBusySignal = now
         for link in links.sorted(where: { $0.isSameSite && $0.peer.wireVersion >= 2 }) {
             out.send(.delivered([:]), to: link.id)
         }
     }
 
-    mutating func receiveSaturationNotice(from neighbour: NodeID, now: Instant) {
-        if monitor.bypassed[neighbour] == nil { monitor.saturated(now: now) }
+    mutating func receiveBusySignal(from neighbour: NodeID, now: Instant) {
+        if monitor.bypassed[neighbour] == nil { monitor.wanIsBusy(now: now) }
     }
 
     // MARK: Checking the gateway
@@ -125,13 +125,14 @@ struct GatewayRole {
         let ledger: DeliveryLedger?
 
         /// Lists what this server is waiting for. The cost grows with the ledger.
-        func demands(now: Instant) -> Set<Demand> {
-            var demands = Set<Demand>(lag.missing.keys.map(Demand.download))
-            if reports.areStale(centres, now: now) { demands.insert(.centreReport) }
+        func awaited(now: Instant) -> Set<AwaitedData> {
+            var awaited = Set<AwaitedData>(lag.missing.keys.map(AwaitedData.download))
+            if reports.areStale(centres, now: now) { awaited.insert(.centreReport) }
             // No other route helps if the centre cannot write, and trials would give it a link from
             // every server of the fleet.
-            guard let ledger, !reports.areUnwritable(centres, now: now) else { return demands }
-            return demands.union(ledger.logs(waiting: transitTime, now: now).map(Demand.upload))
+            guard let ledger, !reports.areUnwritable(centres, now: now) else { return awaited }
+            return awaited.union(
+                ledger.logs(waiting: transitTime, now: now).map(AwaitedData.upload))
         }
     }
 
@@ -143,8 +144,8 @@ struct GatewayRole {
     ) {
         // The centre's queue is long whenever many sites catch up at once.
         if !links.own.ticket.isCentral { uplink.checkIngestDelay(now: now) }
-        let isWorking: Bool = uplink.isStoreWorking(now: now)
-        monitor.cancelTrial { !isWorking || !membership.claimsUplink($0) }
+        let isStoreWorking: Bool = uplink.isStoreWorking(now: now)
+        monitor.cancelTrial { !isStoreWorking || !membership.claimsUplink($0) }
         func isResponsive(_ node: NodeID) -> Bool {
             Self.isResponsive(node, links, keepAlive: keepAlive, membership: membership, now: now)
         }
@@ -152,27 +153,29 @@ struct GatewayRole {
         let hasUplink: Bool = Self.hasUplink(links, membership, plan: plan)
         var observation = GatewayMonitor.Observation(hasUplink: hasUplink)
         // A server whose own store fails receives nothing, whatever the gateway does.
-        if isWorking, membership.hasOtherGateway { observation.gateway = membership.gateway }
+        if isStoreWorking, membership.hasOtherGateway { observation.gateway = membership.gateway }
         observation.hasOtherCentre =
-            isWorking && hasUplink && !membership.hasOtherGateway && expected.centres.count > 1
-        if observation.gateway != nil || observation.hasOtherCentre || monitor.isActive {
-            observation.demands = expected.demands(now: now).union(
-                releases.keys.map(Demand.release))
-            if observation.gateway.map(isResponsive) == false { observation.demands.insert(.route) }
+            isStoreWorking && hasUplink && !membership.hasOtherGateway && expected.centres.count > 1
+        if observation.gateway != nil || observation.hasOtherCentre || monitor.needsOwnLink {
+            observation.awaited = expected.awaited(now: now).union(
+                releaseBytes.keys.map(AwaitedData.release))
+            if observation.gateway.map(isResponsive) == false {
+                observation.awaited.insert(.workingRoute)
+            }
             if observation.hasOtherCentre, Self.areLinkedCentresBroken(links, membership) {
-                observation.demands.insert(.route)
+                observation.awaited.insert(.workingRoute)
             }
             observation.isIndirect =
                 membership.isLargeSite && links.link(to: membership.gateway) == nil
         }
-        var evidence: [NodeID: GatewayMonitor.Evidence] = [:]
+        var neighbours: [NodeID: GatewayMonitor.NeighbourState] = [:]
         for node in monitor.bypassed.keys {
-            evidence[node] = Self.evidence(
+            neighbours[node] = Self.neighbourState(
                 state: membership.member(node)?.state, isResponsive: isResponsive(node),
                 report: reports.all[node], now: now)
         }
-        for event in monitor.step(observation, evidence: evidence, now: now) {
-            out.emit(.note(Self.notice(of: event, names: names), nil))
+        for event in monitor.step(observation, neighbours: neighbours, now: now) {
+            out.emit(.log(Self.notice(of: event, names: names), nil))
         }
         membership.bypass(Set(monitor.bypassed.keys))
     }
@@ -189,7 +192,7 @@ struct GatewayRole {
         _ node: NodeID, _ links: LinkTable, keepAlive: KeepAlive, membership: Membership,
         now: Instant
     ) -> Bool {
-        guard links.own.ticket.isCentral || !membership.isCentreSilent(at: node) else {
+        guard links.own.ticket.isCentral || !membership.isCentreSilent(accordingTo: node) else {
             return false
         }
         guard let id = links.link(to: node)?.id else {
@@ -198,9 +201,9 @@ struct GatewayRole {
         return !keepAlive.isOverdue(id, now: now) && keepAlive[id]?.roundTrip ?? .zero < transitTime
     }
 
-    private static func evidence(
+    private static func neighbourState(
         state: Member.State?, isResponsive: Bool, report: ReportTable.Entry?, now: Instant
-    ) -> GatewayMonitor.Evidence {
+    ) -> GatewayMonitor.NeighbourState {
         guard state == .alive || state == .suspect else { return .absent }
         guard isResponsive else { return .unresponsive }
         guard let report, report.isFresh(now: now), report.lag == 0 else { return .responsive }
@@ -210,8 +213,8 @@ struct GatewayRole {
     private static func notice(of event: GatewayMonitor.Event, names: NameHolders) -> Notice {
         func name(_ node: NodeID) -> String { names.name(of: node) ?? node.description }
         switch event {
-        case .bypassed(let node, let demand):
-            return .gatewayBypassed(name: name(node), reason: demand.description)
+        case .bypassed(let node, let item):
+            return .gatewayBypassed(name: name(node), reason: item.description)
         case .restored(let node): return .gatewayRestored(name: name(node))
         }
     }
@@ -234,10 +237,10 @@ struct GatewayRole {
 
     /// Whether some known address leads to another site, or may do so.
     private static func hasUplinkAddress(
-        home: String, _ membership: Membership, plan: DialPlan
+        ownSite: String, _ membership: Membership, plan: DialPlan
     ) -> Bool {
         plan.known.contains {
-            $0.isUnreachedSeed || $0.node.flatMap(membership.site) ?? home != home
+            $0.isUnreachedSeed || $0.node.flatMap(membership.site) ?? ownSite != ownSite
         }
     }
 }

@@ -15,53 +15,53 @@ struct StallDetector {
         var mute: (until: Instant, period: Duration)?
     }
 
-    private var waits: [Demand: Wait] = [:]
+    private var waits: [AwaitedData: Wait] = [:]
     private var lastSaturated: Instant?
 
     /// Replaces the awaited items. Those that were already awaited keep their timers.
-    mutating func observe(_ demands: Set<Demand>, now: Instant) {
-        waits = waits.filter { demands.contains($0.key) }
-        for demand in demands where waits[demand] == nil { waits[demand] = Wait(lastProgress: now) }
+    mutating func observe(_ awaited: Set<AwaitedData>, now: Instant) {
+        waits = waits.filter { awaited.contains($0.key) }
+        for item in awaited where waits[item] == nil { waits[item] = Wait(lastProgress: now) }
     }
 
-    func isOpen(_ demand: Demand) -> Bool { waits[demand] != nil }
+    func isAwaited(_ item: AwaitedData) -> Bool { waits[item] != nil }
 
     /// Whether a release is being downloaded, and has not stalled.
     func isReceivingRelease(now: Instant) -> Bool {
-        waits.contains { demand, wait in
-            guard case .release = demand else { return false }
-            return now.since(wait.lastProgress) <= demand.timeout
+        waits.contains { item, wait in
+            guard case .release = item else { return false }
+            return now.since(wait.lastProgress) <= item.timeout
         }
     }
 
-    mutating func progressed(_ demand: Demand, now: Instant) { waits[demand]?.lastProgress = now }
+    mutating func progressed(_ item: AwaitedData, now: Instant) { waits[item]?.lastProgress = now }
 
     /// The WAN link is moving a backlog of records, so a second link would only compete with it.
-    mutating func saturated(now: Instant) { lastSaturated = now }
+    mutating func wanIsBusy(now: Instant) { lastSaturated = now }
 
     /// Gives every item its full timeout again.
     mutating func restart(now: Instant) {
-        for demand in waits.keys { progressed(demand, now: now) }
+        for item in waits.keys { progressed(item, now: now) }
     }
 
     /// Ignores an item for a period that doubles each time, as long as the item is still awaited.
-    mutating func mute(_ demand: Demand, now: Instant) {
-        let last: Duration? = waits[demand]?.mute?.period
+    mutating func mute(_ item: AwaitedData, now: Instant) {
+        let last: Duration? = waits[item]?.mute?.period
         let period: Duration = last.map { min($0 * 2, Self.longestMute) } ?? Self.shortestMute
-        waits[demand]?.mute = (now.advanced(by: period), period)
+        waits[item]?.mute = (now.advanced(by: period), period)
     }
 
     /// - Parameters:
     ///   - factor: multiplies every timeout.
     ///   - excusingBusyWAN: whether a busy WAN link extends the timeouts.
-    func stalled(factor: Int = 1, excusingSaturation: Bool = true, now: Instant) -> Set<Demand> {
-        let stalled = waits.filter { demand, wait in
+    func stalled(factor: Int = 1, excusingBusyWAN: Bool = true, now: Instant) -> Set<AwaitedData> {
+        let stalled = waits.filter { item, wait in
             guard wait.mute.map({ $0.until <= now }) ?? true else { return false }
             var since: Instant = wait.lastProgress
-            if let lastSaturated, excusingSaturation, demand != .route {
+            if let lastSaturated, excusingBusyWAN, item != .workingRoute {
                 since = min(max(since, lastSaturated), since.advanced(by: Self.saturationMax))
             }
-            return now.since(since) > demand.timeout * factor
+            return now.since(since) > item.timeout * factor
         }
         return Set(stalled.keys)
     }

@@ -25,7 +25,7 @@ struct Uplink {
     func isStoreWorking(now: Instant) -> Bool { storeHoldDown.isOver(now: now) }
 
     /// Whether a server that stopped being the gateway because it had no link may try again.
-    func mayReclaim(now: Instant) -> Bool {
+    func mayBeGatewayAgain(now: Instant) -> Bool {
         isStoreWorking(now: now) && linkHoldDown.isOver(now: now)
     }
 

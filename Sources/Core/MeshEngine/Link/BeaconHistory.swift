@@ -17,7 +17,7 @@ struct BeaconHistory {
     /// Records a beacon, and evicts the oldest address at the limit.
     ///
     /// - Returns: whether the address is new.
-    mutating func note(_ entry: Entry, limit: Int) -> Bool {
+    mutating func record(_ entry: Entry, limit: Int) -> Bool {
         let count = entries.count
         entries.removeAll { $0.address == entry.address }
         let isNew = entries.count == count

@@ -10,23 +10,23 @@ package enum CloseReason: Hashable, Sendable {
     case ticketUsed
     /// An operator has yet to approve one of the two ends.
     case notApproved
-    case silence
+    case timedOut
     /// A peer of this site leaves a ping unanswered, although the connection is still open here.
     case halfOpen
     case goodbye
-    case away
-    case duplicate
-    case tooMany
+    case peerUnreachable
+    case duplicateLink
+    case tooManyLinks
     case otherGateway
-    case otherPartition
-    case noNeighbour
+    case otherShard
+    case notInOverlay
     case malformed(Part, WireError)
     case overCredit
-    case unsolicitedTurn
-    case turnTooEarly
-    case turnsTooMany
+    case unsolicitedSync
+    case syncBeforeSummary
+    case tooManySyncMessages
     case sync(SyncViolation)
-    case strikes(Forgery)
+    case repeatedForgery(Forgery)
     /// The transport has lost the connection. The text is for the log.
     case transport(String)
 
@@ -34,7 +34,7 @@ package enum CloseReason: Hashable, Sendable {
     /// when the network recovers, although nobody reads it and the next link sends it again.
     package var isPeerUnreachable: Bool {
         switch self {
-        case .silence, .halfOpen, .away: true
+        case .timedOut, .halfOpen, .peerUnreachable: true
         default: false
         }
     }
@@ -65,23 +65,23 @@ extension CloseReason: CustomStringConvertible {
         case .peerRevoked: "the peer was revoked"
         case .ticketUsed: "another server already joined with the peer's ticket"
         case .notApproved: "the peer is waiting for approval"
-        case .silence: "the peer timed out"
+        case .timedOut: "the peer timed out"
         case .halfOpen: "the peer no longer has this link open"
         case .goodbye: "the peer closed the link"
-        case .away: "the peer is unreachable"
-        case .duplicate: "duplicate link to the same peer"
-        case .tooMany: "too many links"
+        case .peerUnreachable: "the peer is unreachable"
+        case .duplicateLink: "duplicate link to the same peer"
+        case .tooManyLinks: "too many links"
         case .otherGateway: "another server is this site's gateway"
-        case .otherPartition: "another partition serves the site"
-        case .noNeighbour: "the peer is no longer a gossip neighbour"
+        case .otherShard: "another partition serves the site"
+        case .notInOverlay: "the peer is no longer a gossip neighbour"
         case .malformed(let part, let error): "\(part.rawValue) cannot be decoded: \(error)"
         case .overCredit: "the peer exceeded its flow-control credit"
-        case .unsolicitedTurn: "the peer sent an unsolicited sync message"
-        case .turnTooEarly: "a sync message arrived before its summary"
-        case .turnsTooMany: "too many concurrent sync messages"
+        case .unsolicitedSync: "the peer sent an unsolicited sync message"
+        case .syncBeforeSummary: "a sync message arrived before its summary"
+        case .tooManySyncMessages: "too many concurrent sync messages"
         case .sync(let refusal): "the peer violated the sync protocol: \(refusal)"
         case .transport(let text): text
-        case .strikes(let forgery):
+        case .repeatedForgery(let forgery):
             "the peer keeps sending \(forgery.rawValue) that fail verification"
         }
     }

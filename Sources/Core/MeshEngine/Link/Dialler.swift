@@ -16,7 +16,7 @@ struct Dialler {
         /// Whether the gateway carries the site's links, so that this server needs none.
         var reliesOnGateway: Bool = false
         /// Whether the uplink has stalled, so that further central servers are tried.
-        var isSearching: Bool = false
+        var triesOtherCentres: Bool = false
         /// Central servers to avoid. Their seeds are still dialled, and may reach other servers.
         var bypassed: Set<NodeID> = []
         var isAllowed: (Member) -> Bool = { _ in true }
@@ -29,7 +29,7 @@ struct Dialler {
     private var seeds: SeedSelection
     /// The networks that a gossiped address must be in; nil allows any.
     private var networks: [IPNetwork]?
-    private var exchange: AddressExchange = AddressExchange()
+    private var addressExchange: AddressExchange = AddressExchange()
     private var beaconHistories: [LinkID: BeaconHistory] = [:]
     private var nextDialWhileRevoked: Instant?
 
@@ -46,8 +46,8 @@ struct Dialler {
         _ wan: WANPolicy, links: LinkTable, membership: Membership, isRevoked: (NodeID) -> Bool,
         now: Instant, _ out: inout Output
     ) {
-        exchange.repeatIfAlone(links: links, membership: membership, now: now, &out)
-        let home: String = own.ticket.site
+        addressExchange.repeatIfAlone(links: links, membership: membership, now: now, &out)
+        let ownSite: String = own.ticket.site
         let linkedSites: Set<String> = Set(links.unordered.map(\.site))
         let hasFewLinks: Bool = links.unordered.count(where: \.isSameSite) < tuning.siteLinksMin
         let linked: Set<NodeID> = Set(links.unordered.map(\.node))
@@ -56,18 +56,21 @@ struct Dialler {
         ) { node in
             if isRevoked(node) { return .never }
             let site: String? = membership.site(of: node)
-            if let site, site != home {
-                if membership.member(node).map(wan.isAllowed) == false { return .later }
-                if wan.isSearching, membership.member(node)?.isCentral == true { return .wanted }
-                return wan.reliesOnGateway || linkedSites.contains(site) ? .notNow : .wanted
+            if let site, site != ownSite {
+                if membership.member(node).map(wan.isAllowed) == false { return .postpone }
+                if wan.triesOtherCentres, membership.member(node)?.isCentral == true {
+                    return .wanted
+                }
+                return wan.reliesOnGateway || linkedSites.contains(site) ? .skip : .wanted
             }
-            return membership.isNeighbour(node) || (site == nil && hasFewLinks) ? .wanted : .later
+            return membership.isOverlayNeighbour(node) || (site == nil && hasFewLinks)
+                ? .wanted : .postpone
         }
         for address in due {
             // A newly announced seed may replace an existing WAN link, whose address may go away.
             let avoided: Set<NodeID> =
                 seeds.candidates.contains(address)
-                ? linked.filter { membership.site(of: $0) == home } : linked
+                ? linked.filter { membership.site(of: $0) == ownSite } : linked
             out.emit(.dial(address, avoiding: avoided))
         }
     }
@@ -99,9 +102,9 @@ struct Dialler {
         else { return }
         let surplus: [Link] = links.sorted { link in
             link.isSameSite && own.node < link.node && now.since(link.since) > tuning.linkAgeMin
-                && !isBusy(link.id) && !membership.isNeighbour(link.node)
+                && !isBusy(link.id) && !membership.isOverlayNeighbour(link.node)
         }
-        if let link = surplus.first { out.close(link, .noNeighbour) }
+        if let link = surplus.first { out.close(link, .notInOverlay) }
     }
 
     mutating func networkChanged(now: Instant) { plan.networkChanged(now: now) }
@@ -119,7 +122,7 @@ struct Dialler {
             confirmSeed(address, links: links, membership: membership, now: now, &out)
         case .mayDial(let allowed): networks = allowed
         case .listening(let hosts):
-            exchange.update(hosts: hosts, port: membership.presence.port, links: links, &out)
+            addressExchange.update(hosts: hosts, port: membership.presence.port, links: links, &out)
         default: break
         }
     }
@@ -172,7 +175,7 @@ struct Dialler {
 
     func linkUp(_ link: Link, _ out: inout Output) {
         if let address = link.origin.dialled { out.request(.saveAddress(link.node, address)) }
-        exchange.announce(to: link, as: own, &out)
+        addressExchange.announce(to: link, as: own, &out)
     }
 
     /// Schedules the peer's recent beacon addresses.
@@ -218,7 +221,7 @@ struct Dialler {
             return .scheduled
         }
         let isNew: Bool = beaconHistories[link, default: BeaconHistory()]
-            .note(beacon, limit: limits.beaconAddresses)
+            .record(beacon, limit: limits.beaconAddresses)
         return isNew ? .moved : .ignored
     }
 
@@ -226,8 +229,10 @@ struct Dialler {
         if let address { plan.add(node, at: address, source: .remembered, now: now) }
     }
 
-    mutating func gossiped(_ node: NodeID, at address: Address, now: Instant, _ out: inout Output) {
-        guard isAllowed(gossiped: address) else { return out.count(.toldOutside) }
+    mutating func addGossiped(
+        _ node: NodeID, at address: Address, now: Instant, _ out: inout Output
+    ) {
+        guard isAllowed(gossiped: address) else { return out.count(.gossipedAddressRefused) }
         plan.add(node, at: address, source: .told, now: now)  // Learnt by gossip.
     }
 
@@ -235,15 +240,16 @@ struct Dialler {
         _ addresses: [Address], of node: NodeID, on link: Link, links: inout LinkTable,
         membership: Membership, now: Instant, _ out: inout Output
     ) {
-        if node == link.node { links.locate(link, at: addresses) }
-        for address in exchange.receive(
+        if node == link.node { links.detectNAT(link, at: addresses) }
+        for address in addressExchange.receive(
             addresses, of: node, on: link, links: links, membership: membership, &out)
         {
-            gossiped(node, at: address, now: now, &out)
+            addGossiped(node, at: address, now: now, &out)
             // DHCP may move an address between servers of this site. An address that is known to
             // belong to another site's server is not reassigned.
-            let holder: NodeID? = plan.known.first { $0.address == address }?.node
-            guard holder.flatMap(membership.site) ?? own.ticket.site == own.ticket.site else {
+            let previousOwner: NodeID? = plan.known.first { $0.address == address }?.node
+            guard previousOwner.flatMap(membership.site) ?? own.ticket.site == own.ticket.site
+            else {
                 continue
             }
             plan.announced(node, at: address, now: now)
@@ -275,7 +281,7 @@ struct Dialler {
         }
         // The enrol key signed these addresses, so `mesh.networks` need not allow them.
         for centre in centres where centre.node != own.node {
-            for address in centre.ticket.partition?.addresses ?? [] {
+            for address in centre.ticket.shard?.addresses ?? [] {
                 plan.add(centre.node, at: address, source: .remembered, now: now)
                 // The address may be known as that of a former member, which `centre` has replaced.
                 plan.recordNode(centre.node, at: address)
@@ -333,6 +339,6 @@ struct Dialler {
         // A central server may be unable to dial its own public address, and has no need to.
         let isWaiting: Bool = !seeds.candidates.isEmpty && !own.ticket.isCentral
         let receipt = FleetReceipt(fleet, site: own.ticket.site, keepsPreviousSeeds: isWaiting)
-        out.emit(.fleetApplied(receipt, seeds))
+        out.emit(.saveFleetReceipt(receipt, seeds))
     }
 }

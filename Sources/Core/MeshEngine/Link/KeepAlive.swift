@@ -38,7 +38,7 @@ struct KeepAlive {
         if reason.isLoss { after.lost(idle: now.since(liveness.lastHeard)) }
         learned[link.node] = after
         if after.current < before.current {
-            out.emit(.note(.keepAliveShortened(to: after.current), nil))
+            out.emit(.log(.keepAliveShortened(to: after.current), nil))
         }
     }
 
@@ -50,7 +50,9 @@ struct KeepAlive {
     }
 
     /// Notes that the peer pays for traffic (is metered). Only a multiplexed link supports that.
-    mutating func meter(_ link: Link) { states[link.id]?.liveness.isMetered = link.isMultiplexed }
+    mutating func markMetered(_ link: Link) {
+        states[link.id]?.liveness.isMetered = link.isMultiplexed
+    }
 
     mutating func receivedMessage(on id: LinkID, now: Instant) {
         states[id]?.liveness.receivedMessage(now: now)
@@ -68,7 +70,7 @@ struct KeepAlive {
 
     /// The records that were sent to a peer since it stopped responding; zero if it responds.
     func recordsLost(on id: LinkID, now: Instant) -> UInt64 {
-        isOverdue(id, now: now) ? self[id]?.recordsUnanswered ?? 0 : 0
+        isOverdue(id, now: now) ? self[id]?.recordsSinceHeard ?? 0 : 0
     }
 
     mutating func receive(

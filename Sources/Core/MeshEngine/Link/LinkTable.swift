@@ -72,7 +72,7 @@ struct LinkTable {
     }
 
     /// Includes every link that may carry a site's records or reports, in ascending order.
-    func ids(concerning site: String) -> [LinkID] { index.links(concerning: site) }
+    func ids(carryingSite site: String) -> [LinkID] { index.links(concerning: site) }
 
     /// Decides whether a new connection may become a link, and closes the one that may not.
     ///
@@ -82,7 +82,7 @@ struct LinkTable {
     ) -> Admission {
         guard links.count < limits.links else {
             out.count(.linkOverLimit)
-            out.reject(id, peer: peer, .tooMany)
+            out.reject(id, peer: peer, .tooManyLinks)
             return .rejected
         }
         guard let old = link(to: peer.node) else { return .accepted }
@@ -91,11 +91,11 @@ struct LinkTable {
         let isSameDirection: Bool = (old.origin.dialled == nil) == (origin.dialled == nil)
         let isDialledByLower: Bool = (own.node < old.node) == (origin.dialled != nil)
         guard isSameDirection || isDialledByLower else {
-            out.reject(id, peer: old.certificate, .duplicate)
+            out.reject(id, peer: old.certificate, .duplicateLink)
             return .rejected
         }
         _ = remove(old.id)
-        out.reject(old.id, peer: old.certificate, .duplicate)
+        out.reject(old.id, peer: old.certificate, .duplicateLink)
         return .replaces(old.id)
     }
 
@@ -120,10 +120,10 @@ struct LinkTable {
         return link
     }
 
-    mutating func meter(_ link: Link) { links[link.id]?.isMetered = link.isMultiplexed }
+    mutating func markMetered(_ link: Link) { links[link.id]?.isMetered = link.isMultiplexed }
 
     /// Marks a peer as not local if it connects from none of its own addresses, as through a NAT.
-    mutating func locate(_ link: Link, at addresses: [Address]) {
+    mutating func detectNAT(_ link: Link, at addresses: [Address]) {
         // Loopback and link-local addresses are never announced.
         guard link.origin.dialled == nil, link.origin.interface != "lo",
             let host = link.origin.host, !host.contains("%"),
@@ -149,7 +149,7 @@ struct LinkTable {
             out.close(link, reason)
         case .forgery(let kind):
             let count: Int = strikes[id, default: Strikes()].add(now: now)
-            if count >= limits.strikes { out.close(link, .strikes(kind)) }
+            if count >= limits.strikes { out.close(link, .repeatedForgery(kind)) }
         }
     }
 
@@ -160,12 +160,12 @@ struct LinkTable {
         let previous: FleetState = fleet
         fleet.merge(changes)
         guard fleet.changes.count > previous.changes.count else { return nil }
-        own = fleet.current(own)
+        own = fleet.withCurrentGroups(own)
         return previous
     }
 
     /// Updates the peers' groups, and returns the links whose shared scopes may have changed.
-    mutating func regroup(since previous: FleetState, all: Bool) -> [LinkID] {
+    mutating func updateGroups(since previous: FleetState, all: Bool) -> [LinkID] {
         func hasChanged(_ site: String) -> Bool {
             fleet.groupsVersion(of: site) != previous.groupsVersion(of: site)
         }
@@ -181,13 +181,15 @@ struct LinkTable {
     /// Returns a test for the scopes that both ends of a link may have held at some time.
     func everShared(on link: Link) -> @Sendable (Scope) -> Bool {
         let known: FleetState = link.peer.followsFleetChanges ? fleet : FleetState()
-        let ends: [Certificate] = [known.cumulative(own), known.cumulative(link.certificate)]
+        let ends: [Certificate] = [
+            known.withPastGroups(own), known.withPastGroups(link.certificate),
+        ]
         return { scope in ends.allSatisfy { $0.allows(.read, scope) } }
     }
 
     private func regrouped(_ peer: LinkMachine.Peer) -> LinkMachine.Peer {
         var peer = peer
-        peer.certificate = fleet.current(peer.certificate)
+        peer.certificate = fleet.withCurrentGroups(peer.certificate)
         guard !peer.followsFleetChanges else { return peer }
         // An older server closes a link that mentions a group outside either ticket. Removals
         // apply all the same, or a stolen server could keep a group by claiming to be old.

@@ -35,7 +35,7 @@ struct Liveness {
     /// The lowest recent round trip, so that one delayed pong is not taken for the path's delay.
     var roundTrip: Duration? { samples.min() }
 
-    var recordsUnanswered: UInt64 { recordsSent &- recordsSentWhenHeard }
+    var recordsSinceHeard: UInt64 { recordsSent &- recordsSentWhenHeard }
 
     init(estimate: Duration = .zero, now: Instant) {
         self.estimate = estimate
@@ -89,13 +89,13 @@ struct Liveness {
         if now.since(lastHeard)
             > timeout(atLeast: silence * (isSameSite ? tuning.sameSiteFactor : 1))
         {
-            return .silence
+            return .timedOut
         }
         guard let unanswered, lastHeard < unanswered.at else { return nil }
         let wait = now.since(unanswered.at)
         if isSameSite, wait > tuning.sameSiteTimeout { return .halfOpen }
         // A NAT that has forgotten the connection may drop its packets without a reset.
-        if keepAlive != nil, wait > timeout(atLeast: tuning.silenceMax) { return .silence }
+        if keepAlive != nil, wait > timeout(atLeast: tuning.silenceMax) { return .timedOut }
         return nil
     }
 
@@ -114,7 +114,7 @@ struct Liveness {
     /// Whether to ping a silent metered peer after sending it records. The end that asked for
     /// metering never does, because the centre confirms its records.
     private func needsConfirmation(now: Instant) -> Bool {
-        isMetered && keepAlive == nil && recordsUnanswered > 0
+        isMetered && keepAlive == nil && recordsSinceHeard > 0
             && now.since(lastHeard) >= Self.unconfirmedSilence
     }
 

@@ -21,45 +21,45 @@ struct CounterCatchUp {
     /// A neighbour that ignores `catchingUp` for this long runs release 0.3.0 or earlier.
     private static let responseTimeout: Duration = .seconds(2)
     /// Extra anti-entropy rounds are requested for only this long, as the wait can last for days.
-    private static let urgentPeriod: Duration = .seconds(60)
+    private static let extraRoundsPeriod: Duration = .seconds(60)
 
     /// Set after a restore from a snapshot, which invalidates all confirmations so far.
     var wasRestored: Bool = false
     /// If one is added, the catch-up restarts to collect its decrements too.
-    private var predecessors: Set<NodeID> = []
+    private var formerNeighbours: Set<NodeID> = []
     private var nextPass: Instant = Instant(nanoseconds: 0)
-    private var firstRoundEnds: [LinkID: Instant] = [:]
-    private var notifiedAt: [LinkID: Instant] = [:]
+    private var firstIdleAt: [LinkID: Instant] = [:]
+    private var announcedAt: [LinkID: Instant] = [:]
     /// The neighbours that are catching up, with the confirmations already relayed to each.
-    private var reportedScopes: [LinkID: Set<Scope?>] = [:]
+    private var peersCatchingUp: [LinkID: Set<Scope?>] = [:]
     /// The scopes that the centre has confirmed to each neighbour, according to that neighbour.
     private var confirmedByCentre: [LinkID: Set<Scope?>] = [:]
 
-    mutating func notify(_ link: Link, now: Instant, _ out: inout Output) {
-        guard link.isSameSite, notifiedAt[link.id] == nil else { return }
-        notifiedAt[link.id] = now
+    mutating func announceCatchUp(_ link: Link, now: Instant, _ out: inout Output) {
+        guard link.isSameSite, announcedAt[link.id] == nil else { return }
+        announcedAt[link.id] = now
         confirmedByCentre[link.id] = nil
         out.send(.catchingUp(true), to: link.id)
     }
 
     mutating func remove(_ id: LinkID) {
-        firstRoundEnds[id] = nil
-        notifiedAt[id] = nil
-        reportedScopes[id] = nil
+        firstIdleAt[id] = nil
+        announcedAt[id] = nil
+        peersCatchingUp[id] = nil
         confirmedByCentre[id] = nil
     }
 
     mutating func receive(
         _ message: LinkMessage, on link: Link, membership: Membership,
-        evidence: inout CounterEvidence, _ out: inout Output
+        tracker: inout CounterSyncTracker, _ out: inout Output
     ) {
         guard link.isSameSite else { return out.count(.rightsRefused) }
         switch message {
         case .catchingUp(true):
-            reportedScopes[link.id] = []
+            peersCatchingUp[link.id] = []
             if link.isCentral { return }
             // Only rounds with the centre from now on may be relayed. The empty list acknowledges.
-            evidence.forget { membership.member($0)?.isCentral == true }
+            tracker.discardResults { membership.member($0)?.isCentral == true }
             out.send(.centreConfirmed([]), to: link.id)
         case .centreConfirmed([]?): confirmedByCentre[link.id] = []
         case .centreConfirmed(let scopes):
@@ -68,15 +68,15 @@ struct CounterCatchUp {
                 confirmedByCentre[link.id] = scopes.map { Set($0) } ?? [nil]
             }
             // The neighbour may have fetched more from the centre, so it must confirm again.
-            evidence.forget { $0 == link.node }
+            tracker.discardResults { $0 == link.node }
         default:
             // `.catchingUp(false)`: the neighbour has finished, and may have new records too.
-            reportedScopes[link.id] = nil
+            peersCatchingUp[link.id] = nil
             if confirmedByCentre[link.id]?.contains(nil) != true {
-                evidence.forget { $0 == link.node }
+                tracker.discardResults { $0 == link.node }
             }
         }
-        firstRoundEnds = [:]
+        firstIdleAt = [:]
     }
 
     /// Requests anti-entropy rounds, relays their results, and publishes the scopes that caught up.
@@ -85,64 +85,69 @@ struct CounterCatchUp {
         now: Instant, _ out: inout Output
     ) {
         let directory: RightsDirectory = holders.directory
-        let isRelaying: Bool = !reportedScopes.isEmpty && !routes.links.own.ticket.isCentral
-        let isOutdated: Bool = wasRestored || !directory.predecessors.isSubset(of: predecessors)
+        let isRelaying: Bool = !peersCatchingUp.isEmpty && !routes.links.own.ticket.isCentral
+        let mustRestart: Bool =
+            wasRestored || !directory.formerNeighbours.isSubset(of: formerNeighbours)
         wasRestored = false
-        predecessors = directory.predecessors
-        if !directory.mayLackSales {
-            for id in notifiedAt.keys.sorted() { out.send(.catchingUp(false), to: id) }
+        formerNeighbours = directory.formerNeighbours
+        if !directory.mayLackDecrements {
+            for id in announcedAt.keys.sorted() { out.send(.catchingUp(false), to: id) }
         }
-        if isOutdated || !directory.mayLackSales { notifiedAt = [:] }
-        if isOutdated || !(directory.mayLackSales || isRelaying) {
-            replicator.evidence = CounterEvidence()
-            firstRoundEnds = [:]
+        if mustRestart || !directory.mayLackDecrements { announcedAt = [:] }
+        if mustRestart || !(directory.mayLackDecrements || isRelaying) {
+            replicator.counterSync = CounterSyncTracker()
+            firstIdleAt = [:]
         }
-        guard directory.mayLackSales || isRelaying else { return }
-        replicator.evidence.isWanted = true
+        guard directory.mayLackDecrements || isRelaying else { return }
+        replicator.counterSync.isEnabled = true
         // The loop below visits every link, and a centre has hundreds, so it is rate-limited.
         guard nextPass <= now else { return }
         nextPass = now.advanced(by: .milliseconds(5 * routes.links.count))
-        let results: [NodeID: CounterComparison] = replicator.evidence.results
-        for link in routes.links.sorted(where: { directory.mayLackSales || $0.isCentral }) {
-            if directory.mayLackSales { notify(link, now: now, &out) }
+        let results: [NodeID: CounterComparison] = replicator.counterSync.results
+        for link in routes.links.sorted(where: { directory.mayLackDecrements || $0.isCentral }) {
+            if directory.mayLackDecrements { announceCatchUp(link, now: now, &out) }
             if isRelaying, link.isCentral, let result = results[link.node] { relay(result, &out) }
-            guard replicator.isSettled(link.id) else { continue }
-            let since: Instant = firstRoundEnds[link.id] ?? now
-            firstRoundEnds[link.id] = since
-            if results[link.node]?.confirms(nil) != true, now.since(since) < Self.urgentPeriod {
+            guard replicator.isIdleAfterRound(link.id) else { continue }
+            let since: Instant = firstIdleAt[link.id] ?? now
+            firstIdleAt[link.id] = since
+            if results[link.node]?.confirms(nil) != true, now.since(since) < Self.extraRoundsPeriod
+            {
                 replicator.requestRound(link.id)
             }
         }
-        guard directory.mayLackSales, !directory.isStarting else { return }
+        guard directory.mayLackDecrements, !directory.isStarting else { return }
         let peers: [Link] = routes.links.sorted { $0.isSameSite || $0.isCentral }
-        let confirmed: Set<Scope?> = Set(results.values.flatMap(\.confirmed)).filter { scope in
+        let confirmed: Set<Scope?> = Set(results.values.flatMap(\.confirmedScopes)).filter {
+            scope in
             scope.map(directory.isCatchingUp) != false
-                && isComplete(scope, in: directory, peers: peers, routes: routes, now: now) {
+                && isFullyConfirmed(scope, in: directory, peers: peers, routes: routes, now: now) {
                     results[$0]?.confirms(scope) == true
                 }
         }
         if confirmed.contains(nil) {
             holders.publish(.confirmed(nil), &out)
-            if directory.isAwaitingLastSales { holders.publish(.inherited(predecessors), &out) }
+            if directory.awaitsFormerServers {
+                holders.publish(.caughtUpWithFormer(formerNeighbours), &out)
+            }
         } else if !confirmed.isEmpty {
             holders.publish(.confirmed(Set(confirmed.compactMap { $0 })), &out)
         }
     }
 
     private mutating func relay(_ centre: CounterComparison, _ out: inout Output) {
-        let confirmed: Set<Scope?> = centre.confirmed
+        let confirmed: Set<Scope?> = centre.confirmedScopes
         // Scopes beyond the limit wait for the report that covers all.
         let listed = Array(confirmed.compactMap { $0 }.sorted().prefix(LinkMessage.confirmedMax))
-        for (id, reported) in reportedScopes.sorted(by: { $0.key < $1.key })
+        for (id, reported) in peersCatchingUp.sorted(by: { $0.key < $1.key })
         where !reported.contains(nil) && !confirmed.isSubset(of: reported) {
-            reportedScopes[id] = reported.union(confirmed)
+            peersCatchingUp[id] = reported.union(confirmed)
             out.send(.centreConfirmed(confirmed.contains(nil) ? nil : listed), to: id)
         }
     }
 
     /// Whether the neighbours and the other end of the WAN have confirmed a scope. For a site that
     /// end is the centre, and for the centre it is every site that has the scope.
-    private func isComplete(
+    private func isFullyConfirmed(
         _ scope: Scope?, in directory: RightsDirectory, peers: [Link], routes: RightsRoutes,
         now: Instant, confirms: (NodeID) -> Bool
     ) -> Bool {
@@ -150,36 +155,36 @@ struct CounterCatchUp {
         // Every linked neighbour must confirm. So must unlinked ones, unless an operator has
         // declared them switched off. They are not needed if this server has no past decrements to
         // recover, or in a large site, where not all servers link.
-        let needsAll: Bool = !directory.isNewcomer && !routes.membership.isLargeSite
-        let excused: [NodeID] = directory.releasedAndUnreachable + [own.node]
+        let needsUnlinked: Bool = !directory.hasNoHistory && !routes.membership.isLargeSite
+        let exempt: [NodeID] = directory.releasedAndUnreachable + [own.node]
         guard peers.allSatisfy({ confirms($0.node) || (scope != nil && !$0.isSameSite) }),
-            !needsAll
-                || directory.members.allSatisfy({ excused.contains($0.node) || confirms($0.node) })
+            !needsUnlinked
+                || directory.members.allSatisfy({ exempt.contains($0.node) || confirms($0.node) })
         else { return false }
-        let witnesses: [Link] = peers.filter { confirms($0.node) }
+        let confirmers: [Link] = peers.filter { confirms($0.node) }
         if own.ticket.isCentral {
             // For each site served here, one of its servers must confirm, or another central server
             // that serves it. If that one is catching up too, it counts only for online sites.
-            return directory.isNewcomer
-                || directory.shops(holding: scope).allSatisfy { site, servers in
+            return directory.hasNoHistory
+                || directory.edgeSites(storing: scope).allSatisfy { site, servers in
                     let isOnline: Bool = servers.contains { $0.state == .alive }
                     return !own.ticket.serves(site: site) || servers.contains { confirms($0.node) }
-                        || witnesses.contains {
+                        || confirmers.contains {
                             $0.certificate.ticket.serves(site: site)
-                                && (reportedScopes[$0.id] == nil || isOnline)
+                                && (peersCatchingUp[$0.id] == nil || isOnline)
                         }
                 }
         }
         // An edge server needs the centre's confirmation, direct or relayed. Unless
         // `needsUnlinked`, a neighbour that is not catching up suffices instead. So does the
         // neighbour with the WAN link, if it runs a release that cannot relay.
-        return witnesses.contains { link in
-            if link.isCentral || (!needsAll && reportedScopes[link.id] == nil) { return true }
+        return confirmers.contains { link in
+            if link.isCentral || (!needsUnlinked && peersCatchingUp[link.id] == nil) { return true }
             if let scopes = confirmedByCentre[link.id] {
                 return !scopes.isDisjoint(with: [scope, nil])
             }
             return routes.membership.claimsUplink(link.node)
-                && now.since(notifiedAt[link.id] ?? now) >= Self.responseTimeout
+                && now.since(announcedAt[link.id] ?? now) >= Self.responseTimeout
         }
     }
 }

@@ -10,62 +10,63 @@ internal import MeshReplication
 /// writing or cannot store records. Two consecutive *clean* rounds, in which everything that the
 /// peer sent was stored, therefore suffice too. One clean round is not enough, because a read at
 /// the peer could have failed.
-struct CounterEvidence {
+struct CounterSyncTracker {
     private struct Round {
         let node: NodeID
         let isCentral: Bool
-        let earlier: Set<Scope>
+        let previouslyClean: Set<Scope>
         /// The scopes in which the round may have missed records, so that it is not clean.
-        var incomplete: Set<Scope>
+        var dirtyScopes: Set<Scope>
         /// The scopes in which this round should deliver all records that this server lacks.
-        var streamed: Set<Scope> = []
-        var received: Set<LogName> = []
-        var sent: [Scope] = []
+        var coveredScopes: Set<Scope> = []
+        var receivedLogs: Set<LogName> = []
+        var sentScopes: [Scope] = []
         var hasEnded: Bool = false
         /// Nil until the round has ended and its records are stored.
-        var stored: Set<Scope>?
+        var cleanScopes: Set<Scope>?
     }
 
     /// A round that moves more logs may have reached a size limit, and left some for the next.
     private static let logsMax: Int = 64
 
-    var isWanted: Bool = false
+    var isEnabled: Bool = false
     private(set) var results: [NodeID: CounterComparison] = [:]
     private var rounds: [LinkID: Round] = [:]
 
     /// Only rounds that begin after this call count for these peers.
-    mutating func forget(where isOutdated: (NodeID) -> Bool) {
+    mutating func discardResults(where isOutdated: (NodeID) -> Bool) {
         results = results.filter { !isOutdated($0.key) }
         rounds = rounds.filter { !isOutdated($0.value.node) }
     }
 
     mutating func begin(on link: Link, skipping logs: Set<LogName>) {
-        guard isWanted else { return }
+        guard isEnabled else { return }
         rounds[link.id] = Round(
-            node: link.node, isCentral: link.isCentral, earlier: rounds[link.id]?.stored ?? [],
-            incomplete: Set(logs.map(\.scope)))
+            node: link.node, isCentral: link.isCentral,
+            previouslyClean: rounds[link.id]?.cleanScopes ?? [],
+            dirtyScopes: Set(logs.map(\.scope)))
     }
 
     mutating func abandon(_ id: LinkID) { rounds[id] = nil }
 
-    mutating func compared(_ result: SyncTurnResult, on id: LinkID) {
+    mutating func compared(_ result: SyncStepResult, on id: LinkID) {
         guard case .outcome(let outcome) = result else { return abandon(id) }
-        rounds[id]?.sent += outcome.streams.prefix(Self.logsMax).compactMap(\.scope)
+        rounds[id]?.sentScopes += outcome.streams.prefix(Self.logsMax).compactMap(\.scope)
         guard let node = rounds[id]?.node, var comparison = outcome.counters else { return }
-        rounds[id]?.streamed = comparison.streamed
-        comparison.complete.formUnion(results[node]?.complete ?? [])
+        rounds[id]?.coveredScopes = comparison.coveredByRound
+        comparison.caughtUp.formUnion(results[node]?.caughtUp ?? [])
         results[node] = comparison
     }
 
     mutating func received(_ message: CommitsMessage, outcome: IngestOutcome, on id: LinkID) {
-        guard let count = rounds[id]?.received.count else { return }
+        guard let count = rounds[id]?.receivedLogs.count else { return }
         // A peer that is sending a file may defer other logs beyond the end of the round.
         if count >= Self.logsMax || message.hasFileChunk { return abandon(id) }
-        rounds[id]?.received.insert(message.log)
+        rounds[id]?.receivedLogs.insert(message.log)
         let isStored: Bool = outcome.refusal == nil && outcome.waitsFor == nil && !outcome.hasGap
         // A summary lists a node's finished logs, which changes the set of logs to compare.
         if !isStored || outcome.isFork || message.author.generation.isSummary {
-            rounds[id]?.incomplete.insert(message.scope)
+            rounds[id]?.dirtyScopes.insert(message.scope)
         }
     }
 
@@ -73,14 +74,16 @@ struct CounterEvidence {
 
     /// Call this whenever the store has processed all that the peer has sent.
     mutating func drained(_ id: LinkID) {
-        guard let round = rounds[id], round.hasEnded, round.stored == nil,
-            round.sent.count < Self.logsMax
+        guard let round = rounds[id], round.hasEnded, round.cleanScopes == nil,
+            round.sentScopes.count < Self.logsMax
         else { return }
-        var stored: Set<Scope> = round.streamed.subtracting(round.incomplete)
+        var cleanScopes: Set<Scope> = round.coveredScopes.subtracting(round.dirtyScopes)
         // A central server that has lost its database connection sends nothing, which would look
         // clean. So with such a peer, count only the scopes in which a log was transferred.
-        if round.isCentral { stored.formIntersection(round.received.map(\.scope) + round.sent) }
-        rounds[id]?.stored = stored
-        results[round.node]?.complete.formUnion(stored.intersection(round.earlier))
+        if round.isCentral {
+            cleanScopes.formIntersection(round.receivedLogs.map(\.scope) + round.sentScopes)
+        }
+        rounds[id]?.cleanScopes = cleanScopes
+        results[round.node]?.caughtUp.formUnion(cleanScopes.intersection(round.previouslyClean))
     }
 }

@@ -27,13 +27,14 @@ struct FenceBroker {
     private var storingCount: Int = 0
 
     /// The other servers that can have received an attempt of a request, reachable or not.
-    static func neighbours(of own: Certificate, in membership: Membership, centres: Partitions)
+    static func neighbours(of own: Certificate, in membership: Membership, centres: ShardTopology)
         -> [NodeID]
     {
         membership.byNode.values.filter { member in
             guard member.node != own.node, !member.isFormer else { return false }
             return member.site == own.ticket.site
-                || centres.centres[member.node]?.ticket.sharesClients(with: own.ticket) == true
+                || centres.centralServers[member.node]?.ticket.sharesClients(with: own.ticket)
+                    == true
         }.map(\.node)
     }
 

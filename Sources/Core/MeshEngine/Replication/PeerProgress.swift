@@ -10,9 +10,9 @@ struct PeerProgress {
     private var states: [NodeID: PeerSyncState] = [:]
     private var totals: ScopeTotals = ScopeTotals()
 
-    var all: [NodeID: PeerSyncState] { states.mapValues { $0.counted(by: totals) } }
+    var all: [NodeID: PeerSyncState] { states.mapValues { $0.updatingBacklog(from: totals) } }
 
-    subscript(node: NodeID) -> PeerSyncState? { states[node]?.counted(by: totals) }
+    subscript(node: NodeID) -> PeerSyncState? { states[node]?.updatingBacklog(from: totals) }
 
     func lastInSync(_ node: NodeID) -> Instant? { states[node]?.lastInSync }
 
@@ -33,11 +33,11 @@ struct PeerProgress {
     }
 
     mutating func missed(_ message: CommitsMessage, by node: NodeID) {
-        states[node]?.missed(message.userRecordCount)
+        states[node]?.addMissing(message.userRecordCount)
     }
 
     mutating func sent(_ message: CommitsMessage, to node: NodeID) {
-        states[node]?.sent(message.userRecordCount)
+        states[node]?.subtractSent(message.userRecordCount)
     }
 
     mutating func compared(
@@ -52,9 +52,9 @@ struct PeerProgress {
         states[node]?.provenInSync(now: now)
     }
 
-    mutating func regroup(by fleet: FleetState) {
+    mutating func updateGroups(by fleet: FleetState) {
         for (node, state) in states {
-            states[node]?.certificate = fleet.current(state.certificate)
+            states[node]?.certificate = fleet.withCurrentGroups(state.certificate)
         }
     }
 }

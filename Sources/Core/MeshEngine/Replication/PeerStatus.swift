@@ -20,7 +20,7 @@ package struct PeerStatus: Sendable {
     /// How fast the peer stores the current backlog.
     package let transferRate: TransferRate
     /// The user records sent to the peer since this server last heard from the peer.
-    package let recordsUnanswered: UInt64
+    package let recordsSinceHeard: UInt64
     package let recordsInFlight: UInt64
 }
 
@@ -32,7 +32,7 @@ extension PeerStatus {
             roundTrip: liveness?.roundTrip, clockOffset: liveness?.clockOffset,
             syncState: replicator.progress[link.node] ?? PeerSyncState(link.peer),
             transferRate: replicator.sender.transferRate(link.id),
-            recordsUnanswered: liveness?.recordsUnanswered ?? 0,
+            recordsSinceHeard: liveness?.recordsSinceHeard ?? 0,
             recordsInFlight: replicator.sender.recordsInFlight(link.id))
     }
 }

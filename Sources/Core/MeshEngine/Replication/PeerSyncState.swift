@@ -14,14 +14,14 @@ package struct PeerSyncState: Sendable, Equatable {
     /// there is no count yet.
     package private(set) var missing: UInt64?
     /// The records for the peer that arrived here while it had no link, as of `updatingBacklog`.
-    package private(set) var missedUnlinked: UInt64 = 0
+    package private(set) var offlineBacklog: UInt64 = 0
     /// This server's record totals when the peer's last link ended; nil while the peer is linked.
     private var snapshot: ScopeTotals.Snapshot?
     /// The backlog from earlier disconnections, until a round includes it in `missing`.
-    private var missedEarlier: UInt64 = 0
-    private var endedAt: Instant?
+    private var earlierBacklog: UInt64 = 0
+    private var disconnectedAt: Instant?
     /// Whether a message of the current round has replaced the count of earlier rounds.
-    private var isRoundCounted: Bool = false
+    private var hasResetForRound: Bool = false
     /// Whether later messages of the round may add to the count.
     var isPartial: Bool = false
     /// The version of the peer's program.
@@ -36,10 +36,10 @@ package struct PeerSyncState: Sendable, Equatable {
         lastInSync = now
         missing = 0
         isPartial = false
-        missedEarlier = 0
+        earlierBacklog = 0
     }
 
-    mutating func beginRound() { isRoundCounted = false }
+    mutating func beginRound() { hasResetForRound = false }
 
     /// Adds what one message has found missing. The messages of a round compare different logs.
     mutating func compared(_ outcome: SyncSession.Outcome, as role: SyncSession.Role) {
@@ -48,45 +48,45 @@ package struct PeerSyncState: Sendable, Equatable {
         // A responder's replies omit the logs that it cannot store at present. An initiator that
         // finds nothing missing therefore believes that only if nothing was missing before. A round
         // over only a subset of the scopes gives no total at all.
-        let isKnown: Bool =
-            outcome.theyLack > 0 || role == .responder || (missing == 0 && missedEarlier == 0)
-        if !isRoundCounted { missing = isKnown && outcome.windows == 1 ? 0 : nil }
-        isRoundCounted = true
+        let isCountReliable: Bool =
+            outcome.theyLack > 0 || role == .responder || (missing == 0 && earlierBacklog == 0)
+        if !hasResetForRound { missing = isCountReliable && outcome.subsetCount == 1 ? 0 : nil }
+        hasResetForRound = true
         isPartial = !isLast
-        missedEarlier = 0
-        missed(outcome.theyLack)
+        earlierBacklog = 0
+        addMissing(outcome.theyLack)
     }
 
-    mutating func sent(_ count: UInt64) { missing = missing.map { $0 - min($0, count) } }
+    mutating func subtractSent(_ count: UInt64) { missing = missing.map { $0 - min($0, count) } }
 
     /// Adds records that the peer has not received. A later round delivers them.
-    mutating func missed(_ count: UInt64) {
-        guard let known = missing else { return }
-        let (sum, overflow) = known.addingReportingOverflow(count)
+    mutating func addMissing(_ count: UInt64) {
+        guard let previous = missing else { return }
+        let (sum, overflow) = previous.addingReportingOverflow(count)
         missing = overflow ? .max : sum
     }
 
     mutating func linkUp(at totals: ScopeTotals) {
-        missedEarlier = counted(by: totals).missedUnlinked
+        earlierBacklog = updatingBacklog(from: totals).offlineBacklog
         snapshot = nil
     }
 
     mutating func linkDown(at totals: ScopeTotals, unconfirmed: UInt64, now: Instant) {
         snapshot = totals.snapshot(for: certificate)
-        endedAt = now
-        missed(unconfirmed)
+        disconnectedAt = now
+        addMissing(unconfirmed)
     }
 
-    func hasEnded(before time: Instant?) -> Bool {
-        guard let endedAt, let time else { return false }
-        return endedAt < time
+    func wasDisconnected(before time: Instant?) -> Bool {
+        guard let disconnectedAt, let time else { return false }
+        return disconnectedAt < time
     }
 
-    func counted(by totals: ScopeTotals) -> PeerSyncState {
+    func updatingBacklog(from totals: ScopeTotals) -> PeerSyncState {
         var updated = self
         let count = snapshot.map { totals.count(since: $0, for: certificate) } ?? 0
-        let (sum, overflow) = missedEarlier.addingReportingOverflow(count)
-        updated.missedUnlinked = overflow ? .max : sum
+        let (sum, overflow) = earlierBacklog.addingReportingOverflow(count)
+        updated.offlineBacklog = overflow ? .max : sum
         return updated
     }
 
@@ -94,7 +94,7 @@ package struct PeerSyncState: Sendable, Equatable {
     package var behind: UInt64? {
         if isPartial { return nil }
         return missing.map { missing in
-            let (sum, overflow) = missing.addingReportingOverflow(missedUnlinked)
+            let (sum, overflow) = missing.addingReportingOverflow(offlineBacklog)
             return overflow ? .max : sum
         }
     }
@@ -141,7 +141,7 @@ struct ScopeTotals: Equatable {
             let (sum, overflow) = count.addingReportingOverflow(more)
             count = overflow ? .max : sum
         }
-        for (scope, known) in snapshot.totals { add((totals[scope] ?? known) - known) }
+        for (scope, previous) in snapshot.totals { add((totals[scope] ?? previous) - previous) }
         for scope in scopes.dropFirst(snapshot.scopeCount) where certificate.allows(.read, scope) {
             add(totals[scope] ?? 0)
         }

@@ -27,9 +27,9 @@ struct Replicator {
     private(set) var receiver: CommitReceiver
     private(set) var progress: PeerProgress = PeerProgress()
     /// Finds out from the rounds when this server has caught up enough to decrement counters.
-    var evidence: CounterEvidence = CounterEvidence()
+    var counterSync: CounterSyncTracker = CounterSyncTracker()
     private var storeBackOff: StoreBackOff
-    private var losers: ForkLosers
+    private var losingCommits: LosingCommitSender
 
     init(limits: EngineLimits, tuning: EngineTuning) {
         broadcast = Broadcast(limits: limits, tuning: tuning)
@@ -37,13 +37,13 @@ struct Replicator {
         sender = CommitSender(limits: limits)
         receiver = CommitReceiver(limits: limits, tuning: tuning)
         storeBackOff = StoreBackOff(limit: limits.logsPaused)
-        losers = ForkLosers(limits: limits, tuning: tuning)
+        losingCommits = LosingCommitSender(limits: limits, tuning: tuning)
     }
 
     /// Whether an anti-entropy round or a stream is in progress.
     func isSyncing(_ id: LinkID) -> Bool { antiEntropy.isInRound(id) || !sender.isDrained(id) }
 
-    func isSettled(_ id: LinkID) -> Bool { antiEntropy.hasBegunRound(id) && !isSyncing(id) }
+    func isIdleAfterRound(_ id: LinkID) -> Bool { antiEntropy.hasBegunRound(id) && !isSyncing(id) }
 
     // MARK: Links
 
@@ -52,7 +52,7 @@ struct Replicator {
         antiEntropy.add(link, now: now)
         sender.add(link)
         receiver.add(link.id)
-        losers.add(link.id)
+        losingCommits.add(link.id)
         progress.linkUp(link.peer)
         divideWindow(among: links, newLink: link.id, &out)
     }
@@ -60,7 +60,7 @@ struct Replicator {
     mutating func linkDown(
         _ link: Link, keepAlive: KeepAlive, links: LinkTable, now: Instant, _ out: inout Output
     ) {
-        losers.linkDown(link)
+        losingCommits.linkDown(link)
         let lost: UInt64 = keepAlive.recordsLost(on: link.id, now: now)
         progress.linkDown(
             link.node, unconfirmed: max(lost, sender.recordsInFlight(link.id)), now: now)
@@ -72,8 +72,8 @@ struct Replicator {
         antiEntropy.remove(id)
         sender.remove(id)
         receiver.remove(id)
-        losers.remove(id)
-        evidence.abandon(id)
+        losingCommits.remove(id)
+        counterSync.abandon(id)
     }
 
     private mutating func divideWindow(
@@ -81,7 +81,7 @@ struct Replicator {
     ) {
         let hasChanged: Bool = sender.divideBudget(among: links.count)
         for id in hasChanged ? links.ids : newLink.map({ [$0] }) ?? [] {
-            if sender.updateWindow(id, &out), let link = links[id] { pump(link, &out) }
+            if sender.updateWindow(id, &out), let link = links[id] { sendMore(link, &out) }
         }
     }
 
@@ -97,12 +97,14 @@ struct Replicator {
         case .credit(let byteCount):
             sender.receive(credit: Int(byteCount), on: id, now: now)
             antiEntropy.peerIsActive(id, now: now)
-            pump(link, &out)
+            sendMore(link, &out)
         case .window(let byteCount):
             sender.receive(window: Int(byteCount), on: id)
-            pump(link, &out)
+            sendMore(link, &out)
         case .backfill(let log, let range):
-            if sender.receive(backfill: log, range, on: link, own: own, &out) { pump(link, &out) }
+            if sender.receive(backfill: log, range, on: link, own: own, &out) {
+                sendMore(link, &out)
+            }
         case .have(let log, let through) where own.allows(.read, log.scope):
             broadcast.receive(have: log, through: through, on: id, now: now, &out)
         // This server must not request a scope that it may not read.
@@ -110,11 +112,11 @@ struct Replicator {
         case .prune: broadcast.receivePrune(on: link, &out)
         case .graft: broadcast.receiveGraft(on: id)
         case .syncPlease: antiEntropy.requestRound(id)
-        case .syncTurn(let bytes): return try antiEntropy.receive(turn: bytes, on: link, &out)
+        case .syncTurn(let bytes): return try antiEntropy.receive(request: bytes, on: link, &out)
         case .syncAnswer(let bytes): try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
         case .syncEnd:
             guard try antiEntropy.receiveEnd(on: id, &out) else { break }
-            evidence.peerEnded(id)
+            counterSync.peerEnded(id)
             progress.endRound(with: link.node)
             if sender.hasSentQueued(id) { antiEntropy.streamsSent(on: id, &out) }
             return finishRound(id, &out)
@@ -143,18 +145,18 @@ struct Replicator {
         progress.count(message, &out)
         guard !links.isEmpty else { return }
         var encoded: [UInt8]?
-        let isChunk: Bool = message.hasFileChunk
+        let isFileChunk: Bool = message.hasFileChunk
         for id in Broadcast.candidates(for: message.scope, in: links) {
             guard let link = links[id] else { continue }
             switch broadcast.mode(of: message, from: source, on: link, isLargeSite: isLargeSite) {
             case nil: break
             case .lazy: out.send(.have(message.log, through: message.through), to: id)
-            case .eager where sender.deferIfBlocked(message, isChunk: isChunk, on: id):
+            case .eager where sender.deferIfBlocked(message, isFileChunk: isFileChunk, on: id):
                 progress.missed(message, by: link.node)
-                pump(link, &out)
+                sendMore(link, &out)
             case .eager where sender.hasCredit(id, for: message.scope):
                 out.count(.commitsPushed)
-                if link.isMultiplexed || isChunk { antiEntropy.pushed(message, on: id) }
+                if link.isMultiplexed || isFileChunk { antiEntropy.pushed(message, on: id) }
                 let bytes: [UInt8] = encoded ?? message.encoded
                 encoded = bytes
                 sender.send(message, encoded: bytes, to: id, &out)
@@ -179,11 +181,11 @@ struct Replicator {
     }
 
     /// Acts on the part of a peer's message that was stored, even if the rest has to wait.
-    mutating func stored(
+    mutating func didStore(
         _ message: CommitsMessage, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
         now: Instant, _ out: inout Output
     ) {
-        evidence.received(message, outcome: outcome, on: id)
+        counterSync.received(message, outcome: outcome, on: id)
         if outcome.madeProgress { antiEntropy.receivedNewRecords(on: id) }
         // An older peer keeps purged records, so every tree comparison would fetch them again.
         if outcome.hasPurged, links[id]?.peer.canPurge == false {
@@ -204,30 +206,32 @@ struct Replicator {
     /// until its dependency arrives.
     ///
     /// - Returns: false if the message was parked.
-    mutating func settle(
+    mutating func finishIngest(
         _ request: IngestRequest, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
         isLargeSite: Bool, credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) -> Bool {
         let message: CommitsMessage = request.message
         // Other commits may wait for records of this author that will never arrive. Signed headers,
         // or a summary that replaces the author's old logs, let them proceed.
-        if let end = outcome.provenTo { resume(after: .headers(message.log, through: end), &out) }
+        if let end = outcome.signedThrough {
+            resume(after: .headers(message.log, through: end), &out)
+        }
         if message.author.generation.isSummary, outcome.madeProgress || outcome.isFork {
             resume(after: .lineageSummary(message.log), &out)
         }
         guard
-            receiver.settle(
+            receiver.finishIngest(
                 request, outcome: outcome, on: id, credentials: &credentials, now: now, &out)
         else { return false }
         let link: Link? = links[id]
-        if outcome.isFork { out.emit(.note(.fork, id)) }
+        if outcome.isFork { out.emit(.log(.fork, id)) }
         if outcome.madeProgress, outcome.frontier >= message.through {
             let source = Broadcast.Source(id: id, site: link?.site, authorSite: outcome.authorSite)
             push(message, from: source, links: links, isLargeSite: isLargeSite, &out)
         }
         if outcome.madeProgress { storeBackOff.stored(message.log) }
         if outcome.isStoreFailure, !storeBackOff.add(message.log, from: id, now: now) {
-            out.count(.logsHeldOverLimit)
+            out.count(.pausedLogsOverLimit)
         }
         guard outcome.refusal == nil, outcome.waitsFor == nil else { return true }
         if outcome.hasGap {
@@ -247,9 +251,11 @@ struct Replicator {
             // running, whose streams can also cause duplicates.
             if isLargeSite, let link, !antiEntropy.isInRound(id) { broadcast.prune(link, &out) }
         }
-        for loser in outcome.losingCommits { forward(loser: loser, from: id, links: links, &out) }
+        for losingCommit in outcome.losingCommits {
+            forward(losingCommit: losingCommit, from: id, links: links, &out)
+        }
         // Send back whatever supersedes the peer's records or won a fork against them.
-        if let link, !outcome.evidence.isEmpty { stream(outcome.evidence, to: link, &out) }
+        if let link, !outcome.replies.isEmpty { stream(outcome.replies, to: link, &out) }
         return true
     }
 
@@ -270,22 +276,23 @@ struct Replicator {
 
     /// - Parameter opening: the initiator's first message; nil if this end initiates.
     mutating func beginRound(
-        on link: Link, answering turn: SyncTurn?, links: LinkTable, now: Instant,
+        on link: Link, answering opening: SyncMessage?, links: LinkTable, now: Instant,
         _ out: inout Output
     ) {
         let skipped: Set<LogName> = receiver.pausedLogs.paused(now: now).union(storeBackOff.logs)
         progress.beginRound(with: link.node)
-        evidence.begin(on: link, skipping: skipped)
+        counterSync.begin(on: link, skipping: skipped)
         antiEntropy.begin(
-            on: link, answering: turn, skipping: skipped, comparesCounters: evidence.isWanted,
+            on: link, answering: opening, skipping: skipped,
+            comparesCounters: counterSync.isEnabled,
             links: links, now: now, &out)
     }
 
     /// Records what the store found in one step, and returns whether both ends are proven in sync.
     mutating func evaluate(
-        _ result: SyncTurnResult, of session: SyncSession, on link: Link, now: Instant
+        _ result: SyncStepResult, of session: SyncSession, on link: Link, now: Instant
     ) -> Bool {
-        evidence.compared(result, on: link.id)
+        counterSync.compared(result, on: link.id)
         guard let outcome = result.findings(in: session) else { return false }
         switch antiEntropy.evaluate(outcome, on: link.id) {
         case .inSync:
@@ -299,14 +306,14 @@ struct Replicator {
 
     /// Queues the commits that the peer lacks, and takes the round one step further.
     mutating func advanceRound(
-        _ result: SyncTurnResult, of session: SyncSession, on link: Link, isInSync: Bool,
+        _ result: SyncStepResult, of session: SyncSession, on link: Link, isInSync: Bool,
         _ out: inout Output
     ) -> AntiEntropy.Action? {
         if let outcome = result.findings(in: session) {
             for (log, range) in outcome.backfills.sorted(by: { $0.key < $1.key })
             where log.author.node == link.node { out.send(.backfill(log, range), to: link.id) }
             let streams: [StreamRequest] = antiEntropy.withoutPushed(outcome.streams, on: link.id)
-            sender.queue(found: streams, to: link.id, &out)
+            sender.queue(missing: streams, to: link.id, &out)
         }
         return antiEntropy.advance(
             result, of: session, on: link, isInSync: isInSync,
@@ -316,7 +323,7 @@ struct Replicator {
     /// Ends a round if the store has processed everything that the peer sent in it.
     mutating func finishRound(_ id: LinkID, _ out: inout Output) -> AntiEntropy.Action? {
         guard receiver.isIdle(id) else { return nil }
-        evidence.drained(id)
+        counterSync.drained(id)
         return antiEntropy.finishRound(on: id, &out)
     }
 
@@ -327,9 +334,11 @@ struct Replicator {
 
     /// Applies fleet changes to the links, and requests rounds where other scopes may be shared.
     mutating func fleetChanged(since previous: FleetState, links: inout LinkTable) {
-        progress.regroup(by: links.fleet)
-        let isUnblocked: Bool = receiver.unblockGroups()
-        for id in links.regroup(since: previous, all: isUnblocked) { antiEntropy.requestRound(id) }
+        progress.updateGroups(by: links.fleet)
+        let isUnblocked: Bool = receiver.resumeGroupLogs()
+        for id in links.updateGroups(since: previous, all: isUnblocked) {
+            antiEntropy.requestRound(id)
+        }
     }
 
     // MARK: Timers
@@ -355,7 +364,7 @@ struct Replicator {
         if broadcast.graftIfOverdue(id, now: now, &out) { antiEntropy.requestRound(id) }
         let hasDropped: Bool = receiver.dropExpired(
             on: id, liveness: liveness, credentials: &credentials, now: now, &out)
-        if hasDropped { evidence.abandon(id) }
+        if hasDropped { counterSync.abandon(id) }
         return hasDropped ? finishRound(id, &out) : nil
     }
 
@@ -370,43 +379,43 @@ struct Replicator {
     // MARK: Streams
 
     /// Has the store read a peer's next page of commits, given credit. Losing commits go last.
-    mutating func pump(_ link: Link, _ out: inout Output) {
-        guard !losers.isReading(link.id) else { return }
+    mutating func sendMore(_ link: Link, _ out: inout Output) {
+        guard !losingCommits.isReading(link.id) else { return }
         sender.readNext(for: link, &out)
         if sender.hasSentQueued(link.id) { antiEntropy.streamsSent(on: link.id, &out) }
         guard sender.isDrained(link.id) else { return }
-        if sender.takeOwedRound(link.id) { antiEntropy.requestRound(link.id) }
-        if sender.hasCredit(link.id) { losers.readNext(for: link, &out) }
+        if sender.takeRoundRequest(link.id) { antiEntropy.requestRound(link.id) }
+        if sender.hasCredit(link.id) { losingCommits.readNext(for: link, &out) }
     }
 
     mutating func send(
-        chunk: [CommitsMessage], rest: StreamRequest?, to link: Link, _ out: inout Output
+        page: [CommitsMessage], rest: StreamRequest?, to link: Link, _ out: inout Output
     ) {
-        var messages: [CommitsMessage] = chunk
-        let isDeferred: Bool = chunk.contains { sender.isDeferring($0.log, on: link.id) }
-        if losers.isReading(link.id) {
-            losers.didRead(rest: rest, for: link.id)
+        var messages: [CommitsMessage] = page
+        let isDeferred: Bool = page.contains { sender.isDeferring($0.log, on: link.id) }
+        if losingCommits.isReading(link.id) {
+            losingCommits.didRead(rest: rest, for: link.id)
         } else {
-            messages = sender.didRead(chunk, rest: rest, seen: broadcast.seen, for: link.id)
+            messages = sender.didRead(page, rest: rest, seen: broadcast.seen, for: link.id)
         }
         for message in messages {
-            if isDeferred, message.isRun { antiEntropy.pushed(message, on: link.id) }
+            if isDeferred, message.advancesLog { antiEntropy.pushed(message, on: link.id) }
             sender.send(message, encoded: message.encoded, to: link.id, &out)
             progress.sent(message, to: link.node)
         }
-        pump(link, &out)
+        sendMore(link, &out)
     }
 
     /// Sends what this site wrote to groups before it left them, which no round covers.
-    mutating func send(withdrawn tails: [LogTail], to link: Link, _ out: inout Output) {
-        for tail in tails where sender.queue(withdrawn: tail, to: link.id, &out) {
-            pump(link, &out)
+    mutating func send(ofFormerGroups tails: [LogTail], to link: Link, _ out: inout Output) {
+        for tail in tails where sender.queue(ofFormerGroup: tail, to: link.id, &out) {
+            sendMore(link, &out)
         }
     }
 
     private mutating func stream(_ requests: [StreamRequest], to link: Link, _ out: inout Output) {
         sender.queue(requests, to: link.id, &out)
-        pump(link, &out)
+        sendMore(link, &out)
     }
 
     // MARK: Leaving the mesh
@@ -418,43 +427,45 @@ struct Replicator {
     /// in no digest and of which this server may have the only copy.
     mutating func flush(to link: Link, _ out: inout Output) {
         antiEntropy.requestRound(link.id)
-        stream(losers.allStreams, to: link, &out)
+        stream(losingCommits.allStreams, to: link, &out)
     }
 
     // MARK: Forks
 
-    mutating func restoreLosers(of authors: [NodeID]) { losers.restore(authors) }
+    mutating func restoreLosingCommits(of authors: [NodeID]) { losingCommits.restore(authors) }
 
-    mutating func offerLosers(to link: Link, now: Instant, _ out: inout Output) {
-        if losers.offer(to: link, now: now) { pump(link, &out) }
+    mutating func offerLosingCommits(to link: Link, now: Instant, _ out: inout Output) {
+        if losingCommits.offer(to: link, now: now) { sendMore(link, &out) }
     }
 
     /// Sends a keep-alive ping, whose pong also confirms the losing commits sent before it.
     mutating func ping(_ link: Link, number: UInt64, now: Instant, _ out: inout Output) {
-        losers.requestConfirmation(on: link, &out)
+        losingCommits.requestConfirmation(on: link, &out)
         out.send(.ping(number), to: link.id)
-        offerLosers(to: link, now: now, &out)
+        offerLosingCommits(to: link, now: now, &out)
     }
 
     /// Takes a pong that cannot have overtaken the commits that were sent before its ping.
     mutating func receiveOrderedPong(on link: Link, now: Instant) {
-        losers.confirmed(on: link, now: now)
+        losingCommits.confirmed(on: link, now: now)
     }
 
     private mutating func forward(
-        loser: CommitsMessage, from source: LinkID, links: LinkTable, _ out: inout Output
+        losingCommit: CommitsMessage, from source: LinkID, links: LinkTable, _ out: inout Output
     ) {
-        let author: NodeID = loser.author.node
-        guard losers.record(of: author, link: links.link(to: author)?.id, &out) else { return }
-        let encoded: [UInt8] = loser.encoded
+        let author: NodeID = losingCommit.author.node
+        guard losingCommits.record(of: author, link: links.link(to: author)?.id, &out) else {
+            return
+        }
+        let encoded: [UInt8] = losingCommit.encoded
         for link in links.sorted {
             // The author may have sent the winner without knowing what it displaced.
             if link.node == author {
-                pump(link, &out)
-            } else if link.id != source, link.peer.replicates(loser.scope),
+                sendMore(link, &out)
+            } else if link.id != source, link.peer.replicates(losingCommit.scope),
                 sender.hasCredit(link.id)
             {
-                sender.send(loser, encoded: encoded, to: link.id, &out)
+                sender.send(losingCommit, encoded: encoded, to: link.id, &out)
             }
         }
     }
@@ -466,10 +477,11 @@ extension IngestOutcome {
     var isStoreFailure: Bool { refusal == .unavailable }
 }
 
-extension SyncTurnResult {
+extension SyncStepResult {
     /// Returns nil if the step failed, or was the initiator's first, which compares nothing.
     fileprivate func findings(in session: SyncSession) -> SyncSession.Outcome? {
-        guard case .outcome(let outcome) = self, session.role == .responder || session.turns > 0
+        guard case .outcome(let outcome) = self,
+            session.role == .responder || session.messagesReceived > 0
         else { return nil }
         return outcome
     }

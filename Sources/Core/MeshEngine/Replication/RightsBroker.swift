@@ -18,7 +18,7 @@ struct RightsBroker {
 
     /// If two servers need the same rights, the one with the lower node ID delays its transfer this
     /// long. Otherwise each would hand the rights back before its own write could use them.
-    private static let precedence: Duration = .milliseconds(150)
+    private static let tieBreakDelay: Duration = .milliseconds(150)
     /// How long a routed request (one relayed by other servers) is remembered, to drop duplicates.
     private static let routedPeriod: Duration = .seconds(1)
     private static let routedPerLinkMax: Int = 1024
@@ -32,7 +32,7 @@ struct RightsBroker {
     private var delayed: [(until: Instant, link: LinkID, request: RightsRequest)] = []
     /// The writes that wait while this server catches up, or while another may hold its rights.
     private var parked: [RightsSearch.WaitingWrite] = []
-    private var routed: [RequestID: (at: Instant, link: LinkID)] = [:]
+    private var seenRouted: [RequestID: (at: Instant, link: LinkID)] = [:]
     private var routedCounts: [LinkID: Int] = [:]
     private var lastNumber: UInt64 = 0
 
@@ -58,39 +58,40 @@ struct RightsBroker {
     ) {
         if mustWait(write) {
             guard parked.count < RightsSearch.waitingMax else {
-                return out.emit(.rightsSought(write.number, from: nil))
+                return out.emit(.rightsSearchEnded(write.number, from: nil))
             }
             return parked.append(write)
         }
         let effects = search.seek(write, now: now) { [holders] in
-            routes.distance(to: holders.node(named: $0))
+            routes.distance(to: holders.node(shortID: $0))
         }
         perform(effects, routes: routes, &out)
     }
 
     private func mustWait(_ write: RightsSearch.WaitingWrite) -> Bool {
-        holders.directory.isSuspended || holders.directory.isCatchingUp(on: write.message.scope)
+        holders.directory.areRightsSuspended
+            || holders.directory.isCatchingUp(on: write.message.scope)
     }
 
     mutating func tick(routes: RightsRoutes, now: Instant, _ out: inout Output) {
         let effects = search.tick(now: now) { [holders] in
-            routes.distance(to: holders.node(named: $0))
+            routes.distance(to: holders.node(shortID: $0))
         }
         perform(effects, routes: routes, &out)
         let due: [RightsSearch.WaitingWrite] = parked.filter { !mustWait($0) || $0.isExpired(now) }
         parked = parked.filter { mustWait($0) && !$0.isExpired(now) }
         for write in due {
             // Naming any holder makes the write retry, so name this server. Nil ends its search.
-            let own = CounterRights.Holder(
+            let thisServer = CounterRights.Holder(
                 shortID: CounterCell.Transfer.shortID(of: routes.links.own.node), amount: 0)
-            out.emit(.rightsSought(write.number, from: mustWait(write) ? nil : own))
+            out.emit(.rightsSearchEnded(write.number, from: mustWait(write) ? nil : thisServer))
         }
         for entry in delayed where entry.until <= now {
-            out.emit(.transfer(entry.link, entry.request))
+            out.emit(.transferRights(entry.link, entry.request))
         }
         delayed.removeAll { $0.until <= now }
-        for (id, arrival) in routed where now.since(arrival.at) >= Self.routedPeriod {
-            routed[id] = nil
+        for (id, arrival) in seenRouted where now.since(arrival.at) >= Self.routedPeriod {
+            seenRouted[id] = nil
             routedCounts[arrival.link]? -= 1
         }
     }
@@ -112,15 +113,17 @@ struct RightsBroker {
     ) {
         for effect in effects {
             switch effect {
-            case .complete(let number, let holder): out.emit(.rightsSought(number, from: holder))
-            case .request(let name, let message):
-                let holder: NodeID? = holders.node(named: name)
+            case .complete(let number, let holder):
+                out.emit(.rightsSearchEnded(number, from: holder))
+            case .request(let shortID, let message):
+                let holder: NodeID? = holders.node(shortID: shortID)
                 if let link = holder.flatMap(routes.links.link) {
                     out.send(.rights(message.encoded), to: link.id)
                 } else {
                     lastNumber += 1
                     let request = RoutedRightsMessage(
-                        message, holder: name, receiver: routes.links.own.node, number: lastNumber)
+                        message, holder: shortID, receiver: routes.links.own.node,
+                        number: lastNumber)
                     Self.send(request, on: routes.nextHops(to: holder), &out)
                 }
             }
@@ -163,20 +166,21 @@ struct RightsBroker {
             return out.count(.rightsRefused)
         }
         let id = RequestID(receiver: request.receiver, number: request.number)
-        guard request.receiver != own.node, routed[id] == nil else { return }
-        guard routed.count < Self.routedMax, request.hops <= RoutedRightsMessage.hopsMax,
+        guard request.receiver != own.node, seenRouted[id] == nil else { return }
+        guard seenRouted.count < Self.routedMax, request.hops <= RoutedRightsMessage.hopsMax,
             routedCounts[link.id, default: 0] < Self.routedPerLinkMax
         else { return out.count(.rightsOverLimit) }
-        routed[id] = (now, link.id)
+        seenRouted[id] = (now, link.id)
         routedCounts[link.id, default: 0] += 1
         // If the requested server is absent, the request goes to the one that now uses its rights.
-        let holder: UInt64 = holders.directory.succession(in: scope).holder(of: request.holder)
+        let holder: UInt64 = holders.directory.succession(in: scope).currentHolder(
+            of: request.holder)
         if holder == CounterCell.Transfer.shortID(of: own.node) {
             let transfer = RightsRequest(request.message, for: request.receiver, via: link.node)
             return accept(transfer, on: link.id, own: own.node, now: now, &out)
         }
         request.hops += 1
-        Self.send(request, on: routes.nextHops(to: holders.node(named: holder), from: link), &out)
+        Self.send(request, on: routes.nextHops(to: holders.node(shortID: holder), from: link), &out)
     }
 
     private mutating func accept(
@@ -187,11 +191,11 @@ struct RightsBroker {
         }
         openRequests[link, default: 0] += 1
         if own < transfer.receiver, search.competes(with: transfer.message) {
-            delayed.append((now.advanced(by: Self.precedence), link, transfer))
+            delayed.append((now.advanced(by: Self.tieBreakDelay), link, transfer))
         } else {
-            out.emit(.transfer(link, transfer))
+            out.emit(.transferRights(link, transfer))
         }
     }
 
-    mutating func requestDecided(on id: LinkID) { openRequests[id]? -= 1 }
+    mutating func transferFinished(on id: LinkID) { openRequests[id]? -= 1 }
 }

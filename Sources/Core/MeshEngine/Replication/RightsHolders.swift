@@ -20,7 +20,7 @@ struct RightsHolders {
     private(set) var directory: RightsDirectory
     private let own: Certificate
     private var sites: [String: Set<NodeID>]
-    private var nodes: [UInt64: NodeID] = [:]
+    private var nodesByShortID: [UInt64: NodeID] = [:]
     private var startedAt: Instant?
     private var reachable: Set<NodeID> = []
 
@@ -30,19 +30,19 @@ struct RightsHolders {
         sites = [own.ticket.site: [own.node]]
     }
 
-    func node(named name: UInt64) -> NodeID? { nodes[name] }
+    func node(shortID id: UInt64) -> NodeID? { nodesByShortID[id] }
 
     mutating func memberChanged(
-        _ node: NodeID, membership: Membership, names: NameHolders, partitions: PartitionMap,
+        _ node: NodeID, membership: Membership, names: NameHolders, shardMap: ShardMap,
         _ out: inout Output
     ) {
         guard let member = membership.member(node) else { return }
-        nodes[CounterCell.Transfer.shortID(of: node)] = node
+        nodesByShortID[CounterCell.Transfer.shortID(of: node)] = node
         sites[member.site, default: []].insert(node)
         refresh(member.site, membership: membership, names: names, &out)
-        guard member.isCentral, partitions != directory.partitions else { return }
+        guard member.isCentral, shardMap != directory.shardMap else { return }
         refresh(own.ticket.site, membership: membership, names: names, &out)
-        publish(.partitions(partitions), &out)
+        publish(.shardMap(shardMap), &out)
     }
 
     /// Publishes a site's servers in order of enrolment, which their tickets' serials give.
@@ -88,41 +88,41 @@ struct RightsHolders {
     mutating func tick(
         links: LinkTable, replicator: inout Replicator, now: Instant, _ out: inout Output
     ) {
-        collectLastSales(links: links, replicator: &replicator)
+        syncIfNeighbourDied(links: links, replicator: &replicator)
         func isInSync(_ link: Link) -> Bool {
             Self.isInSync(link, replicator: replicator, now: now)
         }
         // The returned server has the heir's records if both are in sync with this server. Any
         // neighbour may then end the release, because the heir may run too old a version to do so.
-        func hasClaimsOfHeir() -> Bool {
+        func isInSyncWithHeir() -> Bool {
             guard let heir = directory.heir, heir.node != own.node else { return true }
             return heir.state == .alive && links.link(to: heir.node).map(isInSync) == true
         }
-        for node in directory.released.sorted() where hasClaimsOfHeir() {
+        for node in directory.released.sorted() where isInSyncWithHeir() {
             if let link = links.link(to: node), isInSync(link) {
-                out.request(.endRightsRelease(node))
+                out.request(.restoreRights(node))
             }
         }
         guard directory.isStarting else { return }
         let uptime: Duration = now.since(startedAt ?? now)
         startedAt = startedAt ?? now
-        let isInformed: Bool = directory.servers(of: own.ticket.site).allSatisfy { server in
+        let isSyncedWithSite: Bool = directory.servers(of: own.ticket.site).allSatisfy { server in
             if server.node == own.node || server.state == .former { return true }
             return links.link(to: server.node).map(isInSync) ?? (uptime >= Self.linkTimeout)
         }
-        if isInformed || uptime >= Self.syncTimeout { publish(.starting(false), &out) }
+        if isSyncedWithSite || uptime >= Self.syncTimeout { publish(.starting(false), &out) }
     }
 
     static func isInSync(_ link: Link, replicator: Replicator, now: Instant) -> Bool {
-        if let proof = replicator.progress.lastInSync(link.node), proof >= link.since {
+        if let equalAt = replicator.progress.lastInSync(link.node), equalAt >= link.since {
             return true
         }
-        return now.since(link.since) >= settlingTime && replicator.isSettled(link.id)
+        return now.since(link.since) >= settlingTime && replicator.isIdleAfterRound(link.id)
     }
 
     /// A server that dies may have sent its last decrements to only one neighbour. Its likely heir
     /// fetches them at once, as an operator might release its rights before the next regular sync.
-    private mutating func collectLastSales(links: LinkTable, replicator: inout Replicator) {
+    private mutating func syncIfNeighbourDied(links: LinkTable, replicator: inout Replicator) {
         let running: [NodeID] = directory.servers(of: own.ticket.site)
             .filter { $0.state != .former && !$0.isUnreachable }.map(\.node)
         defer { reachable = Set(running) }

@@ -22,7 +22,8 @@ struct WriteNegotiator {
     init(own: Certificate, limits: EngineLimits) { rights = RightsBroker(own: own, limits: limits) }
 
     mutating func handle(
-        _ input: Input, routes: RightsRoutes, centres: Partitions, now: Instant, _ out: inout Output
+        _ input: Input, routes: RightsRoutes, shards: ShardTopology, now: Instant,
+        _ out: inout Output
     ) {
         let links: LinkTable = routes.links
         switch input {
@@ -31,9 +32,9 @@ struct WriteNegotiator {
             rights.holders.apply(update)
             if case .restored = update { catchUp.wasRestored = true }
         case .stopping: handover.stop(rights.holders.directory, now: now, &out)
-        case .transferred(let id): rights.requestDecided(on: id)
+        case .rightsTransferred(let id): rights.transferFinished(on: id)
         case .fence(let round):
-            let all = FenceBroker.neighbours(of: links.own, in: routes.membership, centres: centres)
+            let all = FenceBroker.neighbours(of: links.own, in: routes.membership, centres: shards)
             // Do not wait for a server that an operator has declared to be switched off.
             let awaited: [NodeID] = all.filter { !rights.isReleased($0) }
             fences.begin(round, among: awaited, links: links, &out)
@@ -45,7 +46,7 @@ struct WriteNegotiator {
 
     mutating func receive(
         _ message: LinkMessage, on link: Link, routes: RightsRoutes, roster: Roster,
-        host: SelfCheck, evidence: inout CounterEvidence, now: Instant, _ out: inout Output
+        selfCheck: SelfCheck, tracker: inout CounterSyncTracker, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         let isRevoked: Bool = roster.isSelfRevoked
         switch message {
@@ -57,13 +58,13 @@ struct WriteNegotiator {
         case .stopping, .acceptsRights:
             // A stopping neighbour wants to lend its rights to this server. In a large site the
             // offer is declined, because the two servers might never link again to return them.
-            let isAble: Bool =
-                !rights.holders.directory.isCatchingUp && !host.isDiskFailing && !isRevoked
+            let canBorrow: Bool =
+                !rights.holders.directory.isCatchingUp && !selfCheck.isDiskFailing && !isRevoked
                 && !routes.membership.isLargeSite
-            handover.receive(message, on: link, isAble: isAble, &out)
+            handover.receive(message, on: link, canBorrow: canBorrow, &out)
         case .catchingUp, .centreConfirmed:
             catchUp.receive(
-                message, on: link, membership: routes.membership, evidence: &evidence, &out)
+                message, on: link, membership: routes.membership, tracker: &tracker, &out)
         default: try fences.receive(message, on: link, &out)
         }
     }
@@ -75,11 +76,11 @@ struct WriteNegotiator {
     }
 
     mutating func memberChanged(
-        _ node: NodeID, in membership: Membership, roster: Roster, centres: Partitions,
+        _ node: NodeID, in membership: Membership, roster: Roster, shards: ShardTopology,
         _ out: inout Output
     ) {
         rights.holders.memberChanged(
-            node, membership: membership, names: roster.names, partitions: centres.map, &out)
+            node, membership: membership, names: roster.names, shardMap: shards.map, &out)
     }
 
     mutating func tick(
@@ -97,10 +98,10 @@ struct WriteNegotiator {
         let directory: RightsDirectory = rights.holders.directory
         // When a neighbour is removed, this server waits for its last decrements. That tracking
         // begins with a database's first link, and skips the neighbours that were removed before.
-        if directory.inherited == nil {
-            rights.holders.publish(.inherited(directory.predecessors), &out)
+        if directory.caughtUpWithFormer == nil {
+            rights.holders.publish(.caughtUpWithFormer(directory.formerNeighbours), &out)
         }
-        if directory.mayLackSales { catchUp.notify(link, now: link.since, &out) }
+        if directory.mayLackDecrements { catchUp.announceCatchUp(link, now: link.since, &out) }
     }
 
     mutating func remove(_ id: LinkID) {

@@ -45,20 +45,20 @@ struct ClockMonitor {
             out.emit(.correctClock(by: correction))
         }
         let isCentral: Bool = links.own.ticket.isCentral
-        let before: Duration? = host.servedOffset
-        host.noteWitnesses(areAny: !witnesses.isEmpty, now: now)
+        let before: Duration? = host.offsetForPeers
+        host.updatePeerClocks(areKnown: !witnesses.isEmpty, now: now)
         // If the centre and one site disagree, either may be wrong. A central server therefore
         // waits up to `checkTimeout` for more sites before it reports a dispute.
         host.verdict.update(
             witnesses, isCentral: isCentral,
             isComplete: isComplete(witnesses, links: links, membership: membership, now: now),
             mayDispute: !isCentral
-                || now.since(host.witnessedSince ?? now) >= HostClock.checkTimeout)
+                || now.since(host.peerClocksSince ?? now) >= HostClock.checkTimeout)
         host.isTimeSource =
             isCentral || host.verdict.source == .central
             || links.unordered.contains(where: \.isCentral)
         // Peers are updated if the served time is new, or moved by a quarter of the tolerance.
-        guard let after = host.servedOffset,
+        guard let after = host.offsetForPeers,
             before.map({ HostClock.agrees((after - $0) * 4) }) != true
         else { return }
         for link in links.sorted { sendTime(to: link, now: now, &out) }
@@ -68,7 +68,7 @@ struct ClockMonitor {
     /// peers get the corrected time, so that a gateway's error does not spread through its site.
     func sendTime(to link: Link, now: Instant, _ out: inout Output) {
         guard let wall = host.wall(now: now),
-            let offset = link.isCentral ? .zero : host.servedOffset
+            let offset = link.isCentral ? .zero : host.offsetForPeers
         else { return }
         let corrected: Int64 = Int64(clamping: wall) &+ offset.nanoseconds / 1_000_000
         out.send(.clock(UInt64(clamping: corrected)), to: link.id)

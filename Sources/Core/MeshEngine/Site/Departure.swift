@@ -42,7 +42,7 @@ struct Departure {
 
     mutating func drain() { phase = .draining }
 
-    mutating func stay(links: LinkTable, _ out: inout Output) {
+    mutating func cancel(links: LinkTable, _ out: inout Output) {
         phase = .staying
         for id in links.ids { out.send(.leaving(false), to: id) }
     }
@@ -61,6 +61,6 @@ struct Departure {
             return
         }
         out.emit(.handedOver(isForced ? .toNobody : .refused))
-        if isForced { phase = .released } else { stay(links: links, &out) }
+        if isForced { phase = .released } else { cancel(links: links, &out) }
     }
 }

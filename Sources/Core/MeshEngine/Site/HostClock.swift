@@ -20,7 +20,7 @@ struct HostClock {
     /// When the clock was first read, or last jumped.
     private(set) var steadySince: Instant?
     /// When a peer first reported its clock after that.
-    private(set) var witnessedSince: Instant?
+    private(set) var peerClocksSince: Instant?
     private var correction = Duration.zero
 
     /// Records a reading of the wall clock, in milliseconds since 1970.
@@ -28,20 +28,20 @@ struct HostClock {
     /// - Returns: whether the clock has jumped by over 10 s, which invalidates measured offsets.
     mutating func update(_ wall: UInt64, now: Instant) -> Bool {
         defer { lastReading = (wall, now) }
-        let isSet = self.wall(now: now).map { max(wall, $0) - min(wall, $0) > 10_000 } ?? false
-        if isSet || steadySince == nil {
-            (steadySince, witnessedSince, verdict) = (now, nil, ClockVerdict())
+        let hasJumped = self.wall(now: now).map { max(wall, $0) - min(wall, $0) > 10_000 } ?? false
+        if hasJumped || steadySince == nil {
+            (steadySince, peerClocksSince, verdict) = (now, nil, ClockVerdict())
         }
-        return isSet
+        return hasJumped
     }
 
     /// Records whether any linked peer's clock offset is known. If all such peers disconnect before
     /// there is a verdict, the wait starts again with the next one.
-    mutating func noteWitnesses(areAny: Bool, now: Instant) {
-        if areAny {
-            witnessedSince = witnessedSince ?? now
+    mutating func updatePeerClocks(areKnown: Bool, now: Instant) {
+        if areKnown {
+            peerClocksSince = peerClocksSince ?? now
         } else if verdict.status == .unchecked {
-            witnessedSince = nil
+            peerClocksSince = nil
         }
     }
 
@@ -56,7 +56,7 @@ struct HostClock {
 
     /// What to add to the time that is sent to peers. For a time source it is nil while it still
     /// awaits its peers' clocks (`unchecked`), or if none has answered (`unconfirmed`).
-    var servedOffset: Duration? {
+    var offsetForPeers: Duration? {
         guard isTimeSource else { return .zero }
         return [.unchecked, .unconfirmed].contains(verdict.status) ? nil : verdict.error ?? .zero
     }

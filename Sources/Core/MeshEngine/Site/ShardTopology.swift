@@ -10,36 +10,36 @@ internal import MeshTrust
 ///
 /// A shard (in tickets, a `partition`) is the central servers that store one range of sites. Any
 /// other shard answers a site with a *referral*, the certificates of the servers to dial instead.
-struct Partitions {
+struct ShardTopology {
     /// A site without a centre asks each central server in turn for a referral, for this long.
-    private static let referrerTurn: Duration = .seconds(5)
+    private static let referralPeriod: Duration = .seconds(5)
 
     /// The newest certificate of each known central server, this one included.
-    private(set) var centres: [NodeID: Certificate] = [:]
-    private(set) var map: PartitionMap = PartitionMap([:]) { _ in false }
+    private(set) var centralServers: [NodeID: Certificate] = [:]
+    private(set) var map: ShardMap = ShardMap([:]) { _ in false }
     private let own: Certificate
 
     init(own: Certificate) {
         self.own = own
         guard own.ticket.isCentral else { return }
-        centres[own.node] = own
-        map = PartitionMap(centres.mapValues(\.ticket)) { _ in true }
+        centralServers[own.node] = own
+        map = ShardMap(centralServers.mapValues(\.ticket)) { _ in true }
     }
 
     /// The central servers that may hold this site; none if this server is central itself.
-    var upstream: [Certificate] { own.ticket.isCentral ? [] : serving(own.ticket.site) }
+    var servingOwnSite: [Certificate] { own.ticket.isCentral ? [] : serving(own.ticket.site) }
 
     /// The oldest shard's servers come first.
     private func serving(_ site: String) -> [Certificate] {
-        map.partitions.filter { $0.range.contains(site: site) }.flatMap(\.servers)
-            .compactMap { centres[$0] }
+        map.shards.filter { $0.range.contains(site: site) }.flatMap(\.servers)
+            .compactMap { centralServers[$0] }
     }
 
     mutating func admit(_ certificate: Certificate) {
         guard certificate.ticket.isCentral else { return }
-        let known: [UInt8] = centres[certificate.node]?.ticket.serial ?? []
-        if known.lexicographicallyPrecedes(certificate.ticket.serial) {
-            centres[certificate.node] = certificate
+        let knownSerial: [UInt8] = centralServers[certificate.node]?.ticket.serial ?? []
+        if knownSerial.lexicographicallyPrecedes(certificate.ticket.serial) {
+            centralServers[certificate.node] = certificate
         }
     }
 
@@ -47,12 +47,12 @@ struct Partitions {
     ///
     /// - Returns: the central servers that are members, or nil if the map was left alone.
     mutating func memberChanged(_ node: NodeID, membership: inout Membership) -> [Certificate]? {
-        guard centres[node] != nil else { return nil }
-        let members = centres.filter {
+        guard centralServers[node] != nil else { return nil }
+        let members = centralServers.filter {
             $0.key == own.node || membership.member($0.key)?.isFormer == false
         }
-        map = PartitionMap(centres.mapValues(\.ticket)) { members[$0] != nil }
-        membership.isPartitioned = map.isPartitioned
+        map = ShardMap(centralServers.mapValues(\.ticket)) { members[$0] != nil }
+        membership.isCentreSharded = map.isSharded
         return members.values.sorted { $0.node < $1.node }
     }
 
@@ -69,7 +69,7 @@ struct Partitions {
         if ours.isCentral {
             if ours.serves(site: theirs.site), !isDraining { return false }
             refer(id, site: theirs.site, &out)
-            out.reject(id, peer: peer, .otherPartition)
+            out.reject(id, peer: peer, .otherShard)
         } else {
             if theirs.serves(site: ours.site) { return false }
             out.request(.saveCertificate(id, peer.encoded))
@@ -88,7 +88,7 @@ struct Partitions {
 
     /// Ends the connection, and has the certificates verified, which makes their servers members.
     static func follow(referral certificates: [[UInt8]], on id: LinkID, _ out: inout Output) {
-        out.emit(.close(id, reason: .otherPartition))
+        out.emit(.close(id, reason: .otherShard))
         for certificate in certificates { out.request(.saveCertificate(id, certificate)) }
     }
 
@@ -97,13 +97,13 @@ struct Partitions {
     /// Keeps only the link to the oldest shard while several serve this site. A new shard then
     /// copies the site's data from the old one, and not over the site's WAN link.
     func closeSurplusLinks(_ links: LinkTable, _ out: inout Output) {
-        guard map.isPartitioned, !own.ticket.isCentral else { return }
+        guard map.isSharded, !own.ticket.isCentral else { return }
         let linked: Set<String> = Self.linkedCentralSites(links)
         guard linked.count > 1,
-            let kept = map.partitions.first(where: { linked.contains($0.site) })?.site
+            let kept = map.shards.first(where: { linked.contains($0.site) })?.site
         else { return }
         for link in links.sorted(where: { $0.site != kept && linked.contains($0.site) }) {
-            out.close(link, .otherPartition)
+            out.close(link, .otherShard)
         }
     }
 
@@ -111,19 +111,21 @@ struct Partitions {
     /// to the centre has stalled.
     func dialPolicy(
         links: LinkTable, plan: DialPlan, reliesOnGateway: Bool, isDraining: Bool,
-        isSearching: Bool,
+        triesOtherCentres: Bool,
         now: Instant
     ) -> Dialler.WANPolicy {
-        var policy = Dialler.WANPolicy(reliesOnGateway: reliesOnGateway, isSearching: isSearching)
+        var policy = Dialler.WANPolicy(
+            reliesOnGateway: reliesOnGateway, triesOtherCentres: triesOtherCentres)
         policy.isAllowed = dialFilter(
-            links: links, plan: plan, isDraining: isDraining, isSearching: isSearching, now: now)
-        guard !reliesOnGateway, !upstream.isEmpty else { return policy }
+            links: links, plan: plan, isDraining: isDraining, triesOtherCentres: triesOtherCentres,
+            now: now)
+        guard !reliesOnGateway, !servingOwnSite.isEmpty else { return policy }
         let linked: [NodeID] = links.unordered.filter(\.isCentral).map(\.node)
         if linked.isEmpty {
             // Bypass former central servers: a seed address that last led to a revoked server may
             // be the only route to the remaining servers.
-            policy.bypassed = Set(centres.keys).subtracting(map.partitions.flatMap(\.servers))
-        } else if isSearching {
+            policy.bypassed = Set(centralServers.keys).subtracting(map.shards.flatMap(\.servers))
+        } else if triesOtherCentres {
             policy.bypassed = Set(linked)
         }
         return policy
@@ -131,26 +133,26 @@ struct Partitions {
 
     /// Returns a test of whether shards allow a dial to a member of another site.
     private func dialFilter(
-        links: LinkTable, plan: DialPlan, isDraining: Bool, isSearching: Bool, now: Instant
+        links: LinkTable, plan: DialPlan, isDraining: Bool, triesOtherCentres: Bool, now: Instant
     ) -> (Member) -> Bool {
-        let (map, home) = (map, own.ticket.site)
-        guard map.isPartitioned else { return { _ in true } }
+        let (map, ownSite) = (map, own.ticket.site)
+        guard map.isSharded else { return { _ in true } }
         if own.ticket.isCentral {
             return { member in
                 if member.isCentral { return member.state != .left }
-                return !isDraining && map.share(of: member.site).owner == home
+                return !isDraining && map.ownedRange(of: member.site).owner == ownSite
             }
         }
         let linked: Set<String> = Self.linkedCentralSites(links)
         guard linked.isEmpty else {
-            return { !$0.isCentral || (isSearching && linked.contains($0.site)) }
+            return { !$0.isCentral || (triesOtherCentres && linked.contains($0.site)) }
         }
-        var wanted: Set<NodeID> = Set(serving(home).map(\.node))
+        var wanted: Set<NodeID> = Set(serving(ownSite).map(\.node))
         wanted.formUnion(plan.known.filter { $0.source == .seed }.compactMap(\.node))
         // This site's shard may have split while the site was offline, so ask for a referral.
-        let all: [NodeID] = map.partitions.flatMap(\.servers)
-        let turn = Int(clamping: now.nanoseconds / Self.referrerTurn.nanoseconds)
-        wanted.insert(all[(abs(turn) + Int(SiteRange.slot(of: home))) % all.count])
+        let all: [NodeID] = map.shards.flatMap(\.servers)
+        let period = Int(clamping: now.nanoseconds / Self.referralPeriod.nanoseconds)
+        wanted.insert(all[(abs(period) + Int(SiteRange.slot(of: ownSite))) % all.count])
         return { [wanted] in !$0.isCentral || wanted.contains($0.node) }
     }
 

@@ -93,6 +93,6 @@ struct CredentialExchange {
             return out.count(.secretOverLimit)
         }
         states[id]?.secretsReceived += 1
-        out.emit(.adopt(bytes))
+        out.emit(.saveMeshSecret(bytes))
     }
 }

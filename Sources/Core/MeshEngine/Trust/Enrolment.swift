@@ -35,9 +35,9 @@ struct Enrolment {
         if peer.isApproved { return false }
         out.count(.linkNotApproved)
         switch approvals.add(peer, origin.remote, now: now) {
-        case .isNew: out.emit(.note(.waitsForApproval(peer), nil))
+        case .isNew: out.emit(.log(.waitsForApproval(peer), nil))
         case .isKnown: break
-        case .isFull: out.count(.waitingOverLimit)
+        case .isFull: out.count(.approvalsOverLimit)
         }
         if connections.count < connectionsMax {
             connections[id] = now
@@ -69,8 +69,8 @@ struct Enrolment {
         switch try? LinkMessage(decoding: bytes) {
         case .referral(let certificates) where own.isApproved && !own.ticket.isCentral:
             connections[id] = nil
-            Partitions.follow(referral: certificates, on: id, &out)
-        case .certificate(let bytes) where !own.isApproved: out.emit(.enrol(bytes))
+            ShardTopology.follow(referral: certificates, on: id, &out)
+        case .certificate(let bytes) where !own.isApproved: out.emit(.saveApproval(bytes))
         // This server's ticket was cancelled before its approval.
         case .revocation(let bytes) where !own.isApproved: out.request(.verifyRevocation(id, bytes))
         default: out.count(.messageLate)

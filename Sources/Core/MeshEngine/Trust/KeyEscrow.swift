@@ -27,20 +27,20 @@ struct KeyEscrow {
 
     mutating func setOwnKey(_ cipher: StorageCipher, links: LinkTable, _ out: inout Output) {
         keys.own = cipher
-        for link in links.sorted { deposit(with: link, own: links.own, &out) }
+        for link in links.sorted { sendOwnKey(with: link, own: links.own, &out) }
     }
 
-    func deposit(with link: Link, own: Certificate, _ out: inout Output) {
+    func sendOwnKey(with link: Link, own: Certificate, _ out: inout Output) {
         guard let cipher = keys.own, Self.mayHold(link.certificate, keyOf: own) else { return }
         out.send(.deposit(cipher.key), to: link.id)
     }
 
     mutating func receive(
-        deposit key: Bytes32, on link: Link, own: Certificate, _ out: inout Output
+        keyToEscrow key: Bytes32, on link: Link, own: Certificate, _ out: inout Output
     ) {
         guard Self.mayHold(own, keyOf: link.certificate),
             usage[link.id]?.deposits ?? 0 < EscrowState.perLinkMax
-        else { return out.count(.depositRefused) }
+        else { return out.count(.escrowRefused) }
         usage[link.id, default: (0, 0)].deposits += 1
         out.request(.escrowKey(link.id, link.node, key))
     }
@@ -49,14 +49,14 @@ struct KeyEscrow {
     mutating func receive(
         receipt keyID: Digest, on link: Link, membership: Membership, _ out: inout Output
     ) {
-        guard keys.own?.keyID == keyID else { return out.count(.depositUnasked) }
+        guard keys.own?.keyID == keyID else { return out.count(.escrowReceiptUnsolicited) }
         let address: Address? = link.origin.dialled ?? membership.member(link.node)?.address
         if keys.escrowed(with: link.certificate, at: address) { out.emit(.saveKeyHolder(address)) }
     }
 
     mutating func receive(requestFor keyID: Digest, on link: Link, _ out: inout Output) {
         guard usage[link.id]?.lookups ?? 0 < EscrowState.perLinkMax else {
-            return out.count(.keyWantedOverLimit)
+            return out.count(.keyRequestsOverLimit)
         }
         usage[link.id, default: (0, 0)].lookups += 1
         out.request(.findEscrowedKey(link.id, link.node, keyID))
@@ -74,12 +74,12 @@ struct KeyEscrow {
         let isLocal: Bool = link.isSameSite && link.origin.isOnDiscoveryLAN
         guard isLocal || keys.isAllowed(link.node, host, now: now) else {
             keys.refused(link.certificate, host, now: now)
-            out.count(.keyWantedFromAfar)
+            out.count(.keyRequestOutsideLAN)
             return out.send(.noKey(.needsApproval), to: link.id)
         }
         keys.released(to: link.node)
-        out.count(.keyHanded)
-        out.emit(.note(.keyReleased(link.certificate), link.id))
+        out.count(.keyReturned)
+        out.emit(.log(.keyReleased(link.certificate), link.id))
         out.send(.key(key), to: link.id)
     }
 

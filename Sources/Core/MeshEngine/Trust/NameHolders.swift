@@ -57,7 +57,7 @@ struct NameHolders {
             return change
         }
         let name = isCancelled ? nil : Name(certificate.ticket)
-        if newest[certificate.node]?.name != name { change.reinstated = release(certificate.node) }
+        if newest[certificate.node]?.name != name { change.reinstated = freeName(certificate.node) }
         newest[certificate.node] = Claim(serial: serial, name: name)
         guard let name else { return change }
         guard let holder = holders[name], holder != certificate.node else {
@@ -83,7 +83,7 @@ struct NameHolders {
     }
 
     /// Withdraws a node's claim, and returns the node that regains the name, if any does.
-    mutating func release(_ node: NodeID) -> NodeID? {
+    mutating func freeName(_ node: NodeID) -> NodeID? {
         guard let name = newest[node]?.name else { return nil }
         newest[node]?.name = nil
         guard holders[name] == node else { return nil }

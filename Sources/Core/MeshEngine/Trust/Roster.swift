@@ -17,14 +17,14 @@ struct Roster {
     /// The encoded revocation of each revoked node, which is sent to that node when it connects.
     private(set) var revocations: [NodeID: [UInt8]] = [:]
     private let own: Certificate
-    private let warningsMax: Int
+    private let revocationsPerLink: Int
     private var tickets: TicketUses = TicketUses()
     /// The members whose departure is on disk.
     private var departed: Set<NodeID> = []
 
     init(own: Certificate, limits: EngineLimits) {
         self.own = own
-        warningsMax = limits.revocationsPerLink
+        revocationsPerLink = limits.revocationsPerLink
         _ = names.claim(own)
         _ = tickets.claim(own)
     }
@@ -62,14 +62,14 @@ struct Roster {
     /// Rejects a peer whose ticket another node used first, and returns whether it did.
     mutating func rejectIfTicketUsed(_ id: LinkID, peer: Certificate, _ out: inout Output) -> Bool {
         let wasKnown: Bool = tickets.reusedTickets[peer.node] != nil
-        guard case .after(let holder) = claimTicket(peer, &out) else { return false }
+        guard case .alreadyUsed(let firstUser) = recordTicketUse(peer, &out) else { return false }
         out.count(.linkTicketUsed)
         // An operator needs the stored certificate to revoke it.
         if !wasKnown, tickets.reusedTickets[peer.node] != nil {
             out.request(.saveCertificate(id, peer.encoded))
         }
         // The first user's certificate is the proof.
-        out.send(.certificate(holder.encoded), to: id)
+        out.send(.certificate(firstUser.encoded), to: id)
         out.reject(id, peer: peer, .ticketUsed)
         return true
     }
@@ -79,7 +79,7 @@ struct Roster {
     func sendRevocations(to link: Link, membership: Membership, _ out: inout Output) {
         guard !link.isSameSite else { return }
         let relevant = revocations.filter { membership.site(of: $0.key) == link.site }
-        for (_, document) in relevant.sorted(by: { $0.key < $1.key }).prefix(warningsMax) {
+        for (_, document) in relevant.sorted(by: { $0.key < $1.key }).prefix(revocationsPerLink) {
             out.send(.revocation(document), to: link.id)
         }
     }
@@ -87,9 +87,9 @@ struct Roster {
     // MARK: Members
 
     /// Records the tickets that a stored node used before its current one.
-    mutating func restoreEarlierTickets(of known: KnownNode, _ out: inout Output) {
-        guard !isRevoked(known.certificate.node) else { return }
-        for certificate in known.earlier { _ = claimTicket(certificate, &out) }
+    mutating func restoreEarlierTickets(of stored: KnownNode, _ out: inout Output) {
+        guard !isRevoked(stored.certificate.node) else { return }
+        for certificate in stored.earlier { _ = recordTicketUse(certificate, &out) }
     }
 
     /// Makes the holder of a verified certificate a member. Call `assignName` next.
@@ -101,13 +101,15 @@ struct Roster {
     ) -> Bool {
         let (node, ticket) = (certificate.node, certificate.ticket)
         // A revoked node claims no ticket, so that it cannot lock out the rightful holder.
-        guard isRevoked(node) || claimTicket(certificate, &out) == .only else { return false }
+        guard isRevoked(node) || recordTicketUse(certificate, &out) == .firstUse else {
+            return false
+        }
         if revocation(of: certificate) == nil, names.isNewer(certificate) {
             membership.forgetRevoked(node)
         }
         // Sites are hashed to slots, and each shard of the centre serves a range of slots.
-        let slots = Member.Slots(
-            own: SiteRange.slot(of: ticket.site), served: ticket.servedRange?.slots)
+        let slots = Member.ShardSlots(
+            ownSite: SiteRange.slot(of: ticket.site), servedSites: ticket.servedRange?.slots)
         membership.admit(
             node, site: ticket.site, isCentral: ticket.isCentral, slots: slots, now: now)
         return true
@@ -139,7 +141,7 @@ struct Roster {
     mutating func memberChanged(
         _ node: NodeID, to state: Member.State, presence: Presence?, _ out: inout Output
     ) {
-        out.emit(.note(.member(node, name: names.name(of: node), state), nil))
+        out.emit(.log(.member(node, name: names.name(of: node), state), nil))
         if state == .away { out.count(.memberAway) }
         if state == .left, presence?.status == .left {
             departed.insert(node)
@@ -149,13 +151,13 @@ struct Roster {
         }
     }
 
-    private mutating func claimTicket(
+    private mutating func recordTicketUse(
         _ certificate: Certificate, _ out: inout Output
     ) -> TicketUses.Claim {
         let (claim, isNew) = tickets.claim(certificate)
         if isNew, let reuse = tickets.reusedTickets[certificate.node] {
             out.count(.ticketUsedTwice)
-            out.emit(.note(.ticketUsedTwice(reuse), nil))
+            out.emit(.log(.ticketUsedTwice(reuse), nil))
         }
         return claim
     }
@@ -171,7 +173,7 @@ struct Roster {
         if !isRevoked(revocation.node) {
             revocations[revocation.node] = revocation.encoded
             out.count(.memberRevoked)
-            tickets.release(revocation.node)
+            tickets.freeTickets(revocation.node)
             expel(revocation.node, by: revocation, links: links, from: &membership, now: now, &out)
         }
         // A node stays a member if it has a newer enrolment ticket than the revoked ones.
@@ -180,9 +182,9 @@ struct Roster {
             expel(node, by: revocation, links: links, from: &membership, now: now, &out)
         }
         guard isSelfRevoked, !wasSelfRevoked else { return }
-        out.emit(.note(.revoked(revocation.reason), nil))
+        out.emit(.log(.revoked(revocation.reason), nil))
         // Neighbours must not see this server as alive, or they might elect it as their gateway.
-        membership.withdraw()
+        membership.stopDatagrams()
         for link in links.sorted {
             out.send(.revocation(revocation.encoded), to: link.id)
             out.close(link, .selfRevoked)
@@ -193,7 +195,7 @@ struct Roster {
         _ node: NodeID, by revocation: Revocation, links: LinkTable,
         from membership: inout Membership, now: Instant, _ out: inout Output
     ) {
-        if let reinstated = names.release(node) { membership.reinstate(reinstated, now: now) }
+        if let reinstated = names.freeName(node) { membership.reinstate(reinstated, now: now) }
         guard node != own.node else { return }
         membership.revoke(node, now: now)
         guard let link = links.link(to: node) else { return }

@@ -10,9 +10,9 @@ package import MeshTrust
 struct TicketUses {
     enum Claim: Equatable {
         /// No other node has presented the ticket here.
-        case only
+        case firstUse
         /// Another node presented the ticket first, in this certificate.
-        case after(Certificate)
+        case alreadyUsed(Certificate)
     }
 
     static let reusesMax = 64
@@ -24,16 +24,17 @@ struct TicketUses {
 
     /// Records the use of a certificate's ticket. `isNew` is true if that adds a reuse to report.
     mutating func claim(_ certificate: Certificate) -> (claim: Claim, isNew: Bool) {
-        guard let holder = firstUsers[certificate.ticket.serial], holder.node != certificate.node
+        guard let firstUser = firstUsers[certificate.ticket.serial],
+            firstUser.node != certificate.node
         else {
             firstUsers[certificate.ticket.serial] = certificate
-            return (.only, false)
+            return (.firstUse, false)
         }
         let isNew = reusedTickets[certificate.node] == nil && reusedTickets.count < Self.reusesMax
         if isNew {
-            reusedTickets[certificate.node] = TicketReuse(first: holder, second: certificate)
+            reusedTickets[certificate.node] = TicketReuse(first: firstUser, second: certificate)
         }
-        return (.after(holder), isNew)
+        return (.alreadyUsed(firstUser), isNew)
     }
 
     /// Revokes the tickets that a revocation lists, and returns the nodes known to have used them.
@@ -51,7 +52,7 @@ struct TicketUses {
     func revocation(of serial: [UInt8]) -> Revocation? { revocations[serial] }
 
     /// Passes a revoked node's tickets to another node that has used them, if there is one.
-    mutating func release(_ node: NodeID) {
+    mutating func freeTickets(_ node: NodeID) {
         reusedTickets[node] = nil
         for (serial, certificate) in firstUsers where certificate.node == node {
             let laterUsers = reusedTickets.values.filter { $0.first.node == node }.map(\.second)

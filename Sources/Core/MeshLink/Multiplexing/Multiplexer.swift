@@ -19,8 +19,8 @@ package struct Multiplexer {
     private var window = SendWindow()
     private var fragmenter: Fragmenter
     private var reassembler: Reassembler
-    private var received = 0
-    private var reported = 0
+    private var bytesReceived = 0
+    private var bytesAcknowledged = 0
 
     /// - Parameter codec: nil unless both ends agreed on compression.
     package init(salt: Salt, codec: Zstd?) {
@@ -33,10 +33,10 @@ package struct Multiplexer {
     package var bytesQueued: Int { queue.byteCount }
 
     /// Bulk bytes acknowledged in either direction. It grows while a transfer makes progress.
-    package var bytesDelivered: Int { window.acknowledged + reported }
+    package var bytesDelivered: Int { window.acknowledged + bytesAcknowledged }
 
     /// Whether the send window would admit more of what is queued.
-    package var isReady: Bool { queue.byteCount > 0 && window.isOpen }
+    package var isReady: Bool { queue.byteCount > 0 && window.hasRoom }
 
     /// The parts (blocks) received of incomplete messages. Pass them to `resume` on the next link.
     package var blocksToRetain: [RetainedBlock] { reassembler.blocksToRetain }
@@ -56,13 +56,14 @@ package struct Multiplexer {
     ///
     /// - Parameter isSocketFull: holds back bulk data, as a full send window does.
     package mutating func next(isSocketFull: Bool = false, now: Instant) -> [UInt8]? {
-        if received - reported >= MultiplexMessage.acknowledgeAfter {
-            reported = received
-            return MultiplexMessage.received(received).encoded
+        if bytesReceived - bytesAcknowledged >= MultiplexMessage.acknowledgeAfter {
+            bytesAcknowledged = bytesReceived
+            return MultiplexMessage.received(bytesReceived).encoded
         }
         if let message = queue.takeControl() { return message }
         window.restartIfIdle(now: now)
-        guard window.hasReserve, let bytes = nextBulk(isFull: isSocketFull || !window.isOpen) else {
+        guard window.hasRoomInReserve, let bytes = nextBulk(isFull: isSocketFull || !window.hasRoom)
+        else {
             return nil
         }
         window.add(bytes.count, now: now)
@@ -72,23 +73,24 @@ package struct Multiplexer {
     private mutating func nextBulk(isFull: Bool) -> [UInt8]? {
         var quantum: Int = window.quantum
         // When the link is full, only a scope with a single small message may still send.
-        let sparse = isFull ? queue.sparseScopes : []
-        if isFull, sparse.isEmpty { return nil }
-        let turn = queue.nextTurn(hasRoomForChunk: window.hasRoomForChunk) {
-            [fragmenter] kind, message in
-            if isFull { return message.count <= quantum && sparse.contains(kind) }
-            return message.count <= quantum || fragmenter.hasStarted(kind) || fragmenter.hasFreeSlot
+        let quietScopes = isFull ? queue.quietScopes : []
+        if isFull, quietScopes.isEmpty { return nil }
+        let selected = queue.selectNext(hasRoomForChunk: window.hasRoomForChunk) {
+            [fragmenter] trafficClass, message in
+            if isFull { return message.count <= quantum && quietScopes.contains(trafficClass) }
+            return message.count <= quantum || fragmenter.hasStarted(trafficClass)
+                || fragmenter.hasFreeSlot
         }
-        guard let (kind, message) = turn else { return nil }
-        let canFragment: Bool = fragmenter.hasStarted(kind) || fragmenter.hasFreeSlot
-        if canFragment, window.hasRoomForChunk, queue.startsWithChunk(kind) {
+        guard let (trafficClass, message) = selected else { return nil }
+        let canFragment: Bool = fragmenter.hasStarted(trafficClass) || fragmenter.hasFreeSlot
+        if canFragment, window.hasRoomForChunk, queue.startsWithChunk(trafficClass) {
             quantum = window.chunkQuantum
         }
-        if message.count <= quantum, !fragmenter.hasStarted(kind) {
-            return queue.removeFirst(of: kind)
+        if message.count <= quantum, !fragmenter.hasStarted(trafficClass) {
+            return queue.removeFirst(of: trafficClass)
         }
-        let fragment = fragmenter.next(of: message, in: kind, quantum: quantum)
-        if fragment.isLast { queue.removeFirst(of: kind) }
+        let fragment = fragmenter.next(of: message, in: trafficClass, quantum: quantum)
+        if fragment.isLast { queue.removeFirst(of: trafficClass) }
         return fragment.bytes
     }
 
@@ -100,10 +102,10 @@ package struct Multiplexer {
         }
         switch message {
         case nil:
-            if TrafficClass(of: bytes).isBulk { received += bytes.count }
+            if TrafficClass(of: bytes).isBulk { bytesReceived += bytes.count }
             return bytes
         case .fragment(let slot, let isLast, let payload):
-            received += bytes.count
+            bytesReceived += bytes.count
             try reassembler.add(payload, to: Int(slot))
             if isLast { return try reassembler.finish(Int(slot)) }
         case .received(let total):

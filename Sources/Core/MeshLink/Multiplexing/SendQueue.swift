@@ -16,22 +16,24 @@ struct SendQueue {
     }
 
     /// A file chunk is overtaken at most this often in a row, as barriers have to wait for it.
-    private static let yieldsMax: Int = 32
+    private static let overtakesMax: Int = 32
 
     private var queues: [TrafficClass: ArraySlice<Entry>] = [:]
     /// The bulk classes that have messages, by rank, least recently served first.
-    private var turns: [[TrafficClass]] = [[], [], []]
+    private var roundRobin: [[TrafficClass]] = [[], [], []]
     private var serial = 0
-    private var yields: Int = 0
+    private var overtakes: Int = 0
     private(set) var byteCount = 0
 
     mutating func add(_ message: [UInt8], isChunk: Bool = false) {
-        let kind = TrafficClass(of: message)
-        let rank: Int = isChunk ? TrafficClass.content.rank : kind.rank
-        if kind.isBulk, queues[kind] == nil { turns[rank].append(kind) }
+        let trafficClass = TrafficClass(of: message)
+        let rank: Int = isChunk ? TrafficClass.content.rank : trafficClass.rank
+        if trafficClass.isBulk, queues[trafficClass] == nil {
+            roundRobin[rank].append(trafficClass)
+        }
         serial += 1
         byteCount += message.count
-        queues[kind, default: []].append(Entry(serial: serial, bytes: message, rank: rank))
+        queues[trafficClass, default: []].append(Entry(serial: serial, bytes: message, rank: rank))
     }
 
     /// Removes the next message that does not have to wait for the send window. A *barrier*, such
@@ -48,52 +50,56 @@ struct SendQueue {
     }
 
     /// Picks the first eligible class and moves it to the back. Its message stays queued.
-    mutating func nextTurn(
+    mutating func selectNext(
         hasRoomForChunk: Bool = true, where isEligible: (TrafficClass, [UInt8]) -> Bool
     ) -> (kind: TrafficClass, message: [UInt8])? {
-        let hasChunks: Bool = turns[2].contains { $0 != .content }
-        let isChunkDue: Bool = hasChunks && yields >= Self.yieldsMax
+        let hasChunks: Bool = roundRobin[2].contains { $0 != .content }
+        let isChunkDue: Bool = hasChunks && overtakes >= Self.overtakesMax
         let ranks: [Int] = isChunkDue ? [0, 2, 1] : [0, 1, 2]
         // Content fills the whole send window, so a chunk would never find room beside it.
         let admitsChunk: Bool = hasRoomForChunk || isChunkDue || queues[.content] != nil
         for rank in ranks {
-            for (index, kind) in turns[rank].enumerated() {
-                if rank == 2, kind != .content, !admitsChunk { continue }
-                guard let message = queues[kind]?.first?.bytes, isEligible(kind, message) else {
+            for (index, trafficClass) in roundRobin[rank].enumerated() {
+                if rank == 2, trafficClass != .content, !admitsChunk { continue }
+                guard let message = queues[trafficClass]?.first?.bytes,
+                    isEligible(trafficClass, message)
+                else {
                     continue
                 }
-                turns[rank].remove(at: index)
-                turns[rank].append(kind)
-                yields = hasChunks && (rank < 2 || kind == .content) ? yields + 1 : 0
-                return (kind, message)
+                roundRobin[rank].remove(at: index)
+                roundRobin[rank].append(trafficClass)
+                overtakes = hasChunks && (rank < 2 || trafficClass == .content) ? overtakes + 1 : 0
+                return (trafficClass, message)
             }
         }
         return nil
     }
 
-    func startsWithChunk(_ kind: TrafficClass) -> Bool {
-        kind != .content && queues[kind]?.first?.rank == TrafficClass.content.rank
+    func startsWithChunk(_ trafficClass: TrafficClass) -> Bool {
+        trafficClass != .content && queues[trafficClass]?.first?.rank == TrafficClass.content.rank
     }
 
     /// The scopes with only one queued message, which may be sent on a full link if it is small.
     /// Only the last 16 scopes of rank 1 are examined, and none while rank 0 has messages.
-    var sparseScopes: Set<TrafficClass> {
-        turns[0].isEmpty ? Set(turns[1].suffix(16).filter { queues[$0]?.count == 1 }) : []
+    var quietScopes: Set<TrafficClass> {
+        roundRobin[0].isEmpty ? Set(roundRobin[1].suffix(16).filter { queues[$0]?.count == 1 }) : []
     }
 
     @discardableResult
-    mutating func removeFirst(of kind: TrafficClass) -> [UInt8]? {
-        guard var queue = queues.removeValue(forKey: kind), let entry = queue.first else {
+    mutating func removeFirst(of trafficClass: TrafficClass) -> [UInt8]? {
+        guard var queue = queues.removeValue(forKey: trafficClass), let entry = queue.first else {
             return nil
         }
         // Free the message's bytes now, because a slice keeps removed elements alive.
         queue[queue.startIndex] = Entry(serial: 0, bytes: [])
         queue.removeFirst()
         byteCount -= entry.bytes.count
-        if !queue.isEmpty { queues[kind] = queue }
-        if queue.first?.rank != entry.rank, let index = turns[entry.rank].lastIndex(of: kind) {
-            turns[entry.rank].remove(at: index)
-            if let next = queue.first { turns[next.rank].append(kind) }
+        if !queue.isEmpty { queues[trafficClass] = queue }
+        if queue.first?.rank != entry.rank,
+            let index = roundRobin[entry.rank].lastIndex(of: trafficClass)
+        {
+            roundRobin[entry.rank].remove(at: index)
+            if let next = queue.first { roundRobin[next.rank].append(trafficClass) }
         }
         return entry.bytes
     }

@@ -30,10 +30,10 @@ struct SendWindow {
     private var inFlight: Int { sent - acknowledged }
     private var periodLength: Duration { (baseRoundTrip ?? .zero) * 3 + .seconds(1) }
 
-    var isOpen: Bool { inFlight < size }
+    var hasRoom: Bool { inFlight < size }
     var hasRoomForChunk: Bool { inFlight < chunks.size }
     /// Whether a small record may still go out although the window is full.
-    var hasReserve: Bool { inFlight < size + Self.sizeMin }
+    var hasRoomInReserve: Bool { inFlight < size + Self.sizeMin }
     /// The number of bytes that one traffic class may send in its round-robin turn.
     var quantum: Int { min(max(size / 16, 2 << 10), 256 << 10) }
     /// The quantum for file chunks. A full one would overshoot their window and delay records.

@@ -71,11 +71,13 @@ struct FailureDetector: Sendable {
 
     mutating func linked(_ node: NodeID, now: Instant) {
         _ = states[node]?.suspicion.endDial()
-        recordProof(of: node, now: now)
+        recordAuthenticContact(of: node, now: now)
     }
 
     /// Records evidence that no relay could have forged: direct traffic or a new presence.
-    mutating func recordProof(of node: NodeID, now: Instant) { states[node]?.proof.record(now) }
+    mutating func recordAuthenticContact(of node: NodeID, now: Instant) {
+        states[node]?.proof.record(now)
+    }
 
     mutating func clearSuspicion(of node: NodeID) { states[node]?.suspicion = Suspicion() }
 

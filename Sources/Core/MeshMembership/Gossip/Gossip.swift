@@ -110,7 +110,7 @@ struct Gossip: Sendable {
     /// The state transfer that opens a link.
     static func snapshot(
         for peer: Member, own: Presence, table: MemberTable, remote: RemoteLiveness,
-        isPartitioned: Bool
+        isCentreSharded: Bool
     ) -> [MembershipEffect] {
         var rumours: [Rumour] = table.isVisible(nil, to: peer) ? [.presence(own, address: nil)] : []
         let visible: [Member] = table.members.values.filter {
@@ -123,7 +123,8 @@ struct Gossip: Sendable {
             let isMisleading: Bool = member.state == .away && presence.status == .alive
             if isPeer
                 || (!isMisleading
-                    && remote.isFirstHand(member, table: table, isPartitioned: isPartitioned))
+                    && remote.mayForwardPresence(
+                        member, table: table, isCentreSharded: isCentreSharded))
             {
                 rumours.append(.presence(presence, address: member.routable))
             }

@@ -65,7 +65,7 @@ package struct ServerReport: Hashable, Sendable {
 
     package struct Content: Hashable, Sendable {
         /// The program's version string.
-        package var program = ""
+        package var softwareVersion = ""
         /// Nil if the disk could not be queried.
         package var disk: Disk?
         /// Sorted and without duplicates.
@@ -146,7 +146,7 @@ package struct ServerReport: Hashable, Sendable {
         writer.append(node)
         writer.u64(version.incarnation)
         writer.u64(version.counter)
-        writer.short(content.program.utf8)
+        writer.short(content.softwareVersion.utf8)
         writer.u64(content.disk?.free ?? 0)
         writer.u64(content.disk?.total ?? 0)
         writer.count(content.healthCodes.count)
@@ -180,7 +180,7 @@ package struct ServerReport: Hashable, Sendable {
         node = try reader.bytes32()
         version = Presence.Version(incarnation: try reader.u64(), counter: try reader.u64())
         var content = Content()
-        content.program = String(decoding: try reader.short(), as: UTF8.self)
+        content.softwareVersion = String(decoding: try reader.short(), as: UTF8.self)
         let (free, total) = (try reader.u64(), try reader.u64())
         guard free <= total else { throw .invalid("disk") }
         if total > 0 { content.disk = Disk(free: free, total: total) }

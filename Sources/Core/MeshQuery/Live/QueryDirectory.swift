@@ -37,24 +37,25 @@ package struct QueryDirectory: Sendable {
 
     package mutating func insert(_ id: Int, _ footprint: QueryFootprint) {
         let query: Query = footprint.query
-        var terms = Set((footprint.counts[namespace] ?? []).map { Term(termKey: .count($0)) })
-        var sides: [Condition] = []
+        var terms = Set(
+            (footprint.warningCounts[namespace] ?? []).map { Term(termKey: .count($0)) })
+        var conditions: [Condition] = []
         if query.namespace == namespace {
-            sides.append(query.condition)
+            conditions.append(query.condition)
             if footprint.isRanked { terms.insert(Term(termKey: .ranks)) }
         }
         if let join = query.join, join.namespace == namespace {
-            sides.append(.all([join.condition, .field(.key, .begins(join.key.head))]))
+            conditions.append(.all([join.condition, .field(.key, .begins(join.key.prefix))]))
         }
-        let byFields: Set<Term>? = cover(.any(sides), in: nil)
+        let byFields: Set<Term>? = coveringTerms(.any(conditions), in: nil)
         var chosen: Set<Term> = byFields ?? [Self.everyRow]
         // A query of one site can be registered under that site instead, if fewer queries share
         // that term. It also sees the rows that belong to no site.
         if case .one(let site) = query.sites {
-            let own = Term(termKey: .value(.site, .text(site)))
-            let shared = Term(termKey: .value(.site, .text("")))
-            if byFields == nil || queryCount(of: [own]) < queryCount(of: chosen) {
-                chosen = [own, shared]
+            let siteRows = Term(termKey: .value(.site, .text(site)))
+            let sitelessRows = Term(termKey: .value(.site, .text("")))
+            if byFields == nil || queryCount(of: [siteRows]) < queryCount(of: chosen) {
+                chosen = [siteRows, sitelessRows]
             }
         }
         terms.formUnion(chosen)
@@ -73,31 +74,31 @@ package struct QueryDirectory: Sendable {
 
     /// Includes every query whose result the change alters.
     package func candidates(for change: IndexChange) -> Set<Int> {
-        var found: Set<Int> = []
+        var queryIDs: Set<Int> = []
         var termKeys: Set<TermKey> = Set(change.changedCounts.map { .count($0) })
         if change.changesRanks { termKeys.insert(.ranks) }
         for (path, cell) in [change.before, change.after].joined().flatMap(\.cells) {
             termKeys.insert(.value(path, cell.value))
             guard case .text(let text) = cell.value else { continue }
-            tables[.text(path)]?.collect(matching: Array(text.utf8), into: &found)
+            tables[.text(path)]?.collect(matching: Array(text.utf8), into: &queryIDs)
         }
-        for termKey in termKeys { tables[termKey]?.collect(matching: [], into: &found) }
-        return found
+        for termKey in termKeys { tables[termKey]?.collect(matching: [], into: &queryIDs) }
+        return queryIDs
     }
 
     /// Returns terms of which every match has at least one; nil if there are no such terms.
-    private func cover(_ condition: Condition, in list: [String]?) -> Set<Term>? {
+    private func coveringTerms(_ condition: Condition, in list: [String]?) -> Set<Term>? {
         var terms: Set<Term> = []
         switch condition {
         case .not: return nil
-        case .element(let list, let part): return cover(part, in: list)
+        case .element(let list, let part): return coveringTerms(part, in: list)
         case .all(let parts):
-            return parts.compactMap { cover($0, in: list) }.min {
+            return parts.compactMap { coveringTerms($0, in: list) }.min {
                 queryCount(of: $0) < queryCount(of: $1)
             }
         case .any(let parts):
             for part in parts {
-                guard let partTerms = cover(part, in: list) else { return nil }
+                guard let partTerms = coveringTerms(part, in: list) else { return nil }
                 terms.formUnion(partTerms)
             }
         case .field(let relative, let test):

@@ -23,7 +23,7 @@ package struct QueryFootprint: Sendable {
     package let weightMax: Int
     /// By namespace, the statistics behind the query's warnings, such as how many prices are stored
     /// as text. Even a record that does not match the query can change them.
-    let counts: [String: Set<ShapeCount>]
+    let warningCounts: [String: Set<ShapeCount>]
     private let words: [ArraySlice<UInt8>]
 
     /// - Parameter words: the folded search words, which every match must contain.
@@ -32,7 +32,7 @@ package struct QueryFootprint: Sendable {
         self.words = words.map { ArraySlice($0.utf8.prefix(Self.wordBytesMax)) }
         var uses: [String: [FieldUse]] = [query.namespace: query.uses]
         if let join = query.join { uses[join.namespace, default: []] += join.condition.uses }
-        counts = uses.mapValues { Set($0.flatMap(Self.counts(reportedFor:))) }
+        warningCounts = uses.mapValues { Set($0.flatMap(Self.warningCounts(reportedFor:))) }
         let count: Int = uses.values.joined().reduce(words.count) { $0 + Self.comparisons(in: $1) }
         weightMax = Self.workMax / max(1, count)
     }
@@ -46,7 +46,7 @@ package struct QueryFootprint: Sendable {
         }
     }
 
-    private static func counts(reportedFor use: FieldUse) -> [ShapeCount] {
+    private static func warningCounts(reportedFor use: FieldUse) -> [ShapeCount] {
         FieldStatistics.shapes(thatAffect: use).map { ShapeCount(path: use.path, shape: $0) }
     }
 
@@ -56,13 +56,13 @@ package struct QueryFootprint: Sendable {
     package func isAffected(
         by change: IndexChange, in namespace: String, page: Page?, matcher: RowMatcher
     ) -> Bool {
-        if counts[namespace]?.isDisjoint(with: change.changedCounts) == false { return true }
-        let isOwn: Bool = namespace == query.namespace
-        if isOwn, isRanked, change.changesRanks { return true }
+        if warningCounts[namespace]?.isDisjoint(with: change.changedCounts) == false { return true }
+        let isMainNamespace: Bool = namespace == query.namespace
+        if isMainNamespace, isRanked, change.changesRanks { return true }
         if case .one(let site) = query.sites, !change.site.isEmpty, change.site != site {
             return false
         }
-        if isOwn, affectsMatches(change, end: page?.end, matcher: matcher) { return true }
+        if isMainNamespace, affectsMatches(change, end: page?.end, matcher: matcher) { return true }
         guard let join = query.join, join.namespace == namespace else { return false }
         return Self.affects(join, change, shown: page?.joinedKeys, matcher: matcher)
     }
@@ -92,8 +92,8 @@ package struct QueryFootprint: Sendable {
     private static func affects(
         _ join: Query.Join, _ change: IndexChange, shown: Set<String>?, matcher: RowMatcher
     ) -> Bool {
-        guard change.key.utf8.starts(with: join.key.head.utf8),
-            change.key.utf8.reversed().starts(with: join.key.tail.utf8.reversed())
+        guard change.key.utf8.starts(with: join.key.prefix.utf8),
+            change.key.utf8.reversed().starts(with: join.key.suffix.utf8.reversed())
         else { return false }
         func best(_ rows: [IndexedRow]) -> RowMatcher.Verdict {
             rows.map { matcher.verdict(of: join.condition, on: $0) }.max() ?? .no

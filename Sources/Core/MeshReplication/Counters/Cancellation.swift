@@ -12,7 +12,7 @@ package struct Cancellation: Hashable, Sendable {
     package static let countMax = 8
 
     /// The entry in another node's cell that includes the remaining copy of the increment.
-    package struct Witness: Hashable, Comparable, Sendable {
+    package struct KeptCopy: Hashable, Comparable, Sendable {
         /// The node's `CounterCell.Transfer.shortID`.
         let node: UInt64
         package let generation: WriterGeneration
@@ -29,12 +29,12 @@ package struct Cancellation: Hashable, Sendable {
             (self.node, self.generation, self.count) = (node, generation, count)
         }
 
-        package static func < (lhs: Witness, rhs: Witness) -> Bool {
+        package static func < (lhs: KeptCopy, rhs: KeptCopy) -> Bool {
             (lhs.node, lhs.generation, lhs.count) < (rhs.node, rhs.generation, rhs.count)
         }
     }
 
-    package let witness: Witness
+    package let keptCopy: KeptCopy
     package let amount: Int64
 
     /// Reads a record's cancellations; a malformed list counts as empty.
@@ -44,10 +44,10 @@ package struct Cancellation: Hashable, Sendable {
             var reader = WireReader(bytes)
             var list: [Cancellation] = []
             for _ in 0..<(try reader.count("cancellations", limit: countMax)) {
-                let witness = Witness(
+                let keptCopy = KeptCopy(
                     node: try reader.u64(), generation: WriterGeneration(try reader.u64()),
                     count: try reader.varint())
-                list.append(Cancellation(witness: witness, amount: try reader.signed()))
+                list.append(Cancellation(keptCopy: keptCopy, amount: try reader.signed()))
             }
             try reader.finish()
             return list
@@ -59,9 +59,9 @@ package struct Cancellation: Hashable, Sendable {
         var writer = WireWriter()
         writer.count(list.count)
         for cancellation in list {
-            writer.u64(cancellation.witness.node)
-            writer.u64(cancellation.witness.generation.value)
-            writer.varint(cancellation.witness.count)
+            writer.u64(cancellation.keptCopy.node)
+            writer.u64(cancellation.keptCopy.generation.value)
+            writer.varint(cancellation.keptCopy.count)
             writer.signed(cancellation.amount)
         }
         return Extensions([Extensions.Field(tag: tag, bytes: writer.bytes)])
@@ -73,12 +73,12 @@ package struct Cancellation: Hashable, Sendable {
         var list = list
         while list.count > countMax {
             let pair = list.indices.lazy.compactMap { [list] older in
-                list[(older + 1)...].firstIndex { $0.witness.node == list[older].witness.node }
+                list[(older + 1)...].firstIndex { $0.keptCopy.node == list[older].keptCopy.node }
                     .map { (older: older, newer: $0) }
             }.first
             if let (older, newer) = pair {
                 list[newer] = Cancellation(
-                    witness: list[newer].witness,
+                    keptCopy: list[newer].keptCopy,
                     amount: list[newer].amount &+ list[older].amount)
             }
             list.remove(at: pair?.older ?? 0)
@@ -87,22 +87,23 @@ package struct Cancellation: Hashable, Sendable {
     }
 
     /// For each node, the sum of the cancellations whose kept copy is in none of the cells.
-    static func unwitnessed(in cells: [(node: NodeID, cell: CounterCell)]) -> [NodeID: Int128] {
-        var lists: [NodeID: Set<Cancellation>] = [:]
+    static func amountsToRestore(in cells: [(node: NodeID, cell: CounterCell)]) -> [NodeID: Int128]
+    {
+        var byNode: [NodeID: Set<Cancellation>] = [:]
         for (node, cell) in cells where !cell.cancellations.isEmpty {
-            lists[node, default: []].formUnion(cell.cancellations)
+            byNode[node, default: []].formUnion(cell.cancellations)
         }
-        if lists.isEmpty { return [:] }
-        let states = cells.flatMap { node, cell in cell.entries.map { Witness($0, of: node) } }
-        return lists.mapValues { list in
+        if byNode.isEmpty { return [:] }
+        let present = cells.flatMap { node, cell in cell.entries.map { KeptCopy($0, of: node) } }
+        return byNode.mapValues { list in
             list.reduce(0) { sum, cancellation in
-                let isWitnessed = states.contains {
-                    $0.node == cancellation.witness.node
-                        && $0.generation == cancellation.witness.generation
-                        && $0.count >= cancellation.witness.count
+                let isCopyPresent = present.contains {
+                    $0.node == cancellation.keptCopy.node
+                        && $0.generation == cancellation.keptCopy.generation
+                        && $0.count >= cancellation.keptCopy.count
                 }
                 // Bounded: 128 bits hold the sum of far more amounts than a key has.
-                return isWitnessed ? sum : sum + Int128(cancellation.amount)
+                return isCopyPresent ? sum : sum + Int128(cancellation.amount)
             }
         }
     }

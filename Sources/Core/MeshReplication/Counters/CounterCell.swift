@@ -65,13 +65,13 @@ package struct CounterCell: Hashable, Sendable {
         /// The latest increments, oldest first.
         package var recent: [Increment]
         /// Older increments, kept because another cell lists them too (`shared` in the format).
-        package var shared: [Increment]
+        package var pinned: [Increment]
         /// Sorted by receiver.
         package var transfers: [Transfer]
 
         package init(generation: WriterGeneration) {
             self.generation = generation
-            (count, total, recent, shared, transfers) = (0, 0, [], [], [])
+            (count, total, recent, pinned, transfers) = (0, 0, [], [], [])
         }
     }
 
@@ -97,11 +97,11 @@ package struct CounterCell: Hashable, Sendable {
     package func record(_ key: RecordKey, stamp: HybridTime, adding field: Extensions.Field? = nil)
         -> Record
     {
-        let own: Extensions = RightsClaim.adding(
+        let extensions: Extensions = RightsClaim.adding(
             claims, to: Cancellation.extensions(of: cancellations))
         return Record(
             kind: .put, stamp: stamp, key: key, context: .empty, contentType: "", body: encoded,
-            extensions: field.map(own.setting) ?? own)
+            extensions: field.map(extensions.setting) ?? extensions)
     }
 
     /// Whether peers accept the cell. One that they refuse blocks its author's log.
@@ -114,7 +114,7 @@ package struct CounterCell: Hashable, Sendable {
             writer.u64(entry.generation.value)
             writer.varint(entry.count)
             writer.signed(entry.total)
-            for list in [entry.recent, entry.shared] {
+            for list in [entry.recent, entry.pinned] {
                 writer.count(list.count)
                 for increment in list {
                     writer.u64(increment.id)
@@ -134,7 +134,7 @@ package struct CounterCell: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         let count = try reader.count("lives", limit: CounterSpecification.generationsMax)
-        var (recent, shared) = (CounterSpecification.recentMax, CounterSpecification.sharedMax)
+        var (recent, pinned) = (CounterSpecification.recentMax, CounterSpecification.pinnedMax)
         var transfers = CounterSpecification.transfersMax
         var generations: Set<WriterGeneration> = []
         entries = []
@@ -151,12 +151,12 @@ package struct CounterCell: Hashable, Sendable {
             }
             entry.total = try Self.amount(&reader)
             entry.recent = try Self.increments(&reader, atMost: &recent)
-            entry.shared = try Self.increments(&reader, atMost: &shared)
+            entry.pinned = try Self.increments(&reader, atMost: &pinned)
             entry.transfers = try Self.transfers(&reader, atMost: &transfers)
             guard entry.count > 0 || (entry.total == 0 && entry.transfers.isEmpty) else {
                 throw .invalid("total of nothing")
             }
-            guard UInt64(entry.recent.count + entry.shared.count) <= entry.count else {
+            guard UInt64(entry.recent.count + entry.pinned.count) <= entry.count else {
                 throw .invalid("more increments named than there are")
             }
             entries.append(entry)
@@ -244,16 +244,17 @@ package struct CounterCell: Hashable, Sendable {
 
     /// Counts the increments added since the node's `earlier` cells whose IDs are no longer listed.
     package func unlistedCount(since earlier: [CounterCell]) -> Int {
-        let states = earlier.flatMap(\.entries)
+        let earlierEntries = earlier.flatMap(\.entries)
         return entries.reduce(0) { sum, entry in
-            let known = states.filter { $0.generation == entry.generation }.map(\.count).max() ?? 0
-            let unlisted = entry.count - min(entry.count, known + UInt64(entry.recent.count))
+            let earlierCount =
+                earlierEntries.filter { $0.generation == entry.generation }.map(\.count).max() ?? 0
+            let unlisted = entry.count - min(entry.count, earlierCount + UInt64(entry.recent.count))
             return sum + Int(UInt32(clamping: unlisted))
         }
     }
 
     package func lists(_ increment: Increment) -> Bool {
-        entries.contains { $0.recent.contains(increment) || $0.shared.contains(increment) }
+        entries.contains { $0.recent.contains(increment) || $0.pinned.contains(increment) }
     }
 }
 
@@ -261,7 +262,7 @@ extension CounterCell.Entry {
     /// Whether this entry includes every increment of another version of the same entry.
     func includes(_ other: Self) -> Bool { count >= other.count && other.subtracting(self) == nil }
 
-    package var listed: [Increment] { recent + shared }
+    package var listed: [Increment] { recent + pinned }
 
     /// The increments that another version of the same entry lacks, or nil if it lacks none.
     ///
@@ -269,14 +270,14 @@ extension CounterCell.Entry {
     /// different increments. The IDs reveal that as far back as both versions list them. Older
     /// increments are assumed to be common to both.
     package func subtracting(_ other: Self) -> Self? {
-        var rest = Self(generation: generation)
+        var difference = Self(generation: generation)
         let unlisted = count - UInt64(recent.count)
         if unlisted >= other.count {
             // The lists do not overlap, so assume that the other version is a prefix of this one.
             guard count > other.count else { return nil }
-            rest.count = count - other.count
-            (rest.total, rest.recent) = (total &- other.total, recent)
-            return rest
+            difference.count = count - other.count
+            (difference.total, difference.recent) = (total &- other.total, recent)
+            return difference
         }
         let otherUnlisted = other.count - UInt64(other.recent.count)
         for (number, increment) in zip((unlisted + 1)..., recent) where number > otherUnlisted {
@@ -285,12 +286,12 @@ extension CounterCell.Entry {
             if number <= other.count, other.recent[Int(number - otherUnlisted - 1)] == increment {
                 continue
             }
-            if other.recent.contains(increment) || other.shared.contains(increment) { continue }
-            rest.count += 1
+            if other.recent.contains(increment) || other.pinned.contains(increment) { continue }
+            difference.count += 1
             // Bounded: a cell lists at most 64 amounts, each below 2^53.
-            rest.total += increment.amount
-            rest.recent.append(increment)
+            difference.total += increment.amount
+            difference.recent.append(increment)
         }
-        return rest.count == 0 ? nil : rest
+        return difference.count == 0 ? nil : difference
     }
 }

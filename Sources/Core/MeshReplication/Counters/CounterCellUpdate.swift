@@ -11,7 +11,7 @@ package import MeshCore
 /// Updates also carry along the cell's `cancellations` (duplicates that the node has undone) and
 /// `claims` (allowances to subtract that it has taken over from absent nodes).
 extension CounterCell {
-    package struct Authored: Sendable {
+    package struct WithAuthor: Sendable {
         package let author: Author
         package let cell: CounterCell
 
@@ -32,49 +32,49 @@ extension CounterCell {
     ///     not merged: they may be outdated, and trimming their lists could drop the ID of a
     ///     duplicate whose other copy is in a missing cell.
     package static func incremented(
-        by increment: Increment, for receiver: Transfer? = nil, of author: Author,
-        beside cells: [Authored], isComplete: Bool = true
+        by increment: Increment, giving transfer: Transfer? = nil, of author: Author,
+        liveCells cells: [WithAuthor], hasAllCells: Bool = true
     ) -> CounterCell {
-        var (joined, separate) = (CounterCell([]), cells.filter { $0.author.node != author.node })
+        var (result, separate) = (CounterCell([]), cells.filter { $0.author.node != author.node })
         // Start with the current generation's cell, then the longest, which likely includes others.
-        let own = cells.filter { $0.author.node == author.node }.sorted { candidate, other in
-            let (mine, theirs) = (candidate.joinOrder(for: author), other.joinOrder(for: author))
+        let ownCells = cells.filter { $0.author.node == author.node }.sorted { candidate, other in
+            let (mine, theirs) = (candidate.mergeOrder(for: author), other.mergeOrder(for: author))
             return mine > theirs
         }
-        for candidate in own {
-            guard isComplete || candidate.author.generation == author.generation else {
+        for candidate in ownCells {
+            guard hasAllCells || candidate.author.generation == author.generation else {
                 separate.append(candidate)
                 continue
             }
-            let both = joined.joining(candidate, keeping: author.generation)
-            let generations = both.entries.count { $0.generation != author.generation }
+            let merged = result.merging(candidate, current: author.generation)
+            let earlierCount = merged.entries.count { $0.generation != author.generation }
             // Merge only if the result is within the size limits and includes both inputs. It may
             // not after a fork, in which two clones of a machine wrote in the same generation.
-            if generations < CounterTuning.generationsMax, both.isWithinTransferLimit,
-                both.includes(joined),
-                both.includes(candidate.cell),
+            if earlierCount < CounterTuning.generationsMax, merged.isWithinTransferLimit,
+                merged.includes(result),
+                merged.includes(candidate.cell),
                 candidate.author.generation == author.generation
-                    || both.claims.count <= RightsClaim.joinedMax
+                    || merged.claims.count <= RightsClaim.mergedCountMax
             {
-                joined = both
+                result = merged
             } else {
                 separate.append(candidate)
             }
         }
         // Apply the increment to the current generation's entry, which must come last.
         var entry = Entry(generation: author.generation)
-        if let index = joined.entries.firstIndex(where: { $0.generation == author.generation }) {
-            entry = joined.entries.remove(at: index)
+        if let index = result.entries.firstIndex(where: { $0.generation == author.generation }) {
+            entry = result.entries.remove(at: index)
         }
         entry.count += 1
         // Bounded: totals and amounts are below 2^53, so their sum fits in 64 bits.
         entry.total += increment.amount
         entry.recent.append(increment)
-        if let receiver { entry.transfer(receiver) }
-        joined.entries.append(entry)
-        joined.trim(beside: separate)
-        joined.cancellations = Cancellation.compacted(joined.cancellations)
-        return joined
+        if let transfer { entry.transfer(transfer) }
+        result.entries.append(entry)
+        result.trimLists(otherCells: separate)
+        result.cancellations = Cancellation.compacted(result.cancellations)
+        return result
     }
 
     /// Adds transfers to a result of `incremented`. Returns nil if they exceed the cell's limits.
@@ -93,11 +93,11 @@ extension CounterCell {
 
     /// Merges two cells by taking the newer entry of each generation. Only the current generation
     /// knows its own entry, so a version of it in another generation's cell is ignored.
-    private func joining(_ other: Authored, keeping generation: WriterGeneration) -> CounterCell {
-        var all = self
-        all.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }
+    private func merging(_ other: WithAuthor, current generation: WriterGeneration) -> CounterCell {
+        var merged = self
+        merged.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }
         if !other.cell.claims.isEmpty {
-            all.claims = RightsClaim.merged(claims + other.cell.claims)
+            merged.claims = RightsClaim.merged(claims + other.cell.claims)
         }
         let indices = Dictionary(
             entries.indices.map { (entries[$0].generation, $0) },
@@ -107,84 +107,84 @@ extension CounterCell {
             if entry.generation == generation, other.author.generation != generation { continue }
             guard let index = indices[entry.generation] else {
                 // Earlier generations go first, in order, because `trimLists` starts at the front.
-                all.entries.insert(entry, at: inserted)
+                merged.entries.insert(entry, at: inserted)
                 inserted += 1
                 continue
             }
             let shifted = index + inserted
-            var (later, earlier) = (all.entries[shifted], entry)
+            var (later, earlier) = (merged.entries[shifted], entry)
             if (earlier.count, earlier.recent.count) > (later.count, later.recent.count) {
                 swap(&later, &earlier)
             }
             // Keep the pins of both, but never list more increments than the entry has applied.
             let listed = Set(later.listed)
-            let capacity = later.count - min(later.count, UInt64(later.listed.count))
-            later.shared += earlier.shared.filter { !listed.contains($0) }
-                .prefix(Int(clamping: capacity))
-            all.entries[shifted] = later
+            let unlistedCount = later.count - min(later.count, UInt64(later.listed.count))
+            later.pinned += earlier.pinned.filter { !listed.contains($0) }
+                .prefix(Int(clamping: unlistedCount))
+            merged.entries[shifted] = later
         }
-        return all
+        return merged
     }
 
     /// Shortens the recent lists to their limit. An increment that is also listed elsewhere moves
     /// to `pinned`, because it would otherwise count twice.
-    private mutating func trim(beside others: [Authored]) {
+    private mutating func trimLists(otherCells others: [WithAuthor]) {
         var excess = entries.reduce(0) { $0 + $1.recent.count } - CounterSpecification.recentMax
         for index in entries.indices {
             while excess > 0, !entries[index].recent.isEmpty {
                 let oldest = entries[index].recent.removeFirst()
                 excess -= 1
-                if listingCell(of: oldest, besides: index, others) != nil {
-                    entries[index].shared.append(oldest)
+                if cellIndex(listing: oldest, exceptEntry: index, others) != nil {
+                    entries[index].pinned.append(oldest)
                 }
             }
         }
-        dropShared(beside: others)
+        trimPinned(otherCells: others)
     }
 
     /// Removes increments from the lists. The recent list must stay contiguous, so it loses the
     /// increments before them too; those that are listed elsewhere are pinned.
-    mutating func unlist(_ increments: Set<Increment>, beside others: [Authored]) {
+    mutating func stopListing(_ increments: Set<Increment>, otherCells others: [WithAuthor]) {
         for index in entries.indices {
             if let last = entries[index].recent.lastIndex(where: increments.contains) {
-                let shared = entries[index].recent[...last].filter {
-                    listingCell(of: $0, besides: index, others) != nil
+                let toPin = entries[index].recent[...last].filter {
+                    cellIndex(listing: $0, exceptEntry: index, others) != nil
                 }
-                entries[index].shared += shared
+                entries[index].pinned += toPin
                 entries[index].recent.removeSubrange(...last)
             }
-            entries[index].shared.removeAll(where: increments.contains)
+            entries[index].pinned.removeAll(where: increments.contains)
         }
-        dropShared(beside: others)
+        trimPinned(otherCells: others)
     }
 
     /// Finds where else an increment is listed. Returns an index into `others`, -1 for another
     /// entry of this cell, or nil for nowhere.
-    private func listingCell(
-        of increment: Increment, besides index: Int, _ others: [Authored]
+    private func cellIndex(
+        listing increment: Increment, exceptEntry index: Int, _ others: [WithAuthor]
     ) -> Int? {
-        if let cellIndex = others.firstIndex(where: { $0.cell.lists(increment) }) {
-            return cellIndex
+        if let match = others.firstIndex(where: { $0.cell.lists(increment) }) {
+            return match
         }
-        let isOwn = entries.indices.contains {
+        let isInThisCell = entries.indices.contains {
             $0 != index && entries[$0].listed.contains(increment)
         }
-        return isOwn ? -1 : nil
+        return isInThisCell ? -1 : nil
     }
 
     /// Shortens the pinned lists to their limit. It groups the pins by the other cell that lists
     /// them and evicts from the largest group, so a hostile node cannot crowd out the other pins.
-    private mutating func dropShared(beside others: [Authored]) {
-        let count = entries.reduce(0) { $0 + $1.shared.count }
-        guard count > CounterSpecification.sharedMax else { return }
+    private mutating func trimPinned(otherCells others: [WithAuthor]) {
+        let count = entries.reduce(0) { $0 + $1.pinned.count }
+        guard count > CounterSpecification.pinnedMax else { return }
         var listings: [(entry: Int, increment: Increment, cell: Int)] = []
         for index in entries.indices {
-            for item in entries[index].shared {
+            for item in entries[index].pinned {
                 listings.append(
-                    (index, item, listingCell(of: item, besides: index, others) ?? .max))
+                    (index, item, cellIndex(listing: item, exceptEntry: index, others) ?? .max))
             }
         }
-        for _ in CounterSpecification.sharedMax..<count {
+        for _ in CounterSpecification.pinnedMax..<count {
             // The group `.max` has the pins that are listed nowhere else any more. They go first.
             let groups = Dictionary(grouping: listings.indices) { listings[$0].cell }
             let largest = groups.max { item, other in
@@ -193,28 +193,28 @@ extension CounterCell {
             }
             guard let first = largest?.value.min() else { return }
             let dropped = listings.remove(at: first)
-            entries[dropped.entry].shared.removeAll { $0 == dropped.increment }
+            entries[dropped.entry].pinned.removeAll { $0 == dropped.increment }
         }
     }
 
     /// Copies a cell from the discarded branch of a fork into a new generation, so that its
     /// increments still count. Returns nil if the node's `liveCells` already include them all.
-    package func rewritten(beside winners: [CounterCell], in generation: WriterGeneration)
+    package func rewritten(unlessIn liveCells: [CounterCell], in generation: WriterGeneration)
         -> CounterCell?
     {
         let isCounted = entries.allSatisfy { entry in
             entry.count == 0
-                || winners.contains { cell in
+                || liveCells.contains { cell in
                     cell.entries.contains {
                         $0.generation == entry.generation && $0.includes(entry)
                     }
                 }
         }
         if isCounted { return nil }
-        var all = entries.filter { $0.count > 0 && $0.generation != generation }
+        var carried = entries.filter { $0.count > 0 && $0.generation != generation }
         // Drop the oldest generation if the cell is full.
-        all = Array(all.suffix(CounterSpecification.generationsMax - 1))
-        return CounterCell(all + [Entry(generation: generation)])
+        carried = Array(carried.suffix(CounterSpecification.generationsMax - 1))
+        return CounterCell(carried + [Entry(generation: generation)])
     }
 }
 
@@ -231,9 +231,9 @@ extension CounterCell.Entry {
     }
 }
 
-extension CounterCell.Authored {
+extension CounterCell.WithAuthor {
     /// The sort key of a node's cells. The greatest is merged first.
-    fileprivate func joinOrder(for author: Author) -> (Int, UInt64, Int) {
+    fileprivate func mergeOrder(for author: Author) -> (Int, UInt64, Int) {
         (
             self.author.generation == author.generation ? 1 : 0,
             cell.entries.reduce(0) { $0 &+ $1.count },

@@ -24,7 +24,7 @@ package struct CounterRights: Sendable {
 
     /// Names a permanent successor for each former server, and a stand-in for each absent one.
     private let succession: RightsSuccession
-    private let recorded: [UInt64: Int128]
+    private let recordedBalances: [UInt64: Int128]
     /// The balances after successors have taken over and `chargeDebts` has run.
     private var balances: [UInt64: Int128]
     /// How much of the other servers' debts each holder covers.
@@ -34,9 +34,10 @@ package struct CounterRights: Sendable {
         _ cells: [(node: NodeID, cell: CounterCell)], succession: RightsSuccession = .init()
     ) {
         self.succession = succession
-        recorded = Self.balances(in: cells)
+        recordedBalances = Self.balances(in: cells)
         balances = Dictionary(
-            recorded.map { (succession.successor(of: $0.key), $0.value) }, uniquingKeysWith: +)
+            recordedBalances.map { (succession.successor(of: $0.key), $0.value) },
+            uniquingKeysWith: +)
         if succession.chargesDebts { chargeDebts() }
     }
 
@@ -59,43 +60,46 @@ package struct CounterRights: Sendable {
     private static func balances(
         in cells: [(node: NodeID, cell: CounterCell)]
     ) -> [UInt64: Int128] {
-        var amounts: [UInt64: Int128] = [:]
+        var byServer: [UInt64: Int128] = [:]
         var seen: Set<Increment> = []
         // Credit each author with its total. Several cells may have versions of one author's entry.
-        for (author, states) in CounterSum.states(cells).sorted(by: { $0.key < $1.key }) {
-            var own: Int128 = 0
-            for state in states.count == 1 ? states : CounterCell.union(states) {
-                own += Int128(state.total)
+        for (author, versions) in CounterSum.entriesByAuthor(cells).sorted(by: { $0.key < $1.key })
+        {
+            var balance: Int128 = 0
+            for version in versions.count == 1 ? versions : CounterCell.withoutOverlap(versions) {
+                balance += Int128(version.total)
             }
             // An increment that two servers applied counts once, for the lower author.
-            for increment in Set(states.flatMap(\.listed)) where !seen.insert(increment).inserted {
-                own -= Int128(increment.amount)
+            for increment in Set(versions.flatMap(\.listed)) where !seen.insert(increment).inserted
+            {
+                balance -= Int128(increment.amount)
             }
-            for (receiver, amount) in Self.transfers(states) {
-                own -= Int128(amount)
-                amounts[receiver, default: 0] += Int128(amount)
+            for (receiver, amount) in Self.transfers(versions) {
+                balance -= Int128(amount)
+                byServer[receiver, default: 0] += Int128(amount)
             }
-            amounts[CounterCell.Transfer.shortID(of: author.node), default: 0] += own
+            byServer[CounterCell.Transfer.shortID(of: author.node), default: 0] += balance
         }
         // A server that undid a duplicate increment gets it back if the other copy is missing.
-        for (node, amount) in Cancellation.unwitnessed(in: cells) {
-            amounts[CounterCell.Transfer.shortID(of: node), default: 0] += amount
+        for (node, amount) in Cancellation.amountsToRestore(in: cells) {
+            byServer[CounterCell.Transfer.shortID(of: node), default: 0] += amount
         }
         // A claim records that a server has taken over rights from an absent one, the source.
-        let heirs = Dictionary(grouping: cells.filter { !$0.cell.claims.isEmpty }) { $0.node }
-        for (heir, written) in heirs {
-            for claim in RightsClaim.merged(written.flatMap { $0.cell.claims }) {
-                amounts[claim.source, default: 0] -= Int128(claim.amount)
-                amounts[CounterCell.Transfer.shortID(of: heir), default: 0] += Int128(claim.amount)
+        let claimants = Dictionary(grouping: cells.filter { !$0.cell.claims.isEmpty }) { $0.node }
+        for (claimant, claimantCells) in claimants {
+            for claim in RightsClaim.merged(claimantCells.flatMap { $0.cell.claims }) {
+                byServer[claim.source, default: 0] -= Int128(claim.amount)
+                byServer[CounterCell.Transfer.shortID(of: claimant), default: 0] += Int128(
+                    claim.amount)
             }
         }
-        return amounts
+        return byServer
     }
 
     /// A generation's transfers by receiver. Totals only grow, so the greatest is the latest.
-    private static func transfers(_ states: [CounterCell.Entry]) -> [UInt64: Int64] {
-        states.reduce(into: [:]) { all, state in
-            for transfer in state.transfers {
+    private static func transfers(_ versions: [CounterCell.Entry]) -> [UInt64: Int64] {
+        versions.reduce(into: [:]) { all, version in
+            for transfer in version.transfers {
                 all[transfer.receiver] = max(all[transfer.receiver] ?? 0, transfer.amount)
             }
         }
@@ -104,31 +108,32 @@ package struct CounterRights: Sendable {
     /// A server's rights. They are negative if it has overdrawn them by ignoring the bound.
     package func of(_ node: NodeID) -> Int64 {
         let shortID: UInt64 = CounterCell.Transfer.shortID(of: node)
-        return shortID == succession.suspended ? 0 : amounts[shortID].map(Self.clamped) ?? 0
+        return shortID == succession.suspendedServer
+            ? 0 : usableAmounts[shortID].map(Self.clamped) ?? 0
     }
 
     /// The balances after absent servers' rights pass to their stand-ins. They never pass on twice.
-    private var amounts: [UInt64: Int128] {
-        var amounts: [UInt64: Int128] = balances
-        for released in succession.heirs.keys { amounts[released] = nil }
-        for (released, heir) in succession.heirs {
-            amounts[heir, default: 0] += max(0, balances[released] ?? 0)
+    private var usableAmounts: [UInt64: Int128] {
+        var usableAmounts: [UInt64: Int128] = balances
+        for absent in succession.standIns.keys { usableAmounts[absent] = nil }
+        for (absent, standIn) in succession.standIns {
+            usableAmounts[standIn, default: 0] += max(0, balances[absent] ?? 0)
         }
-        return amounts
+        return usableAmounts
     }
 
     /// The rights that pass to a server from former and absent ones, by previous holder. It records
     /// them in a `RightsClaim` when it uses them.
     package func inherited(by node: NodeID) -> [Holder] {
-        let own: UInt64 = CounterCell.Transfer.shortID(of: node)
-        guard own != succession.suspended else { return [] }
-        let former = recorded.filter { succession.successors[$0.key] == own }
-        let released = balances.filter { succession.heirs[$0.key] == own }
-        return Self.holders(former) + Self.holders(released)
+        let ownID: UInt64 = CounterCell.Transfer.shortID(of: node)
+        guard ownID != succession.suspendedServer else { return [] }
+        let former = recordedBalances.filter { succession.successors[$0.key] == ownID }
+        let absent = balances.filter { succession.standIns[$0.key] == ownID }
+        return Self.holders(former) + Self.holders(absent)
     }
 
     /// Whether a server has ever written the counter or received rights to it.
-    func mentions(_ shortID: UInt64) -> Bool { recorded[shortID] != nil }
+    func mentions(_ shortID: UInt64) -> Bool { recordedBalances[shortID] != nil }
 
     /// The amount that a giver must add to a transfer, because `chargeDebts` would deduct it from
     /// the receiver or it would pay off the receiver's own debt.
@@ -146,7 +151,7 @@ package struct CounterRights: Sendable {
     }
 
     /// The servers that have rights, the richest first.
-    package var holders: [Holder] { Self.holders(amounts) }
+    package var holders: [Holder] { Self.holders(usableAmounts) }
 
     private static func holders(_ amounts: [UInt64: Int128]) -> [Holder] {
         amounts.map { Holder(shortID: $0.key, amount: Self.clamped($0.value)) }

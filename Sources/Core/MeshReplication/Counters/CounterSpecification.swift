@@ -12,7 +12,7 @@ package enum CounterSpecification {
     /// How many of its latest increments a cell lists, to detect duplicates.
     package static let recentMax = 64
     /// How many older increments a cell may list because another cell lists them too.
-    package static let sharedMax = 64
+    package static let pinnedMax = 64
 
     /// How many transfers of the right to subtract a cell may list, over all writer generations.
     package static let transfersMax = 1024

@@ -16,18 +16,19 @@ package struct CounterSum: Sendable {
     package init(_ cells: [(node: NodeID, cell: CounterCell)]) {
         // A node may undo its copy of a duplicate. Add that back if the other copy is missing.
         // The totals of many generations can overflow 64 bits.
-        var sum: Int128 = Cancellation.unwitnessed(in: cells).values.reduce(0, +)
+        var sum: Int128 = Cancellation.amountsToRestore(in: cells).values.reduce(0, +)
         if let disjoint = Self.disjointSum(cells.map(\.cell)) {
             value = Self.clamped(sum + disjoint)
             return
         }
         var seen: Set<Increment> = []
-        for states in Self.states(cells).values {
-            for state in states.count == 1 ? states : CounterCell.union(states) {
-                sum += Int128(state.total)
+        for versions in Self.entriesByAuthor(cells).values {
+            for version in versions.count == 1 ? versions : CounterCell.withoutOverlap(versions) {
+                sum += Int128(version.total)
             }
             // Subtract each increment that another generation has already contributed.
-            for increment in Set(states.flatMap(\.listed)) where !seen.insert(increment).inserted {
+            for increment in Set(versions.flatMap(\.listed)) where !seen.insert(increment).inserted
+            {
                 sum -= Int128(increment.amount)
             }
         }
@@ -48,7 +49,7 @@ package struct CounterSum: Sendable {
         var (generations, ids) = (Set<WriterGeneration>(), Set<UInt64>())
         for entry in cells.lazy.flatMap(\.entries) {
             guard generations.insert(entry.generation).inserted else { return nil }
-            for list in [entry.recent, entry.shared] {
+            for list in [entry.recent, entry.pinned] {
                 for increment in list where !ids.insert(increment.id).inserted { return nil }
             }
             sum += Int128(entry.total)
@@ -56,41 +57,42 @@ package struct CounterSum: Sendable {
         return sum
     }
 
-    static func states(
+    static func entriesByAuthor(
         _ cells: [(node: NodeID, cell: CounterCell)]
     ) -> [Author: [CounterCell.Entry]] {
-        var states: [Author: [CounterCell.Entry]] = [:]
+        var versions: [Author: [CounterCell.Entry]] = [:]
         for (node, cell) in cells {
             for entry in cell.entries {
-                states[Author(node: node, generation: entry.generation), default: []].append(entry)
+                versions[Author(node: node, generation: entry.generation), default: []].append(
+                    entry)
             }
         }
-        return states
+        return versions
     }
 }
 
 extension CounterCell {
     /// Removes the overlap between versions of one entry, so that their totals can be added.
     /// Returns the latest version, then each diverged one reduced to its uncounted increments.
-    static func union(_ states: [Entry]) -> [Entry] {
+    static func withoutOverlap(_ versions: [Entry]) -> [Entry] {
         // The order depends only on the content, so all servers compute the same value.
-        let sorted = states.sorted { item, other in
+        let sorted = versions.sorted { item, other in
             if item.count != other.count { return item.count > other.count }
             return CounterCell([other]).encoded.lexicographicallyPrecedes(
                 CounterCell([item]).encoded)
         }
         guard let latest = sorted.first else { return [] }
-        var all = [latest]
+        var disjoint = [latest]
         var divergent: Set<Increment> = []
-        for state in sorted.dropFirst() {
-            guard var extra = state.subtracting(latest) else { continue }
+        for version in sorted.dropFirst() {
+            guard var extra = version.subtracting(latest) else { continue }
             // Two diverged versions can list the same increment.
             // Bounded: a cell lists at most 64 amounts below 2^53, so their sum is below 2^59.
             for item in extra.recent where !divergent.insert(item).inserted {
                 extra.total -= item.amount
             }
-            all.append(extra)
+            disjoint.append(extra)
         }
-        return all
+        return disjoint
     }
 }

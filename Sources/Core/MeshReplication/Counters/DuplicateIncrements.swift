@@ -15,33 +15,33 @@ package struct DuplicateIncrements: Sendable {
     package struct Duplicate: Sendable {
         let increment: Increment
         let generation: WriterGeneration
-        let rival: NodeID
-        let witness: Cancellation.Witness
+        let otherNode: NodeID
+        let otherCopy: Cancellation.KeptCopy
 
         /// - Parameters:
         ///   - generation: The writer generation in which this node applied it.
         ///   - otherCopy: Identifies the entry of the other node's cell that listed the increment.
         package init(
-            _ increment: Increment, in generation: WriterGeneration, rival: NodeID,
-            witness: Cancellation.Witness
+            _ increment: Increment, in generation: WriterGeneration, otherNode: NodeID,
+            otherCopy: Cancellation.KeptCopy
         ) {
             (self.increment, self.generation) = (increment, generation)
-            (self.rival, self.witness) = (rival, witness)
+            (self.otherNode, self.otherCopy) = (otherNode, otherCopy)
         }
     }
 
     /// In order. Each must reach the other servers of the site.
-    package private(set) var corrections: [CounterCell] = []
+    package private(set) var cellsToWrite: [CounterCell] = []
     /// The increments that those cells cancel.
     package private(set) var cancelled: [Increment] = []
     /// The increments that count twice until missing cells arrive and they can be cancelled.
     package private(set) var deferred: Set<Increment> = []
     /// How many duplicates no valid cell can correct.
-    package private(set) var failures = 0
+    package private(set) var failureCount = 0
 
     private let author: Author
-    private let isComplete: Bool
-    private var cells: [CounterCell.Authored]
+    private let hasAllCells: Bool
+    private var cells: [CounterCell.WithAuthor]
 
     /// Plans the corrections.
     ///
@@ -51,34 +51,36 @@ package struct DuplicateIncrements: Sendable {
     ///     diverged after a restore.
     ///   - hasAllCells: False if the database may lack newer cells, as after a restore.
     package init(
-        _ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Authored],
-        isComplete: Bool
+        _ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.WithAuthor],
+        hasAllCells: Bool
     ) {
-        (self.author, self.cells, self.isComplete) = (author, cells, isComplete)
+        (self.author, self.cells, self.hasAllCells) = (author, cells, hasAllCells)
         var seen: Set<Increment> = []
-        let lost = duplicates.filter {
-            $0.rival < author.node && seen.insert($0.increment).inserted
+        let toCancel = duplicates.filter {
+            $0.otherNode < author.node && seen.insert($0.increment).inserted
         }
-        let won = duplicates.filter { seen.insert($0.increment).inserted }
+        let toKeep = duplicates.filter { seen.insert($0.increment).inserted }
         // Put off cancelling while all are recent and count once. It shortens the recent list,
         // which is needed to tell apart the increments of two clones of this node.
-        if lost.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(lost) }
+        if toCancel.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(toCancel) }
         // A restored database receives duplicates that were corrected long ago, so skip those of
         // earlier generations. The other node cancels an uncorrected one on seeing this cell.
-        let unlisted = won.filter { duplicate in
-            (isComplete || duplicate.generation == author.generation)
-                && !own.contains { $0.lists(duplicate.increment) }
+        let unlisted = toKeep.filter { duplicate in
+            (hasAllCells || duplicate.generation == author.generation)
+                && !ownCells.contains { $0.lists(duplicate.increment) }
         }
-        for start in stride(from: 0, to: unlisted.count, by: CounterSpecification.sharedMax) {
-            announce(Array(unlisted[start...].prefix(CounterSpecification.sharedMax)))
+        for start in stride(from: 0, to: unlisted.count, by: CounterSpecification.pinnedMax) {
+            listAgain(Array(unlisted[start...].prefix(CounterSpecification.pinnedMax)))
         }
     }
 
-    private var own: [CounterCell] { cells.filter { $0.author.node == author.node }.map(\.cell) }
+    private var ownCells: [CounterCell] {
+        cells.filter { $0.author.node == author.node }.map(\.cell)
+    }
 
     /// Whether this node and one with a lower ID both list the increment, so that it counts once.
     private func isDeduplicatedByID(_ increment: Increment) -> Bool {
-        own.contains { $0.entries.contains { $0.recent.contains(increment) } }
+        ownCells.contains { $0.entries.contains { $0.recent.contains(increment) } }
             && isListedByLowerNode(increment)
     }
 
@@ -87,7 +89,7 @@ package struct DuplicateIncrements: Sendable {
     }
 
     /// Builds a correcting increment. Its ID is deterministic, in case a restored node repeats it.
-    private func correction(_ duplicates: [Duplicate], amount: Int64) -> Increment {
+    private func adjustment(_ duplicates: [Duplicate], amount: Int64) -> Increment {
         let id = duplicates.reduce(CounterCell.Transfer.shortID(of: author.node)) {
             $0 ^ $1.increment.id
         }
@@ -95,74 +97,76 @@ package struct DuplicateIncrements: Sendable {
     }
 
     private func incremented(by increment: Increment) -> CounterCell {
-        .incremented(by: increment, of: author, beside: cells, isComplete: isComplete)
+        .incremented(by: increment, of: author, liveCells: cells, hasAllCells: hasAllCells)
     }
 
     /// Plans a cell that subtracts the duplicates and no longer lists them.
-    private mutating func cancel(_ all: [Duplicate]) {
+    private mutating func cancel(_ candidates: [Duplicate]) {
         // A trial write shows which of this node's cells would stay live. Their increments remain
         // listed, so they cannot be cancelled. They count once while the other node lists them too.
-        let next = incremented(by: correction(all, amount: 0))
-        let frozen = own.filter { !next.includes($0) }
-        for increment in isComplete ? [] : all.map(\.increment)
-        where frozen.contains(where: { $0.lists(increment) }) && !isListedByLowerNode(increment) {
+        let trialCell = incremented(by: adjustment(candidates, amount: 0))
+        let unreplaced = ownCells.filter { !trialCell.includes($0) }
+        for increment in hasAllCells ? [] : candidates.map(\.increment)
+        where unreplaced.contains(where: { $0.lists(increment) }) && !isListedByLowerNode(increment)
+        {
             deferred.insert(increment)
         }
-        let entries = own.flatMap(\.entries)
+        let entries = ownCells.flatMap(\.entries)
         // Also skip an increment that two generations of this node applied, because a single
         // cancellation would remove both copies from the lists.
-        let duplicates = all.filter { duplicate in
-            !frozen.contains { $0.lists(duplicate.increment) }
+        let duplicates = candidates.filter { duplicate in
+            !unreplaced.contains { $0.lists(duplicate.increment) }
                 && !entries.contains {
                     $0.generation != duplicate.generation && $0.listed.contains(duplicate.increment)
                 }
         }
         if duplicates.isEmpty { return }
-        guard let total = Self.sum(duplicates) else { return failures += duplicates.count }
-        var cell = incremented(by: correction(duplicates, amount: -total))
-        cell.unlist(
-            Set(duplicates.map(\.increment)), beside: cells.filter { $0.author.node != author.node }
+        guard let total = Self.sum(duplicates) else { return failureCount += duplicates.count }
+        var cell = incremented(by: adjustment(duplicates, amount: -total))
+        cell.stopListing(
+            Set(duplicates.map(\.increment)),
+            otherCells: cells.filter { $0.author.node != author.node }
         )
         // Record where the kept copies are, so that readers can undo this if those get lost.
         let groups = Dictionary(grouping: duplicates) {
-            Author(node: $0.rival, generation: $0.witness.generation)
+            Author(node: $0.otherNode, generation: $0.otherCopy.generation)
         }
         for (_, group) in groups.sorted(by: { $0.key < $1.key }) {
-            guard let witness = group.map(\.witness).max(), let amount = Self.sum(group) else {
-                return failures += duplicates.count
+            guard let otherCopy = group.map(\.otherCopy).max(), let amount = Self.sum(group) else {
+                return failureCount += duplicates.count
             }
-            cell.cancellations.append(Cancellation(witness: witness, amount: amount))
+            cell.cancellations.append(Cancellation(keptCopy: otherCopy, amount: amount))
         }
         cell.cancellations = Cancellation.compacted(cell.cancellations)
-        if write(cell, for: duplicates) { cancelled = duplicates.map(\.increment) }
+        if enqueue(cell, for: duplicates) { cancelled = duplicates.map(\.increment) }
     }
 
     /// Pins the increments, evicting the oldest pins, so that the other nodes cancel their copies.
-    private mutating func announce(_ duplicates: [Duplicate]) {
-        var cell = incremented(by: correction(duplicates, amount: 0))
-        var excess = cell.entries.reduce(duplicates.count) { $0 + $1.shared.count }
-        excess -= CounterSpecification.sharedMax
+    private mutating func listAgain(_ duplicates: [Duplicate]) {
+        var cell = incremented(by: adjustment(duplicates, amount: 0))
+        var excess = cell.entries.reduce(duplicates.count) { $0 + $1.pinned.count }
+        excess -= CounterSpecification.pinnedMax
         for index in cell.entries.indices {
-            let dropped = min(max(0, excess), cell.entries[index].shared.count)
+            let dropped = min(max(0, excess), cell.entries[index].pinned.count)
             excess -= dropped
-            cell.entries[index].shared.removeFirst(dropped)
+            cell.entries[index].pinned.removeFirst(dropped)
             let generation = cell.entries[index].generation
-            cell.entries[index].shared += duplicates.filter { $0.generation == generation }.map(
+            cell.entries[index].pinned += duplicates.filter { $0.generation == generation }.map(
                 \.increment)
         }
         let missing = duplicates.count { !cell.lists($0.increment) }
-        if missing == duplicates.count { return failures += missing }
-        if write(cell, for: duplicates) { failures += missing }
+        if missing == duplicates.count { return failureCount += missing }
+        if enqueue(cell, for: duplicates) { failureCount += missing }
     }
 
-    private mutating func write(_ cell: CounterCell, for duplicates: [Duplicate]) -> Bool {
+    private mutating func enqueue(_ cell: CounterCell, for duplicates: [Duplicate]) -> Bool {
         guard cell.isValid else {
-            failures += duplicates.count
+            failureCount += duplicates.count
             return false
         }
-        corrections.append(cell)
+        cellsToWrite.append(cell)
         cells.removeAll { $0.author.node == author.node && cell.includes($0.cell) }
-        cells.append(CounterCell.Authored(author, cell))
+        cells.append(CounterCell.WithAuthor(author, cell))
         return true
     }
 

@@ -13,7 +13,7 @@ package struct RightsClaim: Hashable, Sendable {
     /// The most claims that fit into one extension field.
     static let countMax: Int = 40
     /// The limit when merging the claims of earlier generations. It leaves space for new claims.
-    static let joinedMax: Int = 24
+    static let mergedCountMax: Int = 24
 
     /// The claimant's writer generation. Each generation keeps its own total for each source.
     let generation: WriterGeneration
@@ -24,7 +24,7 @@ package struct RightsClaim: Hashable, Sendable {
     /// An upper bound of the bytes that `count` more claims add to a record, at 28 bytes each.
     package static func bytesMax(for count: Int) -> Int { min(count, countMax) * 28 }
 
-    func hasParties(of other: RightsClaim) -> Bool {
+    func hasSameKey(as other: RightsClaim) -> Bool {
         generation == other.generation && source == other.source
     }
 
@@ -34,7 +34,7 @@ package struct RightsClaim: Hashable, Sendable {
             ($0.generation, $0.source, $1.amount) < ($1.generation, $1.source, $0.amount)
         }
         return sorted.reduce(into: []) { merged, claim in
-            if merged.last?.hasParties(of: claim) != true { merged.append(claim) }
+            if merged.last?.hasSameKey(as: claim) != true { merged.append(claim) }
         }
     }
 

@@ -6,9 +6,9 @@ package import MeshCore
 ///
 /// When their `owner` stops, it lends them to a neighbour. Only the current `holder` writes the
 /// record with the next `serial`, so they never have two users. See the article `CounterFormat`.
-package struct ShareCustody: Hashable, Sendable {
+package struct RightsCustody: Hashable, Sendable {
     /// How many records of each of the site's servers have arrived without a gap, by counter scope.
-    package typealias Progress = [Scope: [NodeID: UInt64]]
+    package typealias LogLengths = [Scope: [NodeID: UInt64]]
 
     private static let serialMax: UInt64 = 1 << 62
     private static let entriesMax: Int = 65_536
@@ -19,7 +19,7 @@ package struct ShareCustody: Hashable, Sendable {
     /// The author of the record.
     package let giver: NodeID
     /// What the giver had stored once it had stopped using the rights.
-    package var progress: Progress = [:]
+    package var logLengths: LogLengths = [:]
 
     package init(of owner: NodeID, serial: UInt64, from giver: NodeID, to holder: NodeID) {
         self.owner = owner
@@ -35,7 +35,7 @@ package struct ShareCustody: Hashable, Sendable {
     package var isWithOwner: Bool { isAccepted && holder == owner }
 
     /// The winning record for each owner.
-    package static func latest(of all: [ShareCustody]) -> [NodeID: ShareCustody] {
+    package static func latest(of all: [RightsCustody]) -> [NodeID: RightsCustody] {
         Dictionary(all.map { ($0.owner, $0) }) {
             ($0.serial, $0.giver, $0.holder) < ($1.serial, $1.giver, $1.holder) ? $1 : $0
         }
@@ -46,8 +46,8 @@ package struct ShareCustody: Hashable, Sendable {
         writer.append(owner)
         writer.varint(serial)
         writer.append(holder)
-        writer.count(progress.values.reduce(0) { $0 + $1.count })
-        for (scope, sums) in progress.sorted(by: { $0.key < $1.key }) {
+        writer.count(logLengths.values.reduce(0) { $0 + $1.count })
+        for (scope, sums) in logLengths.sorted(by: { $0.key < $1.key }) {
             for (node, sum) in sums.sorted(by: { $0.key < $1.key }) {
                 writer.scope(scope)
                 writer.append(node)
@@ -67,36 +67,37 @@ package struct ShareCustody: Hashable, Sendable {
         for _ in 0..<(try reader.count("progress", limit: Self.entriesMax)) {
             let scope: Scope = try reader.scope()
             let node: NodeID = try reader.bytes32()
-            progress[scope, default: [:]][node] = try reader.varint()
+            logLengths[scope, default: [:]][node] = try reader.varint()
         }
         try reader.finish()
     }
 }
 
 /// A change of custody, which the store makes only if `previous` is still current.
-package struct ShareMove: Hashable, Sendable {
+package struct CustodyChange: Hashable, Sendable {
     /// How the log lengths at this server must compare with those in the offer, `previous`.
     package enum Condition: Hashable, Sendable {
         case unconditional
-        case caughtUp
+        case logsReachOffer
         /// Like `logsReachOffer`, but the giver's logs must end exactly there. If it wrote more and
         /// then went offline, relays may have dropped counter records as superseded, while the
         /// newer records that replace them have not arrived.
-        case caughtUpExactly
+        case logsMatchOffer
     }
 
-    package let previous: ShareCustody
-    package let next: ShareCustody
+    package let previous: RightsCustody
+    package let next: RightsCustody
     package var condition: Condition = .unconditional
 
     /// - Parameter members: the site's present servers. The logs of former servers are ignored,
     ///   because a revocation may have shortened them.
-    package func isAllowed(at progress: ShareCustody.Progress, members: Set<NodeID>) -> Bool {
+    package func isAllowed(given logLengths: RightsCustody.LogLengths, members: Set<NodeID>) -> Bool
+    {
         if condition == .unconditional { return true }
-        return previous.progress.allSatisfy { scope, sums in
+        return previous.logLengths.allSatisfy { scope, sums in
             sums.filter { members.contains($0.key) }.allSatisfy { node, needed in
-                let stored: UInt64 = progress[scope]?[node] ?? 0
-                let isExact: Bool = condition == .caughtUpExactly && node == previous.giver
+                let stored: UInt64 = logLengths[scope]?[node] ?? 0
+                let isExact: Bool = condition == .logsMatchOffer && node == previous.giver
                 return isExact ? stored == needed : stored >= needed
             }
         }

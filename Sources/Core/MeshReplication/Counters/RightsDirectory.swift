@@ -34,9 +34,9 @@ package struct RightsDirectory: Sendable {
         }
 
         package var shortID: UInt64 { CounterCell.Transfer.shortID(of: node) }
-        package var isUnreachable: Bool { lostAt != nil }
+        package var isUnreachable: Bool { unreachableSince != nil }
 
-        fileprivate var lostAt: Instant? {
+        fileprivate var unreachableSince: Instant? {
             if case .unreachable(let since) = state { since } else { nil }
         }
     }
@@ -44,13 +44,13 @@ package struct RightsDirectory: Sendable {
     package enum Update: Sendable {
         /// All servers of a site, the earliest enrolled first.
         case site(String, [Server])
-        case partitions(PartitionMap)
+        case shardMap(ShardMap)
         /// The servers of this site whose rights an operator has released.
         case released(Set<NodeID>)
         /// Whether this server has yet to hear from its neighbours since it started.
         case starting(Bool)
         /// This database may lack decrements, because it is new, restored, rebuilt or a copy.
-        case unconfirmed
+        case catchUpNeeded
         /// The running process was restored from a snapshot, and lacks the decrements made since.
         case restored
         /// The database has caught up in these scopes; nil stands for all.
@@ -58,11 +58,11 @@ package struct RightsDirectory: Sendable {
         /// No earlier process has used this server's identity.
         case firstStart
         /// These former neighbours' last decrements have arrived, so their rights can be used.
-        case inherited(Set<NodeID>)
+        case caughtUpWithFormer(Set<NodeID>)
         /// The latest record for each server of this site that has ever lent its rights.
-        case custody([NodeID: ShareCustody])
+        case custody([NodeID: RightsCustody])
         /// This server is about to hand these rights over, and must not use them any more.
-        case surrendered(ShareCustody)
+        case givingAway(RightsCustody)
     }
 
     /// Servers that became unreachable within this period are taken to have lost the same uplink.
@@ -72,20 +72,20 @@ package struct RightsDirectory: Sendable {
     let site: String
     private var sites: [String: [Server]] = [:]
     /// Each shard of the centre counts as a site, so these are keys of `sites`.
-    private var formerCentres: Set<String> = []
-    package private(set) var partitions: PartitionMap?
+    private var shardsWithFormerServers: Set<String> = []
+    package private(set) var shardMap: ShardMap?
     package private(set) var released: Set<NodeID> = []
     package private(set) var isStarting: Bool = false
     /// The scopes that have caught up so far; nil if no catch-up is in progress.
     package private(set) var confirmedScopes: Set<Scope>?
     package private(set) var isFirstStart: Bool = false
     /// The former servers of this site. Always empty at the centre.
-    package private(set) var predecessors: Set<NodeID> = []
+    package private(set) var formerNeighbours: Set<NodeID> = []
     /// The former neighbours whose last decrements have arrived. Nil means that tracking has not
     /// begun, so none is awaited: a new or 0.3.0 database begins it on its first link to a peer.
-    package private(set) var inherited: Set<NodeID>?
-    package private(set) var custody: [NodeID: ShareCustody] = [:]
-    private var surrendered: [NodeID: ShareCustody] = [:]
+    package private(set) var caughtUpWithFormer: Set<NodeID>?
+    package private(set) var custody: [NodeID: RightsCustody] = [:]
+    private var givingAway: [NodeID: RightsCustody] = [:]
 
     package init(own: NodeID, site: String) { (self.own, self.site) = (own, site) }
 
@@ -95,23 +95,24 @@ package struct RightsDirectory: Sendable {
             sites[name] = servers
             if name == site {
                 let former: [Server] = servers.filter { $0.state == .former && !$0.isCentral }
-                predecessors = Set(former.map(\.node)).subtracting([own])
+                formerNeighbours = Set(former.map(\.node)).subtracting([own])
             }
             if servers.contains(where: { $0.isCentral && $0.state == .former }) {
-                formerCentres.insert(name)
+                shardsWithFormerServers.insert(name)
             }
-        case .partitions(let map): partitions = map
+        case .shardMap(let map): shardMap = map
         case .released(let nodes): released = nodes
         case .starting(let value): isStarting = value
-        case .unconfirmed: confirmedScopes = []
+        case .catchUpNeeded: confirmedScopes = []
         case .restored:
             confirmedScopes = []
             isFirstStart = false
         case .confirmed(let scopes): confirmedScopes = scopes.flatMap { confirmedScopes?.union($0) }
         case .firstStart: isFirstStart = true
-        case .inherited(let nodes): inherited = nodes.union(inherited ?? [])
-        case .custody(let shares): custody = shares
-        case .surrendered(let share): surrendered[share.owner] = share
+        case .caughtUpWithFormer(let nodes):
+            caughtUpWithFormer = nodes.union(caughtUpWithFormer ?? [])
+        case .custody(let records): custody = records
+        case .givingAway(let record): givingAway[record.owner] = record
         }
     }
 
@@ -120,52 +121,54 @@ package struct RightsDirectory: Sendable {
     /// The present servers of this site. A server that never had a neighbour is not listed.
     package var members: [Server] { servers(of: site).filter { $0.state != .former } }
 
-    package var shares: [ShareCustody] { members.map { custody(of: $0.node) } }
+    package var memberCustodies: [RightsCustody] { members.map { custody(of: $0.node) } }
 
     /// Who has a server's rights. Without a record, it has them itself.
-    package func custody(of owner: NodeID) -> ShareCustody {
-        custody[owner] ?? ShareCustody(of: owner, serial: 0, from: owner, to: owner)
+    package func custody(of owner: NodeID) -> RightsCustody {
+        custody[owner] ?? RightsCustody(of: owner, serial: 0, from: owner, to: owner)
     }
 
-    private func mayUse(_ share: ShareCustody) -> Bool {
-        share.holder == own && share.isAccepted && surrendered[share.owner] != share
+    private func mayUse(_ record: RightsCustody) -> Bool {
+        record.holder == own && record.isAccepted && givingAway[record.owner] != record
     }
 
     /// The present servers of each non-central site that may store a scope, or any scope for nil.
-    package func shops(holding scope: Scope?) -> [String: [Server]] {
-        var concerned: [String: [Server]] = sites
-        if case .site(let owner)? = scope?.audience { concerned = [owner: servers(of: owner)] }
-        return concerned.mapValues { $0.filter { $0.state != .former && !$0.isCentral } }
+    package func edgeSites(storing scope: Scope?) -> [String: [Server]] {
+        var relevant: [String: [Server]] = sites
+        if case .site(let owner)? = scope?.audience { relevant = [owner: servers(of: owner)] }
+        return relevant.mapValues { $0.filter { $0.state != .former && !$0.isCentral } }
             .filter { !$0.value.isEmpty }
     }
 
     package var isCatchingUp: Bool { confirmedScopes != nil }
-    package var awaited: Set<NodeID> { inherited.map(predecessors.subtracting) ?? [] }
-    package var isAwaitingLastSales: Bool { !awaited.isEmpty }
-    package var mayLackSales: Bool { isCatchingUp || isAwaitingLastSales }
-    package var isNewcomer: Bool { isFirstStart && predecessors.isEmpty }
+    package var awaitedFormerServers: Set<NodeID> {
+        caughtUpWithFormer.map(formerNeighbours.subtracting) ?? []
+    }
+    package var awaitsFormerServers: Bool { !awaitedFormerServers.isEmpty }
+    package var mayLackDecrements: Bool { isCatchingUp || awaitsFormerServers }
+    package var hasNoHistory: Bool { isFirstStart && formerNeighbours.isEmpty }
 
     /// Whether a scope may lack decrements, and so overstate rights. This server then uses none.
     package func isCatchingUp(on scope: Scope) -> Bool { confirmedScopes?.contains(scope) == false }
 
     /// Whether this server must neither use nor give rights, since another may have claimed them.
-    package var isSuspended: Bool {
+    package var areRightsSuspended: Bool {
         isStarting || released.contains(own) || !mayUse(custody(of: own))
     }
 
     /// Maps each server whose rights nobody can use to the unreachable server that is the cause.
-    package var blockers: [UInt64: UInt64] {
-        var blockers: [UInt64: UInt64] = [:]
-        for share in shares {
+    package var blockerByOwner: [UInt64: UInt64] {
+        var blockerByOwner: [UInt64: UInt64] = [:]
+        for record in memberCustodies {
             // Both parties to a handover are needed. The heir replaces a former or released one,
             // even if that is back, because a release cannot end while the heir is down.
-            let needed: [Server] = [share.holder, share.giver].compactMap { node in
+            let needed: [Server] = [record.holder, record.giver].compactMap { node in
                 released.contains(node) ? heir : members.first { $0.node == node } ?? heir
             }
-            blockers[CounterCell.Transfer.shortID(of: share.owner)] =
+            blockerByOwner[CounterCell.Transfer.shortID(of: record.owner)] =
                 needed.first(where: \.isUnreachable)?.shortID
         }
-        return blockers
+        return blockerByOwner
     }
 
     /// The servers whose rights the heir may use. It stops as soon as it sees one again.
@@ -181,59 +184,61 @@ package struct RightsDirectory: Sendable {
     /// Works out who uses the rights of former, released and stopped servers in a scope.
     package func succession(in scope: Scope) -> RightsSuccession {
         var succession = RightsSuccession()
-        var concerned: Set<String> = formerCentres.union([site])
-        var partition: String? = partitions?.shares.first?.owner
-        if case .site(let owner) = scope.audience {
-            concerned.insert(owner)
-            partition = partitions?.share(of: owner).owner
+        var relevant: Set<String> = shardsWithFormerServers.union([site])
+        var shard: String? = shardMap?.ownedRanges.first?.owner
+        if case .site(let scopeSite) = scope.audience {
+            relevant.insert(scopeSite)
+            shard = shardMap?.ownedRange(of: scopeSite).owner
             succession.chargesDebts = true
         }
-        for name in concerned {
-            for server in servers(of: name) where server.state == .former {
-                if awaited.contains(server.node) { continue }
+        for siteName in relevant {
+            for server in servers(of: siteName) where server.state == .former {
+                if awaitedFormerServers.contains(server.node) { continue }
                 // A shard of the centre has no servers after a split, so use the scope's new shard.
-                let fallback: String? = server.isCentral ? partition : nil
-                succession.successors[server.shortID] = oldest(of: name) ?? fallback.flatMap(oldest)
+                let fallback: String? = server.isCentral ? shard : nil
+                succession.successors[server.shortID] =
+                    oldestServer(of: siteName) ?? fallback.flatMap(oldestServer)
             }
         }
         for node in releasedAndUnreachable {
-            succession.heirs[CounterCell.Transfer.shortID(of: node)] = heir?.shortID
+            succession.standIns[CounterCell.Transfer.shortID(of: node)] = heir?.shortID
         }
-        if !custody.isEmpty { addCustody(to: &succession, in: scope) }
-        if isSuspended || isCatchingUp(on: scope) {
-            succession.suspended = CounterCell.Transfer.shortID(of: own)
+        if !custody.isEmpty { addLoans(to: &succession, in: scope) }
+        if areRightsSuspended || isCatchingUp(on: scope) {
+            succession.suspendedServer = CounterCell.Transfer.shortID(of: own)
         }
         return succession
     }
 
     /// Makes each borrower the stand-in of its lender, even if the lender was also released. A loan
     /// does not include a central server's rights to other sites' counters.
-    private func addCustody(to succession: inout RightsSuccession, in scope: Scope) {
-        if case .site(let owner) = scope.audience, owner != site { return }
-        for share in shares where !share.isWithOwner {
-            let isLent: Bool = share.holder != share.owner && (share.holder != own || mayUse(share))
-            succession.heirs[CounterCell.Transfer.shortID(of: share.owner)] =
-                isLent ? CounterCell.Transfer.shortID(of: share.holder) : nil
+    private func addLoans(to succession: inout RightsSuccession, in scope: Scope) {
+        if case .site(let scopeSite) = scope.audience, scopeSite != site { return }
+        for record in memberCustodies where !record.isWithOwner {
+            let isLent: Bool =
+                record.holder != record.owner && (record.holder != own || mayUse(record))
+            succession.standIns[CounterCell.Transfer.shortID(of: record.owner)] =
+                isLent ? CounterCell.Transfer.shortID(of: record.holder) : nil
         }
     }
 
-    private func oldest(of site: String) -> UInt64? {
+    private func oldestServer(of site: String) -> UInt64? {
         servers(of: site).first { $0.state != .former }?.shortID
     }
 
     /// Chooses who gets new rights to a site's counters: its running servers or, if it is offline,
     /// those seen last. Nobody does if the scope spans sites or only the centre writes it.
     package func spread(in scope: Scope, under policy: NamespacePolicy) -> RightsSpread {
-        guard case .site(let owner) = scope.audience, policy.merge == .counter,
+        guard case .site(let scopeSite) = scope.audience, policy.merge == .counter,
             policy.writers == .site || policy.writers == .any
         else { return RightsSpread() }
-        let present: [Server] = servers(of: owner).filter { $0.state != .former }
+        let present: [Server] = servers(of: scopeSite).filter { $0.state != .former }
         var receivers: [Server] = present.filter { $0.state == .alive }
         if receivers.isEmpty {
-            let last: Instant? = present.compactMap(\.lostAt).max()
+            let last: Instant? = present.compactMap(\.unreachableSince).max()
             receivers = present.filter { server in
-                guard let last, let lost = server.lostAt else { return true }
-                return last.since(lost) < Self.outagePeriod
+                guard let last, let lostAt = server.unreachableSince else { return true }
+                return last.since(lostAt) < Self.outagePeriod
             }
         }
         return RightsSpread(over: receivers.map(\.node), by: own)

@@ -20,7 +20,7 @@ package struct RightsHandover: Sendable {
         /// Whether the link is idle after an anti-entropy round.
         package var isCaughtUp: Bool = false
         /// Whether a round has found both servers equal since the last change of custody.
-        package var isProvenEqual: Bool = false
+        package var hasEqualDigests: Bool = false
 
         package init() {}
     }
@@ -28,7 +28,7 @@ package struct RightsHandover: Sendable {
     /// A server stops after this time, even if the handover is unfinished.
     package static let timeout: Duration = .seconds(5)
     /// Lets servers that are stopped together notice that, and keep their own rights.
-    private static let grace: Duration = .seconds(1)
+    private static let lendingDelay: Duration = .seconds(1)
     private static let responseTimeout: Duration = .seconds(2)
     /// What a takeover adds to the serial, to exceed any that the old holder wrote but never sent.
     private static let takeoverStep: UInt64 = 1 << 16
@@ -47,46 +47,50 @@ package struct RightsHandover: Sendable {
 
     /// The records to write now; none if an operator has reassigned (`released`) this server's own
     /// rights.
-    package var moves: [ShareMove] {
+    package var changes: [CustodyChange] {
         if directory.isStarting || directory.released.contains(own) { return [] }
-        return directory.shares.compactMap { share in
-            guard share.holder == own else {
+        return directory.memberCustodies.compactMap { custody in
+            guard custody.holder == own else {
                 // If a borrower is gone, the site's earliest enrolled server (the heir) takes over.
-                guard !share.isWithOwner, isLost(share.holder), directory.heir?.node == own,
+                guard !custody.isWithOwner, isGone(custody.holder), directory.heir?.node == own,
                     isCaughtUpWithPeers
                 else { return nil }
-                return move(share, to: own, step: Self.takeoverStep)
+                return change(custody, to: own, step: Self.takeoverStep)
             }
-            guard share.isAccepted else { return acceptance(of: share) }
-            return receiver(of: share).map { move(share, to: $0) }
+            guard custody.isAccepted else { return acceptance(of: custody) }
+            return nextHolder(of: custody).map { change(custody, to: $0) }
         }
     }
 
     /// Writes the open offers again, so that they state the final lengths of this server's logs.
-    package var restatements: [ShareMove] { unaccepted.map { ShareMove(previous: $0, next: $0) } }
+    package var offersToRefresh: [CustodyChange] {
+        openOffers.map { CustodyChange(previous: $0, next: $0) }
+    }
 
     /// Whether a server that is stopping gains nothing by waiting.
-    package var isFinished: Bool {
+    package var mayStop: Bool {
         guard let stoppingFor else { return false }
         if stoppingFor >= Self.timeout { return true }
         // Keep waiting while this server has borrowed rights. If it has just taken over the site's
         // link to the centre, it needs a moment to connect before it can return them.
-        if directory.shares.contains(where: { $0.holder == own && $0.owner != own }) {
+        if directory.memberCustodies.contains(where: { $0.holder == own && $0.owner != own }) {
             return false
         }
         if peers.isEmpty { return true }
         // Wait for a linked holder to accept. For an unlinked one, a running peer must have the
         // offer, so that it can deliver it later.
-        let isRelayed: Bool = peers.values.contains { $0.isProvenEqual && !$0.isStopping }
-        guard unaccepted.allSatisfy({ peers[$0.holder] == nil && isRelayed }) else { return false }
+        let peerHasOffers: Bool = peers.values.contains { $0.hasEqualDigests && !$0.isStopping }
+        guard openOffers.allSatisfy({ peers[$0.holder] == nil && peerHasOffers }) else {
+            return false
+        }
         // Rights that are on their way back to this server have to be lent again.
-        let share: ShareCustody = directory.custody(of: own)
-        guard share.holder == own, !directory.released.contains(own) else { return true }
-        return volunteer == nil && (haveAllResponded || stoppingFor >= Self.responseTimeout)
+        let custody: RightsCustody = directory.custody(of: own)
+        guard custody.holder == own, !directory.released.contains(own) else { return true }
+        return borrower == nil && (haveAllResponded || stoppingFor >= Self.responseTimeout)
     }
 
-    private var unaccepted: [ShareCustody] {
-        directory.shares.filter { $0.giver == own && !$0.isAccepted }
+    private var openOffers: [RightsCustody] {
+        directory.memberCustodies.filter { $0.giver == own && !$0.isAccepted }
     }
 
     private var haveAllResponded: Bool {
@@ -94,7 +98,7 @@ package struct RightsHandover: Sendable {
     }
 
     /// The neighbour to lend to: preferably the oldest, which inherits if this server is replaced.
-    private var volunteer: NodeID? {
+    private var borrower: NodeID? {
         guard haveAllResponded else { return nil }
         return directory.members.map(\.node).first { node in
             peers[node]?.isWilling == true && peers[node]?.isStopping == false
@@ -103,46 +107,49 @@ package struct RightsHandover: Sendable {
     }
 
     /// Whom to offer rights that this server holds, preferably their owner; nil to keep them.
-    private func receiver(of share: ShareCustody) -> NodeID? {
-        if let owner = peers[share.owner], !owner.isStopping {
-            return owner.isCaughtUp || stoppingFor != nil ? share.owner : nil
+    private func nextHolder(of custody: RightsCustody) -> NodeID? {
+        if let owner = peers[custody.owner], !owner.isStopping {
+            return owner.isCaughtUp || stoppingFor != nil ? custody.owner : nil
         }
         guard let stoppingFor else { return nil }
-        if let volunteer { return stoppingFor >= Self.grace ? volunteer : nil }
+        if let borrower { return stoppingFor >= Self.lendingDelay ? borrower : nil }
         // If nobody will borrow them, return borrowed rights to their stopped owner. It may be the
         // first to start again, and can then fetch the offer from a peer.
-        let isDecided: Bool = haveAllResponded || stoppingFor >= Self.responseTimeout
-        return share.owner != own && isDecided && !peers.isEmpty ? share.owner : nil
+        let isDoneWaiting: Bool = haveAllResponded || stoppingFor >= Self.responseTimeout
+        return custody.owner != own && isDoneWaiting && !peers.isEmpty ? custody.owner : nil
     }
 
     /// Accepts an offer, or returns nil while the giver's decrements may be missing. Equal digests
     /// prove that none is. Otherwise the store checks the log lengths, unless the giver is gone.
-    private func acceptance(of share: ShareCustody) -> ShareMove? {
-        var acceptance: ShareMove = move(share, to: own)
-        if let giver = peers[share.giver] {
-            if giver.isProvenEqual { return acceptance }
-            acceptance.condition = .caughtUp
+    private func acceptance(of custody: RightsCustody) -> CustodyChange? {
+        var acceptance: CustodyChange = change(custody, to: own)
+        if let giver = peers[custody.giver] {
+            if giver.hasEqualDigests { return acceptance }
+            acceptance.condition = .logsReachOffer
             return giver.isCaughtUp ? acceptance : nil
         }
-        if !isLost(share.giver) { acceptance.condition = .caughtUpExactly }
+        if !isGone(custody.giver) { acceptance.condition = .logsMatchOffer }
         return isCaughtUpWithPeers ? acceptance : nil
     }
 
     /// Any peer may have the last decrements of an absent server, so all must be caught up with.
     private var isCaughtUpWithPeers: Bool {
-        !directory.isAwaitingLastSales && peers.values.allSatisfy(\.isCaughtUp)
+        !directory.awaitsFormerServers && peers.values.allSatisfy(\.isCaughtUp)
     }
 
     /// Whether a server is no longer a member, or is unreachable and declared off by an operator.
-    private func isLost(_ node: NodeID) -> Bool {
+    private func isGone(_ node: NodeID) -> Bool {
         directory.releasedAndUnreachable.contains(node)
             || directory.servers(of: directory.site)
                 .contains { $0.node == node && $0.state == .former }
     }
 
-    private func move(_ share: ShareCustody, to holder: NodeID, step: UInt64 = 1) -> ShareMove {
+    private func change(_ custody: RightsCustody, to holder: NodeID, step: UInt64 = 1)
+        -> CustodyChange
+    {
         // Bounded: a decoded serial is at most 2^62.
-        let next = ShareCustody(of: share.owner, serial: share.serial + step, from: own, to: holder)
-        return ShareMove(previous: share, next: next)
+        let next = RightsCustody(
+            of: custody.owner, serial: custody.serial + step, from: own, to: holder)
+        return CustodyChange(previous: custody, next: next)
     }
 }

@@ -27,16 +27,16 @@ package struct RightsSearch: Sendable {
         /// The servers that have not been asked yet.
         package var holders: [CounterRights.Holder]
         /// The rights that its later writes lack. They are requested too, but not waited for.
-        let further: [Need]
+        let laterNeeds: [Need]
         /// When its client stops waiting; nil to ask each holder once.
         package let until: Instant?
 
         package init(
             number: UInt64, _ message: RightsMessage, holders: [CounterRights.Holder],
-            further: [Need] = [], until: Instant? = nil
+            laterNeeds: [Need] = [], until: Instant? = nil
         ) {
             (self.number, self.message, self.holders) = (number, message, holders)
-            (self.further, self.until) = (further, until)
+            (self.laterNeeds, self.until) = (laterNeeds, until)
         }
 
         package func isExpired(_ now: Instant) -> Bool { until.map { now >= $0 } ?? false }
@@ -73,7 +73,7 @@ package struct RightsSearch: Sendable {
     /// Writes beyond this limit are completed at once, without rights.
     package static let waitingMax: Int = 4096
     /// The limit of `WaitingWrite.laterNeeds`. It is lower than a link's limit of open requests.
-    package static let furtherMax: Int = 48
+    package static let laterNeedsMax: Int = 48
 
     private var waiting: [Waiting] = []
     private var lastSought: [Counter: Instant] = [:]
@@ -91,7 +91,7 @@ package struct RightsSearch: Sendable {
         }
         // Ask for the later writes first, so that their rights tend to arrive before the retry.
         var effects: [Effect] = []
-        for need in write.further {
+        for need in write.laterNeeds {
             guard let holder = candidates(need, now: now, distance).first else { continue }
             effects.append(.request(holder.shortID, need.message))
         }

@@ -13,20 +13,20 @@ package struct RightsSpread: Sendable {
     package static let serversMax: Int = 8
 
     private let servers: [UInt64]
-    private let own: UInt64
+    private let ownID: UInt64
 
     /// Nothing is spread.
-    package init() { (servers, own) = ([], 0) }
+    package init() { (servers, ownID) = ([], 0) }
 
-    init(over servers: [NodeID], by own: NodeID) {
+    init(over servers: [NodeID], by ownID: NodeID) {
         self.servers = servers.map(CounterCell.Transfer.shortID).sorted()
-        self.own = CounterCell.Transfer.shortID(of: own)
+        self.ownID = CounterCell.Transfer.shortID(of: ownID)
     }
 
     /// An upper bound of the transfers that one addition makes.
-    package var receiverCount: Int { min(Self.serversMax, servers.count { $0 != own }) }
+    package var receiverCount: Int { min(Self.serversMax, servers.count { $0 != ownID }) }
 
-    package func excludes(_ node: NodeID) -> Bool {
+    package func isOutsideSite(_ node: NodeID) -> Bool {
         !servers.isEmpty && !servers.contains(CounterCell.Transfer.shortID(of: node))
     }
 
@@ -35,13 +35,13 @@ package struct RightsSpread: Sendable {
         guard amount > 0, receiverCount > 0 else { return [] }
         let first: Int = Blake2b.hash(key.utf8).array.prefix(2).reduce(0) { $0 << 8 | Int($1) }
         let count: Int = min(servers.count, Self.serversMax)
-        let (share, remainder) = amount.quotientAndRemainder(dividingBy: Int64(count))
-        let shares: [CounterCell.Transfer] = (0..<count).map { index in
+        let (portion, remainder) = amount.quotientAndRemainder(dividingBy: Int64(count))
+        let portions: [CounterCell.Transfer] = (0..<count).map { index in
             CounterCell.Transfer(
                 to: servers[(first + index) % servers.count],
-                amount: Int64(index) < remainder ? share + 1 : share)
+                amount: Int64(index) < remainder ? portion + 1 : portion)
         }
-        return shares.filter { $0.amount > 0 && $0.receiver != own }
+        return portions.filter { $0.amount > 0 && $0.receiver != ownID }
     }
 
     /// Divides the rights that this server holds already.
@@ -51,7 +51,8 @@ package struct RightsSpread: Sendable {
     package func rebalancing(
         _ spendable: Int64, of rights: CounterRights, key: RecordKey
     ) -> [CounterCell.Transfer] {
-        let shares: [CounterCell.Transfer] = transfers(of: spendable, key: key)
-        return servers.contains(own) ? shares.filter { !rights.mentions($0.receiver) } : shares
+        let portions: [CounterCell.Transfer] = transfers(of: spendable, key: key)
+        return servers.contains(ownID)
+            ? portions.filter { !rights.mentions($0.receiver) } : portions
     }
 }

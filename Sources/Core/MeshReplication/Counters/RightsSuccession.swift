@@ -9,10 +9,10 @@ package struct RightsSuccession: Hashable, Sendable {
     var successors: [UInt64: UInt64] = [:]
     /// The temporary stand-in for each server that has lent out its rights, or that an operator has
     /// declared absent.
-    var heirs: [UInt64: UInt64] = [:]
+    var standIns: [UInt64: UInt64] = [:]
     /// This server's ID while it must not use its rights, because a stand-in may have claimed them
     /// or because its database may lack decrements.
-    var suspended: UInt64?
+    var suspendedServer: UInt64?
     /// Whether negative balances are deducted from other servers' rights. That is safe only for a
     /// site's own counters, where all servers know the same successors.
     var chargesDebts: Bool = false
@@ -21,18 +21,18 @@ package struct RightsSuccession: Hashable, Sendable {
     package init() {}
 
     /// The number of servers whose rights another server uses.
-    package var count: Int { successors.count + heirs.count }
+    package var count: Int { successors.count + standIns.count }
 
-    package var withoutHeirs: RightsSuccession {
+    package var withoutStandIns: RightsSuccession {
         var succession: RightsSuccession = self
-        succession.heirs = [:]
+        succession.standIns = [:]
         return succession
     }
 
     func successor(of shortID: UInt64) -> UInt64 { successors[shortID] ?? shortID }
 
-    package func holder(of shortID: UInt64) -> UInt64 {
+    package func currentHolder(of shortID: UInt64) -> UInt64 {
         let present: UInt64 = successor(of: shortID)
-        return heirs[present] ?? present
+        return standIns[present] ?? present
     }
 }

@@ -18,12 +18,14 @@ package struct SettledCells: Sendable {
     private var incrementIDs: Set<UInt64> = []
 
     /// - Parameter currentGeneration: This node's. Its cell can still change, so it never settles.
-    package init(among cells: [(node: NodeID, cell: CounterCell)], writer: WriterGeneration) {
-        var generationUses: [WriterGeneration: Int] = [writer: 1]
+    package init(
+        among cells: [(node: NodeID, cell: CounterCell)], currentGeneration: WriterGeneration
+    ) {
+        var generationUses: [WriterGeneration: Int] = [currentGeneration: 1]
         var idUses: [UInt64: Int] = [:]
         for (_, cell) in cells {
             for item in cell.cancellations {
-                generationUses[item.witness.generation, default: 0] += 1
+                generationUses[item.keptCopy.generation, default: 0] += 1
             }
             for entry in cell.entries {
                 generationUses[entry.generation, default: 0] += 1
@@ -51,10 +53,10 @@ package struct SettledCells: Sendable {
 
     /// Whether a cell refers to no settled generation or increment. If it does, `sums` is unusable.
     package func isIndependent(of cell: CounterCell) -> Bool {
-        !cell.cancellations.contains { contains($0.witness.generation) }
+        !cell.cancellations.contains { contains($0.keptCopy.generation) }
             && !cell.entries.contains { entry in
                 contains(entry.generation) || entry.recent.contains { contains($0) }
-                    || entry.shared.contains { contains($0) }
+                    || entry.pinned.contains { contains($0) }
             }
     }
 

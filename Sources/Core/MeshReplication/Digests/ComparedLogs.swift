@@ -40,8 +40,8 @@ package struct ComparedLogs: Sendable {
         if author.generation.isSummary { setLineage([], in: author) }
     }
 
-    private mutating func setLineage(_ lineage: [Inheritance], in summary: Author) {
-        let before = summarised[node: summary.node].inherited(by: summary.generation)
+    private mutating func setLineage(_ lineage: [LineageEntry], in summary: Author) {
+        let before = summarised[node: summary.node].lineage(of: summary.generation)
         summarised.add(summary, inherits: lineage)
         for entry in before + lineage {
             let author = Author(node: summary.node, generation: entry.generation)

@@ -20,25 +20,25 @@ package struct FileCopy: Hashable, Sendable {
     package static let markerPrefix: [UInt8] = FilePart.prefix + Array("m:".utf8)
 
     /// The key of the file.
-    package let owner: RecordKey
+    package let fileKey: RecordKey
     /// See `FileHead.upload`.
     package let upload: String
     private let attempt: String
 
     /// Returns nil unless `attempt` has 8 bytes and the key is short enough for a file.
-    package init?(of owner: RecordKey, upload: String, attempt: [UInt8]) {
-        guard owner.utf8.count <= FilePart.ownerBytesMax, Hex.decode(upload)?.count == 16,
+    package init?(of fileKey: RecordKey, upload: String, attempt: [UInt8]) {
+        guard fileKey.utf8.count <= FilePart.fileKeyBytesMax, Hex.decode(upload)?.count == 16,
             attempt.count == 8
         else { return nil }
-        (self.owner, self.upload, self.attempt) = (owner, upload, Hex.encode(attempt))
+        (self.fileKey, self.upload, self.attempt) = (fileKey, upload, Hex.encode(attempt))
     }
 
     /// Returns nil if the key is not that of a marker.
     package init?(marker key: RecordKey) {
         let fields: [String] = key.utf8.prefix(FilePart.headerBytes)
             .split(separator: UInt8(ascii: ":")).map { String(decoding: $0, as: UTF8.self) }
-        guard fields.count == 5, let owner = FilePart.owner(of: key),
-            let copy = Self(of: owner, upload: fields[2], attempt: Hex.decode(fields[3]) ?? []),
+        guard fields.count == 5, let fileKey = FilePart.fileKey(of: key),
+            let copy = Self(of: fileKey, upload: fields[2], attempt: Hex.decode(fields[3]) ?? []),
             copy.marker == key
         else { return nil }
         self = copy
@@ -58,7 +58,7 @@ package struct FileCopy: Hashable, Sendable {
     private func key(kind: String, index: Int) -> RecordKey {
         let number: [UInt8] = [UInt8(index >> 8), UInt8(index & 0xff)]
         let header: [UInt8] = prefix(kind: kind) + Array("\(Hex.encode(number)):".utf8)
-        guard let key = try? RecordKey(validating: header + owner.utf8) else {
+        guard let key = try? RecordKey(validating: header + fileKey.utf8) else {
             preconditionFailure("the initializer has left room for the header")
         }
         return key

@@ -12,13 +12,13 @@ package enum FilePart {
     /// The length of `%00file:c:UPLOAD:ATTEMPT:INDEX:`, which precedes the file's own key.
     package static let headerBytes: Int = 65
     /// The longest key of a file.
-    package static let ownerBytesMax: Int = RecordKey.byteCountMax - headerBytes
+    package static let fileKeyBytesMax: Int = RecordKey.byteCountMax - headerBytes
 
     /// Whether a key is reserved for the parts of files.
     package static func isPart(_ key: RecordKey) -> Bool { key.utf8.starts(with: prefix) }
 
     /// The key of the file that a part belongs to; nil for any other key.
-    package static func owner(of key: RecordKey) -> RecordKey? {
+    package static func fileKey(of key: RecordKey) -> RecordKey? {
         isPart(key) ? try? RecordKey(validating: Array(key.utf8.dropFirst(headerBytes))) : nil
     }
 }

@@ -17,19 +17,19 @@ package struct ErasureReceipt: Hashable, Sendable {
     }
 
     /// How many erasures are listed by ID. One hash covers the older ones.
-    package static let namedMax = 16
+    package static let listedIDsMax = 16
     private static let idByteCount = 16
     package static let contentType = "application/vnd.mesh.erasure-receipt"
 
     package let outcome: Outcome
     private let olderHash: Digest
-    private let newest: [String]
+    private let newestIDs: [String]
 
     /// - Parameter erasures: The IDs of the completed erasures, newest first.
     package init(_ outcome: Outcome, for erasures: [String]) {
         self.outcome = outcome
-        olderHash = Self.hash(erasures.dropFirst(Self.namedMax))
-        newest = Array(erasures.prefix(Self.namedMax))
+        olderHash = Self.hash(erasures.dropFirst(Self.listedIDsMax))
+        newestIDs = Array(erasures.prefix(Self.listedIDsMax))
     }
 
     /// Its key in the `_status` scope of the server's site.
@@ -39,9 +39,9 @@ package struct ErasureReceipt: Hashable, Sendable {
 
     /// Which of a scope's erasures, given newest first, the server has certainly completed.
     package func confirmed(among erasures: [String]) -> Set<String> {
-        let older = erasures.drop { $0 != newest.last }.dropFirst()
-        let named = Set(newest).intersection(erasures)
-        return Self.hash(older) == olderHash ? named.union(older) : named
+        let older = erasures.drop { $0 != newestIDs.last }.dropFirst()
+        let listed = Set(newestIDs).intersection(erasures)
+        return Self.hash(older) == olderHash ? listed.union(older) : listed
     }
 
     private static func hash(_ erasures: ArraySlice<String>) -> Digest {
@@ -53,8 +53,8 @@ package struct ErasureReceipt: Hashable, Sendable {
         writer.u8(1)
         writer.u8(outcome.rawValue)
         writer.append(olderHash)
-        writer.count(newest.count)
-        for id in newest { writer.append(Hex.decode(id) ?? []) }
+        writer.count(newestIDs.count)
+        for id in newestIDs { writer.append(Hex.decode(id) ?? []) }
         return writer.bytes
     }
 
@@ -64,11 +64,11 @@ package struct ErasureReceipt: Hashable, Sendable {
         guard let outcome = Outcome(rawValue: try reader.u8()) else { throw .invalid("outcome") }
         self.outcome = outcome
         olderHash = try reader.bytes32()
-        var newest: [String] = []
-        for _ in 0..<(try reader.count("erasures", limit: Self.namedMax)) {
-            newest.append(Hex.encode(try reader.take(Self.idByteCount)))
+        var newestIDs: [String] = []
+        for _ in 0..<(try reader.count("erasures", limit: Self.listedIDsMax)) {
+            newestIDs.append(Hex.encode(try reader.take(Self.idByteCount)))
         }
         try reader.finish()
-        self.newest = newest
+        self.newestIDs = newestIDs
     }
 }

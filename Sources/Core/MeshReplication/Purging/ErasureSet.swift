@@ -39,8 +39,8 @@ package struct ErasureSet: Sendable {
     }
 
     /// The parts of a file count as versions of the file's key.
-    private func matches(_ stored: RecordKey) -> [Extent] {
-        let key: RecordKey = FilePart.owner(of: stored) ?? stored
+    private func matchingExtents(_ storedKey: RecordKey) -> [Extent] {
+        let key: RecordKey = FilePart.fileKey(of: storedKey) ?? storedKey
         let bytes = key.utf8
         let prefixes = prefixLengths.filter { $0 <= bytes.count }.map {
             Erasure.Target(prefix: bytes[..<$0], in: scope, mesh: mesh)
@@ -51,7 +51,7 @@ package struct ErasureSet: Sendable {
     }
 
     package func covers(_ record: Record, at dot: Dot) -> Bool {
-        matches(record.key).contains { extent in
+        matchingExtents(record.key).contains { extent in
             record.stamp.milliseconds <= extent.before
                 || extent.cutoffs.contains {
                     $0.author == dot.author && dot.sequence <= $0.sequence
@@ -62,29 +62,29 @@ package struct ErasureSet: Sendable {
     /// A commit without its erased records; nil if none of its records is erased.
     package func removing(from commit: Commit) -> Commit? {
         var dropped: [Int: Digest] = [:]
-        var rest: [[UInt8]] = []
+        var survivors: [[UInt8]] = []
         for (sequence, bytes) in zip(commit.sequences, commit.records) {
             let dot = Dot(author: commit.header.author, sequence: sequence)
             if let record = try? Record(decoding: bytes), covers(record, at: dot) {
                 dropped[commit.header.offset(of: sequence)] = Record.id(of: bytes, in: mesh)
             } else {
-                rest.append(bytes)
+                survivors.append(bytes)
             }
         }
         if dropped.isEmpty { return nil }
         return Commit(
             header: commit.header, signature: commit.signature,
-            proof: commit.proof.dropping(dropped), records: rest)
+            proof: commit.proof.dropping(dropped), records: survivors)
     }
 
     /// The time and the dots up to which a key's versions are erased.
     package func bounds(of key: RecordKey) -> (before: UInt64, dots: [Dot]) {
-        let all: [Extent] = matches(key)
+        let all: [Extent] = matchingExtents(key)
         return (all.map(\.before).max() ?? 0, all.flatMap(\.cutoffs))
     }
 
     /// Returns nil if the key was never erased.
-    package func firstStamp(of key: RecordKey) -> HybridTime? {
-        matches(key).map(\.before).max().map { HybridTime(($0 + 1) << 16) }
+    package func firstSurvivingStamp(of key: RecordKey) -> HybridTime? {
+        matchingExtents(key).map(\.before).max().map { HybridTime(($0 + 1) << 16) }
     }
 }

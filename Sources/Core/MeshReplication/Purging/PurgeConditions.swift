@@ -3,7 +3,7 @@
 package import MeshCore
 
 /// What a central server knows of its clock and its peers when it selects old records to delete.
-package struct PurgeEvidence: Sendable {
+package struct PurgeConditions: Sendable {
     /// The time in milliseconds since 1970, as the peers have seen it.
     package var now: UInt64 = 0
     /// Whether most linked peers, and at least one, show the same time.
@@ -11,21 +11,21 @@ package struct PurgeEvidence: Sendable {
     /// For how long the clock has run without being set.
     package var clockSteadyFor = Duration.zero
     /// Servers that are not known to support purge lists, which name the records to delete.
-    package var outdated: [(node: NodeID, site: String, isCentral: Bool)] = []
+    package var outdatedServers: [(node: NodeID, site: String, isCentral: Bool)] = []
     /// Servers that have left, or whose site has just proved to be in sync with this server. If
     /// this server lacks a record that they wrote, the record was superseded, not lost in transit.
-    package var settled: Set<NodeID> = []
+    package var syncedOrDeparted: Set<NodeID> = []
 
     /// Nothing is known, so nothing is purged by age.
     package init() {}
 
-    package func canMeasure(_ period: Duration) -> Bool {
+    package func trustsClockFor(_ period: Duration) -> Bool {
         isClockConfirmed || clockSteadyFor >= period
     }
 
     /// A server that may store a scope and would not purge it.
-    package func outdatedHolder(of scope: Scope) -> NodeID? {
-        guard case .site(let site) = scope.audience else { return outdated.first?.node }
-        return outdated.first { $0.isCentral || $0.site == site }?.node
+    package func outdatedReplica(of scope: Scope) -> NodeID? {
+        guard case .site(let site) = scope.audience else { return outdatedServers.first?.node }
+        return outdatedServers.first { $0.isCentral || $0.site == site }?.node
     }
 }

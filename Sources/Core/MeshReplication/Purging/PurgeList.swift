@@ -12,16 +12,16 @@ package import MeshCore
 package struct PurgeList: Hashable, Sendable {
     package static let namespace = "_ended"
     package static let contentType = "application/vnd.mesh.purge-list"
-    package static let span: UInt64 = 16_384
-    private static let buckets: UInt64 = 16
+    package static let sequencesPerList: UInt64 = 16_384
+    private static let generationBuckets: UInt64 = 16
     /// The `PART` of `futureDatedKey`. Its extra segment makes release 0.2.0 ignore these lists.
-    private static let misdatedPart: String = "0/misdated"
+    private static let futureDatedPart: String = "0/misdated"
 
     /// The listed sequence numbers of one node, by writer generation.
     package private(set) var logs: [WriterGeneration: SequenceSet] = [:]
     /// How many records had been written to the scope, as far as the list's author knew. A server
     /// with a lower count may still lack the versions that replace the listed records.
-    package var knownCount: UInt64 = 0
+    package var frontierSum: UInt64 = 0
 
     package init() {}
 
@@ -33,24 +33,24 @@ package struct PurgeList: Hashable, Sendable {
     package static func prefix(for scope: Scope) -> [UInt8] { Array("\(scope.namespace)/".utf8) }
 
     /// The key of the only list that can contain a sequence number of a log.
-    package static func key(of log: LogName, holding sequence: UInt64) -> RecordKey {
-        key(of: log, part: String((sequence - 1) / span))
+    package static func key(of log: LogName, containing sequence: UInt64) -> RecordKey {
+        key(of: log, part: String((sequence - 1) / sequencesPerList))
     }
 
     /// The key of a side list, which purges nothing. It remembers the log's last entry that expired
     /// while its timestamp was in the future. An operator's `Erasure` selects records by time, so
     /// it would miss backups of such entries. It therefore also covers the log up to this entry.
-    package static func misdatedKey(of log: LogName) -> RecordKey {
-        key(of: log, part: misdatedPart)
+    package static func futureDatedKey(of log: LogName) -> RecordKey {
+        key(of: log, part: futureDatedPart)
     }
 
-    package static func isMisdated(_ key: RecordKey) -> Bool {
-        key.description.hasSuffix(misdatedPart)
+    package static func isFutureDated(_ key: RecordKey) -> Bool {
+        key.description.hasSuffix(futureDatedPart)
     }
 
     private static func key(of log: LogName, part: String) -> RecordKey {
         let (node, bucket) = (
-            Hex.encode(log.author.node.array), log.author.generation.value % buckets
+            Hex.encode(log.author.node.array), log.author.generation.value % generationBuckets
         )
         let text = "\(log.scope.namespace)/\(node)/\(bucket)/\(part)"
         guard let key = try? RecordKey(text) else {
@@ -61,7 +61,7 @@ package struct PurgeList: Hashable, Sendable {
 
     package static func node(of key: RecordKey) -> NodeID? {
         let parts = key.description.split(separator: "/")
-        return parts.count == (isMisdated(key) ? 5 : 4)
+        return parts.count == (isFutureDated(key) ? 5 : 4)
             ? Hex.decode(parts[1]).flatMap { NodeID($0) } : nil
     }
 
@@ -69,7 +69,7 @@ package struct PurgeList: Hashable, Sendable {
     package init(merging versions: some Sequence<Record>) {
         for list in versions.compactMap({ try? PurgeList(decoding: $0.body) }) {
             logs = logs.isEmpty ? list.logs : logs.merging(list.logs) { $0.union($1) }
-            knownCount = max(knownCount, list.knownCount)
+            frontierSum = max(frontierSum, list.frontierSum)
         }
     }
 
@@ -80,7 +80,7 @@ package struct PurgeList: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
-        writer.varint(knownCount)
+        writer.varint(frontierSum)
         writer.count(logs.count)
         for (generation, set) in logs.sorted(by: { $0.key.value < $1.key.value }) {
             writer.u64(generation.value)
@@ -92,7 +92,7 @@ package struct PurgeList: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("purge list version") }
-        knownCount = try reader.varint()
+        frontierSum = try reader.varint()
         var previous: UInt64?
         for _ in 0..<(try reader.count("logs", limit: Record.bodyBytesMax)) {
             let generation = try reader.u64()

@@ -29,7 +29,7 @@ package struct Commit: Hashable, Sendable {
     /// Creates and signs a complete commit. `ids` are the hashes of `records`.
     package init(
         signing records: [[UInt8]], ids: [Digest], scope: Scope, author: Author, first: UInt64,
-        previous: Digest, policy: PolicyID, inherits: [Inheritance] = [], key: SigningKey,
+        previous: Digest, policy: PolicyID, inherits: [LineageEntry] = [], key: SigningKey,
         mesh: MeshID
     ) {
         let header = CommitHeader(

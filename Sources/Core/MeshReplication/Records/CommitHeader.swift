@@ -29,12 +29,12 @@ package struct CommitHeader: Hashable, Sendable {
     package let policy: PolicyID
     /// The node's earlier generations that this one continues, oldest first. Only the first commit
     /// of a log lists them. See `NodeGenerations`.
-    package let inherits: [Inheritance]
+    package let inherits: [LineageEntry]
     package let extensions: Extensions
 
     package init(
         scope: Scope, author: Author, first: UInt64, count: Int, previous: Digest, root: Digest,
-        policy: PolicyID, inherits: [Inheritance] = [], extensions: Extensions = .none
+        policy: PolicyID, inherits: [LineageEntry] = [], extensions: Extensions = .none
     ) {
         self.scope = scope
         self.author = author
@@ -94,11 +94,11 @@ package struct CommitHeader: Hashable, Sendable {
         previous = try reader.bytes32()
         root = try reader.bytes32()
         policy = PolicyID(try reader.bytes32())
-        var inherits: [Inheritance] = []
+        var inherits: [LineageEntry] = []
         let inheritedCount = try reader.count("inherited lives", limit: Self.inheritsMax)
         inherits.reserveCapacity(inheritedCount)
         for _ in 0..<inheritedCount {
-            let entry = Inheritance(
+            let entry = LineageEntry(
                 generation: WriterGeneration(try reader.u64()), through: try reader.shortSequence())
             if inherits.contains(where: { $0.generation == entry.generation }) {
                 throw .invalid("a life twice")
@@ -128,7 +128,7 @@ package struct CommitHeader: Hashable, Sendable {
     /// It is deterministic, so two copies of a node that summarise one lineage sign the same
     /// header.
     package init(
-        summarising lineage: [Inheritance], of node: NodeID, in scope: Scope, policy: PolicyID
+        summarising lineage: [LineageEntry], of node: NodeID, in scope: Scope, policy: PolicyID
     ) {
         var writer = WireWriter()
         writer.append(policy.hash)

@@ -3,7 +3,7 @@
 package import MeshCore
 
 /// One entry of a lineage: an earlier log of the same node, and how much of it the node still had.
-package struct Inheritance: Hashable, Sendable {
+package struct LineageEntry: Hashable, Sendable {
     package let generation: WriterGeneration
     /// The last known sequence number, at least 1.
     package let through: UInt64
@@ -28,74 +28,79 @@ package struct Inheritance: Hashable, Sendable {
 /// commit, under a reserved generation number (`isSummary`). See the article `Lineages`.
 package struct NodeGenerations: Hashable, Sendable {
     /// The lineage in each generation's first commit, oldest generation first.
-    private var lineages: [WriterGeneration: [Inheritance]] = [:]
+    private var lineages: [WriterGeneration: [LineageEntry]] = [:]
     /// For each generation, the summaries that list it.
-    private var listings: [WriterGeneration: SummaryListing] = [:]
-    private var forks: [WriterGeneration: UInt64] = [:]
+    private var summaryIndexes: [WriterGeneration: SummaryIndex] = [:]
+    private var forkStarts: [WriterGeneration: UInt64] = [:]
 
     package init() {}
 
     /// - Parameter forkStarts: For each forked generation, the first sequence number signed twice.
     package init(
-        _ lineages: [WriterGeneration: [Inheritance]], forks: [WriterGeneration: UInt64] = [:]
+        _ lineages: [WriterGeneration: [LineageEntry]], forkStarts: [WriterGeneration: UInt64] = [:]
     ) {
-        listings.reserveCapacity(
+        summaryIndexes.reserveCapacity(
             lineages.reduce(0) { $0 + ($1.key.isSummary ? $1.value.count : 0) })
-        for (generation, list) in lineages { add(generation, inherits: list) }
-        self.forks = forks
+        for (generation, entries) in lineages { add(generation, inherits: entries) }
+        self.forkStarts = forkStarts
     }
 
     /// Sets or replaces the lineage of a generation or summary. An empty list removes it.
-    package mutating func add(_ generation: WriterGeneration, inherits list: [Inheritance]) {
+    package mutating func add(_ generation: WriterGeneration, inherits entries: [LineageEntry]) {
         if generation.isSummary {
-            for entry in inherited(by: generation) { unlist(entry.generation, from: generation) }
-            for (index, entry) in list.enumerated() {
-                listings[entry.generation, default: SummaryListing()]
-                    .add(summary: generation, index: index, through: entry.through)
+            for entry in lineage(of: generation) {
+                removeFromIndex(entry.generation, from: generation)
+            }
+            for (index, entry) in entries.enumerated() {
+                summaryIndexes[entry.generation, default: SummaryIndex()]
+                    .add(summary: generation, index: index, listedEnd: entry.through)
             }
         }
-        lineages[generation] = list.isEmpty ? nil : list
+        lineages[generation] = entries.isEmpty ? nil : entries
     }
 
-    private mutating func unlist(_ generation: WriterGeneration, from summary: WriterGeneration) {
-        guard var listing = listings.removeValue(forKey: generation) else { return }
-        listing.remove(summary: summary) { summary, index in lineages[summary]?[index].through ?? 0
+    private mutating func removeFromIndex(
+        _ generation: WriterGeneration, from summary: WriterGeneration
+    ) {
+        guard var summaryIndex = summaryIndexes.removeValue(forKey: generation) else { return }
+        summaryIndex.remove(summary: summary) { summary, index in
+            lineages[summary]?[index].through ?? 0
         }
-        if !listing.isEmpty { listings[generation] = listing }
+        if !summaryIndex.isEmpty { summaryIndexes[generation] = summaryIndex }
     }
 
     /// - Parameter forkStart: The first sequence number known to be signed twice, if any.
     package mutating func set(
-        _ generation: WriterGeneration, inherits list: [Inheritance], forksAt: UInt64?
+        _ generation: WriterGeneration, inherits entries: [LineageEntry], forkStart: UInt64?
     ) {
-        add(generation, inherits: list)
-        forks[generation] = forksAt
+        add(generation, inherits: entries)
+        forkStarts[generation] = forkStart
     }
 
-    func inherited(by generation: WriterGeneration) -> [Inheritance] { lineages[generation] ?? [] }
+    func lineage(of generation: WriterGeneration) -> [LineageEntry] { lineages[generation] ?? [] }
 
     /// The highest sequence number that a summary lists for a generation; 0 if none lists it.
     package func summarisedEnd(of generation: WriterGeneration) -> UInt64 {
-        listings[generation]?.end ?? 0
+        summaryIndexes[generation]?.highestEnd ?? 0
     }
 
     /// The earlier generations that a generation's first commit, or any summary, lists before it.
-    func ancestors(of generation: WriterGeneration) -> [Inheritance] {
-        inherited(by: generation)
-            + (listings[generation]?.positions ?? []).flatMap {
-                inherited(by: $0.summary)[..<$0.index]
+    func ancestors(of generation: WriterGeneration) -> [LineageEntry] {
+        lineage(of: generation)
+            + (summaryIndexes[generation]?.positions ?? []).flatMap {
+                lineage(of: $0.summary)[..<$0.index]
             }
     }
 
     /// Whether a summary gives a generation the same ancestors as its own first commit does.
     package func hasMatchingSummary(_ generation: WriterGeneration) -> Bool {
-        listings[generation]?.contains { summary, index in
-            inherited(by: summary)[..<index] == inherited(by: generation)[...]
+        summaryIndexes[generation]?.contains { summary, index in
+            lineage(of: summary)[..<index] == lineage(of: generation)[...]
         } ?? false
     }
 
     /// Whether the node has signed two different summaries under one generation number.
-    package var hasForkedSummary: Bool { forks.keys.contains(where: \.isSummary) }
+    package var hasForkedSummary: Bool { forkStarts.keys.contains(where: \.isSummary) }
 
     /// Whether a version vector that contains `later` covers `earlier`. Both are dots of this node.
     ///
@@ -104,10 +109,11 @@ package struct NodeGenerations: Hashable, Sendable {
     package func covers(_ later: Dot, _ earlier: Dot) -> Bool {
         let generation = later.author.generation
         if generation == earlier.author.generation { return earlier.sequence <= later.sequence }
-        guard let listing = listings[generation] else {
-            return inherited(by: generation).covers(earlier)
+        guard let summaryIndex = summaryIndexes[generation] else {
+            return lineage(of: generation).covers(earlier)
         }
-        return listing.contains { summary, index in inherited(by: summary)[..<index].covers(earlier)
+        return summaryIndex.contains { summary, index in
+            lineage(of: summary)[..<index].covers(earlier)
         }
     }
 
@@ -118,13 +124,14 @@ package struct NodeGenerations: Hashable, Sendable {
     package func precedes(_ earlier: Dot, _ later: Dot) -> Bool {
         let generation = later.author.generation
         guard generation == earlier.author.generation else {
-            return inherited(by: generation).covers(earlier)
+            return lineage(of: generation).covers(earlier)
         }
-        return later == earlier || earlier.sequence < min(later.sequence, forks[generation] ?? .max)
+        return later == earlier
+            || earlier.sequence < min(later.sequence, forkStarts[generation] ?? .max)
     }
 }
 
-extension Sequence<Inheritance> {
+extension Sequence<LineageEntry> {
     fileprivate func covers(_ dot: Dot) -> Bool {
         contains { $0.generation == dot.author.generation && dot.sequence <= $0.through }
     }
@@ -140,8 +147,8 @@ package struct ScopeGenerations: Hashable, Sendable {
         for summary in summaries { add(summary.author, inherits: summary.inherits) }
     }
 
-    mutating func add(_ author: Author, inherits list: [Inheritance]) {
-        nodes[author.node, default: NodeGenerations()].add(author.generation, inherits: list)
+    mutating func add(_ author: Author, inherits entries: [LineageEntry]) {
+        nodes[author.node, default: NodeGenerations()].add(author.generation, inherits: entries)
     }
 
     /// Whether a summary lists a log at least up to a sequence number.

@@ -96,7 +96,7 @@ package struct PolicyDocument: Hashable, Sendable {
     }
 
     /// Whether this document takes precedence. The newer wins, and the lower bytes break a tie.
-    package func precedes(_ other: PolicyDocument) -> Bool {
+    package func outranks(_ other: PolicyDocument) -> Bool {
         if created != other.created { return created > other.created }
         return encoded.lexicographicallyPrecedes(other.encoded)
     }
@@ -116,7 +116,7 @@ package struct PolicyDocument: Hashable, Sendable {
         return known.map { (document: $0, isGood: $0.isValid(under: root)) }
             .sorted { lhs, rhs in
                 if lhs.isGood != rhs.isGood { return lhs.isGood }
-                return lhs.document.precedes(rhs.document)
+                return lhs.document.outranks(rhs.document)
             }.map(\.document)
     }
 }

@@ -9,7 +9,7 @@ package import MeshCore
 /// merge rule ignores the mark. The article `RecordFormat` has the layout.
 package struct Reassertion: Hashable, Sendable {
     package static let tag: UInt8 = 131
-    package static let overruledMax = 16
+    package static let staleWritesMax = 16
     /// The longest chain of reassertions that supersede each other.
     package static let depthMax: UInt8 = 16
 
@@ -18,11 +18,11 @@ package struct Reassertion: Hashable, Sendable {
         /// The author and sequence number of the record that was first written.
         package let dot: Dot
         /// The timestamp of the earliest known attempt.
-        package let origin: HybridTime
+        package let firstStamp: HybridTime
 
-        package init(dot: Dot, origin: HybridTime) {
+        package init(dot: Dot, firstStamp: HybridTime) {
             self.dot = dot
-            self.origin = origin
+            self.firstStamp = firstStamp
         }
     }
 
@@ -31,13 +31,13 @@ package struct Reassertion: Hashable, Sendable {
     /// One more than the greatest depth among the stale records. Ordinary records have depth 0.
     package let depth: UInt8
     /// The writes that its author found to be stale.
-    package let overruled: [Write]
+    package let staleWrites: [Write]
 
     /// The caller must keep to `staleWritesMax`.
-    package init(of original: Write, depth: UInt8, overruling overruled: [Write]) {
+    package init(of original: Write, depth: UInt8, superseding staleWrites: [Write]) {
         self.original = original
         self.depth = depth
-        self.overruled = overruled
+        self.staleWrites = staleWrites
     }
 
     /// Reads a record's mark; nil if it has none or a malformed one.
@@ -48,10 +48,10 @@ package struct Reassertion: Hashable, Sendable {
             original = try Self.write(&reader)
             depth = try reader.u8()
             var list: [Write] = []
-            for _ in 0..<(try reader.count("overruled writes", limit: Self.overruledMax)) {
+            for _ in 0..<(try reader.count("overruled writes", limit: Self.staleWritesMax)) {
                 list.append(try Self.write(&reader))
             }
-            overruled = list
+            staleWrites = list
             try reader.finish()
         } catch { return nil }
     }
@@ -61,17 +61,17 @@ package struct Reassertion: Hashable, Sendable {
         func append(_ write: Write) {
             writer.author(write.dot.author)
             writer.u64(write.dot.sequence)
-            writer.u64(write.origin.value)
+            writer.u64(write.firstStamp.value)
         }
         append(original)
         writer.u8(depth)
-        writer.count(overruled.count)
-        overruled.forEach(append)
+        writer.count(staleWrites.count)
+        staleWrites.forEach(append)
         return Extensions.Field(tag: Self.tag, bytes: writer.bytes)
     }
 
     private static func write(_ reader: inout WireReader) throws(WireError) -> Write {
         let dot = Dot(author: try reader.author(), sequence: try reader.sequence())
-        return Write(dot: dot, origin: HybridTime(try reader.u64()))
+        return Write(dot: dot, firstStamp: HybridTime(try reader.u64()))
     }
 }

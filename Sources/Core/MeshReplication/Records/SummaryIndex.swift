@@ -9,7 +9,7 @@ internal import MeshCore
 /// index for log B has the position `(S, 1)`, and its `highestEnd` is 7.
 ///
 /// Nearly every log is in one summary, so that position is inline. A hostile node may sign many.
-struct SummaryListing: Hashable, Sendable {
+struct SummaryIndex: Hashable, Sendable {
     struct Position: Hashable {
         /// The summary's ID. These IDs are a reserved range of writer generation numbers.
         let summary: WriterGeneration
@@ -21,7 +21,7 @@ struct SummaryListing: Hashable, Sendable {
     /// The log's index in each of the other summaries.
     private var others: [WriterGeneration: Int] = [:]
     /// The highest sequence number that any summary lists for the log.
-    private(set) var end: UInt64 = 0
+    private(set) var highestEnd: UInt64 = 0
 
     var isEmpty: Bool { first == nil }
 
@@ -35,8 +35,8 @@ struct SummaryListing: Hashable, Sendable {
     }
 
     /// Adds a summary that lists the log up to `listedEnd`. It must not have been added before.
-    mutating func add(summary: WriterGeneration, index: Int, through: UInt64) {
-        end = max(end, through)
+    mutating func add(summary: WriterGeneration, index: Int, listedEnd: UInt64) {
+        highestEnd = max(highestEnd, listedEnd)
         if let first, first.summary < summary { return others[summary] = index }
         if let first { others[first.summary] = first.index }
         first = Position(summary: summary, index: index)
@@ -46,7 +46,7 @@ struct SummaryListing: Hashable, Sendable {
     ///
     /// - Parameter listedEnd: Looks up the sequence number at a position in a remaining summary.
     mutating func remove(
-        summary: WriterGeneration, through: (_ summary: WriterGeneration, _ index: Int) -> UInt64
+        summary: WriterGeneration, listedEnd: (_ summary: WriterGeneration, _ index: Int) -> UInt64
     ) {
         if first?.summary == summary {
             first = others.min { $0.key < $1.key }.map { Position(summary: $0, index: $1) }
@@ -54,8 +54,8 @@ struct SummaryListing: Hashable, Sendable {
         } else {
             others[summary] = nil
         }
-        let end = end
-        guard !contains(where: { through($0, $1) == end }) else { return }
-        self.end = positions.map { through($0.summary, $0.index) }.max() ?? 0
+        let highestEnd = highestEnd
+        guard !contains(where: { listedEnd($0, $1) == highestEnd }) else { return }
+        self.highestEnd = positions.map { listedEnd($0.summary, $0.index) }.max() ?? 0
     }
 }

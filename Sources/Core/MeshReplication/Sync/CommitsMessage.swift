@@ -29,7 +29,7 @@ package struct CommitsMessage: Hashable, Sendable {
 
     package var log: LogName { LogName(scope: scope, author: author) }
 
-    package var isRun: Bool { through > after }
+    package var advancesLog: Bool { through > after }
 
     package var recordCount: UInt64 { commits.reduce(0) { $0 + UInt64($1.records.count) } }
 

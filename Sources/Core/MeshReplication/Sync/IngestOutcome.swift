@@ -17,7 +17,7 @@ package struct IngestOutcome: Sendable {
     /// this server does not acknowledge it.
     package var commit: Digest?
     /// For a waiting or forked log, the sequence number that new signed headers prove it reached.
-    package var provenTo: UInt64?
+    package var signedThrough: UInt64?
     /// The number of new live records.
     package var stored = 0
     /// Whether some of the message's records were discarded because they are purged or erased.
@@ -31,7 +31,7 @@ package struct IngestOutcome: Sendable {
     /// Whether nothing in the message was new.
     package var isDuplicate = false
     /// What to send back, because it supersedes the peer's records or won a fork against them.
-    package var evidence: [StreamRequest] = []
+    package var replies: [StreamRequest] = []
     /// Commits newly found to have lost a fork. They are forwarded, so that their author can
     /// rewrite them in a new generation.
     package var losingCommits: [CommitsMessage] = []

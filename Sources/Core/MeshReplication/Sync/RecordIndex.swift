@@ -41,14 +41,14 @@ package enum StreamRequest: Hashable, Sendable {
     case dots(Scope, Author, [SyncPart.LeafEntry])
 
     /// The winning commits at some sequence numbers, even if they have no live records.
-    case commits(Scope, Author, holding: [UInt64], withRecords: Bool)
+    case commits(Scope, Author, containing: [UInt64], withRecords: Bool)
     /// The signed headers that prove a fork of a log.
     case evidence(Scope, Author)
     /// The peer's own commits that lost a fork. `after` is a paging cursor, which starts at 0.
     case losers(of: NodeID, after: UInt64 = 0)
 
     /// The request as it is served to a neighbour.
-    package var forNeighbour: StreamRequest {
+    package var withRetryHistory: StreamRequest {
         guard case .tail(let scope, let author, let after) = self else { return self }
         return .history(scope, author, after: after)
     }

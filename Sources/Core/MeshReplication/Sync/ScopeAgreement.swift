@@ -14,12 +14,12 @@ package struct ScopeAgreement: Sendable {
         /// The responder's Merkle root of each scope. It has no records of an unlisted scope.
         case roots([SyncPart.ScopeEntry])
         /// The initiator's reply to those roots, which mentions every scope that differs.
-        case differences(SyncTurn, numbered: [Scope])
+        case differences(SyncMessage, scopesByNumber: [Scope])
     }
 
     private let finding: Finding
     private let salt: Salt
-    package let covers: @Sendable (Scope) -> Bool
+    package let isCompared: @Sendable (Scope) -> Bool
 
     /// Returns nil for a message that does not compare scopes.
     ///
@@ -28,46 +28,46 @@ package struct ScopeAgreement: Sendable {
     ///   - scopesByNumber: The scopes in the order in which the message refers to them.
     ///   - isCompared: Whether this round compares a scope.
     init?(
-        _ turn: SyncTurn, in session: SyncSession, isInSync: Bool, numbered: [Scope],
-        covers: @escaping @Sendable (Scope) -> Bool
+        _ message: SyncMessage, in session: SyncSession, isInSync: Bool, scopesByNumber: [Scope],
+        isCompared: @escaping @Sendable (Scope) -> Bool
     ) {
         if isInSync {
             finding = .allEqual
-        } else if session.role == .responder, session.turns == 2 {
-            finding = .differences(turn, numbered: numbered)
-        } else if session.role == .initiator, case .scopes(let entries)? = turn.parts.first {
+        } else if session.role == .responder, session.messagesReceived == 2 {
+            finding = .differences(message, scopesByNumber: scopesByNumber)
+        } else if session.role == .initiator, case .scopes(let entries)? = message.parts.first {
             finding = .roots(entries)
         } else {
             return nil
         }
         salt = session.salt
-        self.covers = covers
+        self.isCompared = isCompared
     }
 
     /// Whether `isEqual` can be asked again later, to see if the missing records have arrived.
-    package var isRepeatable: Bool {
+    package var canRecheck: Bool {
         if case .roots = finding { true } else { false }
     }
 
     /// Whether this server's copy of a scope equals the peer's; nil if the message cannot tell.
     package func isEqual(_ scope: Scope, in index: some RecordIndex) throws -> Bool? {
-        guard covers(scope) else { return nil }
+        guard isCompared(scope) else { return nil }
         switch finding {
         case .allEqual: return true
         case .roots(let entries):
             let theirs =
                 entries.first { $0.scope == scope }?.root ?? salt.shortHash(AuthorTrie().root)
             return try salt.shortHash(index.trie(of: scope).root) == theirs
-        case .differences(let turn, let numbered):
-            let number = numbered.firstIndex(of: scope)
-            let isMentioned = turn.parts.contains { part in
+        case .differences(let message, let scopesByNumber):
+            let number = scopesByNumber.firstIndex(of: scope)
+            let isMentioned = message.parts.contains { part in
                 if case .scopes(let added) = part { return added.contains { $0.scope == scope } }
                 return number != nil && part.scopeNumber == number
             }
             if isMentioned { return false }
             // An unmentioned scope is equal, unless it was omitted for lack of room. A message of
             // under half the size limit is taken to have omitted nothing.
-            return turn.encoded.count < SyncTuning.turnBytes / 2 ? true : nil
+            return message.encoded.count < SyncTuning.replyBytesMax / 2 ? true : nil
         }
     }
 }

@@ -7,12 +7,12 @@ internal import MeshCrypto
 ///
 /// A site's scopes fit in one subset. Central servers share the scopes of every site, so they
 /// rotate through several subsets to keep each scope list within one message.
-package struct SyncWindow: Hashable, Sendable {
+package struct ScopeSubset: Hashable, Sendable {
     package static let countMax = 4096
     /// The target number of scopes per subset.
     package static let scopes = SyncSpecification.scopesMax / 2
     /// The one subset that holds every scope.
-    package static let all = SyncWindow(index: 0, count: 1)
+    package static let all = ScopeSubset(index: 0, count: 1)
 
     package let index: Int
     package let count: Int

@@ -10,7 +10,7 @@ extension SyncSession {
         _ state: LogState, in scope: Scope, at number: Int, _ index: some RecordIndex,
         outcome: inout Outcome
     ) throws {
-        guard !withoutDescent.contains(scope) else { return }
+        guard !frontierOnlyScopes.contains(scope) else { return }
         let level = DigestTree.height(of: state.frontier)
         let tag = tag(state.author, in: scope)
         if level == 0 {
@@ -28,7 +28,7 @@ extension SyncSession {
         _ author: Author, in scope: Scope, level: Int, index: UInt64, _ records: some RecordIndex
     ) throws -> SyncPart.SubtreeEntry {
         let children = try records.children(of: author, in: scope, level: level, index: index)
-        return SyncPart.SubtreeEntry(index: index, children: children.map(short))
+        return SyncPart.SubtreeEntry(index: index, children: children.map(shortHash))
     }
 
     mutating func compare(
@@ -36,7 +36,8 @@ extension SyncSession {
         _ records: some RecordIndex, outcome: inout Outcome
     ) throws {
         let scope = try scope(number)
-        guard !withoutDescent.contains(scope), let state = try state(of: tag, in: scope, records)
+        guard !frontierOnlyScopes.contains(scope),
+            let state = try state(of: tag, in: scope, records)
         else { return }
         // The peer's log may have grown since the frontiers were compared. The next round handles
         // anything beyond our frontier.
@@ -46,7 +47,7 @@ extension SyncSession {
         var leaves: [SyncPart.LeafEntry] = []
         // Estimates the encoded reply, at about 20 bytes per leaf and 110 per subtree.
         var size = replyBytes
-        for entry in theirs where entry.index <= last && size < SyncTuning.turnBytes {
+        for entry in theirs where entry.index <= last && size < SyncTuning.replyBytesMax {
             let mine = try subtree(
                 state.author, in: scope, level: level, index: entry.index, records)
             for offset in 0..<16 where mine.children[offset] != entry.children[offset] {
@@ -76,7 +77,8 @@ extension SyncSession {
         _ records: some RecordIndex, _ outcome: inout Outcome
     ) throws {
         let scope = try scope(number)
-        guard !withoutDescent.contains(scope), let state = try state(of: tag, in: scope, records)
+        guard !frontierOnlyScopes.contains(scope),
+            let state = try state(of: tag, in: scope, records)
         else { return }
         let last = DigestTree.last(at: 0, of: state.frontier)
         var toSend: [SyncPart.LeafEntry] = []

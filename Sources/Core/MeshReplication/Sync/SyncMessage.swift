@@ -4,7 +4,7 @@ package import MeshCore
 
 /// One message of an anti-entropy round. The article `SyncProtocol` has the layout, and calls it a
 /// "turn".
-package struct SyncTurn: Hashable, Sendable {
+package struct SyncMessage: Hashable, Sendable {
     package var parts: [SyncPart]
 
     package init(_ parts: [SyncPart] = []) { self.parts = parts }
@@ -37,7 +37,7 @@ package struct SyncTurn: Hashable, Sendable {
 /// One part of a message. Hashes are the first 48 bits under the link's salt.
 package enum SyncPart: Hashable, Sendable {
     /// One hash over the subset of shared scopes that this round compares.
-    case summary([UInt8], SyncWindow)
+    case summary([UInt8], ScopeSubset)
     /// The summary matched. The bytes prove that the sender has computed the same roots.
     case inSync([UInt8])
     /// The sender's scopes and their roots. Later parts refer to a scope by its index in the
@@ -115,9 +115,9 @@ extension SyncPart {
 
     func encode(to writer: inout WireWriter) {
         switch self {
-        case .summary(let hash, let window):
+        case .summary(let hash, let subset):
             writer.u8(Tag.summary.rawValue)
-            window.encode(to: &writer)
+            subset.encode(to: &writer)
             writer.append(hash)
         case .inSync(let proof):
             writer.u8(Tag.inSync.rawValue)
@@ -195,8 +195,8 @@ extension SyncPart {
         guard let tag = Tag(rawValue: try reader.u8()) else { throw .invalid("part of a turn") }
         switch tag {
         case .summary:
-            let window = try SyncWindow(from: &reader)
-            self = .summary(try reader.take(SyncSpecification.summaryBytes), window)
+            let subset = try ScopeSubset(from: &reader)
+            self = .summary(try reader.take(SyncSpecification.summaryBytes), subset)
         case .inSync: self = .inSync(try reader.take(SyncSpecification.summaryBytes))
         case .scopes:
             var entries: [ScopeEntry] = []

@@ -22,13 +22,13 @@ package struct SyncSession: Sendable {
     /// The result of processing one message.
     package struct Outcome: Sendable {
         /// The responder always sends this. The initiator ends the round if it is empty.
-        package var reply = SyncTurn()
+        package var reply = SyncMessage()
         /// The records to send to the peer.
         package var streams: [StreamRequest] = []
         /// Whether all shared scopes in this round's subset are equal.
         package var isInSync = false
         /// How many rounds it takes to cover all scopes. See `ScopeSubset`.
-        package var windows = 1
+        package var subsetCount = 1
         /// How many user records the peer is behind, judging by frontiers.
         package var theyLack: UInt64 = 0
         /// How many records this server is behind, judging by frontiers.
@@ -36,7 +36,7 @@ package struct SyncSession: Sendable {
         /// The number of logs that differ but are paused on the side that is behind.
         package var pausedCount = 0
         /// Which individual scopes are equal, if this message shows that.
-        package var scopes: ScopeAgreement?
+        package var scopeAgreement: ScopeAgreement?
         /// The store adds this if the session has `comparesCounters`.
         package var counters: CounterComparison?
         /// The ranges of neighbours' logs to request again with their superseded counter records.
@@ -58,12 +58,12 @@ package struct SyncSession: Sendable {
 
     package let role: Role
     /// Bounded by `SyncTuning.messagesPerRoundMax`.
-    package private(set) var turns = 0
+    package private(set) var messagesReceived = 0
 
     /// The sites whose scopes the peer may read, so that the index can skip the rest; nil for all.
-    package var sites: Set<String>?
+    package var peerSites: Set<String>?
     /// Scopes in which only frontiers are compared. Both ends still send the tails of their logs.
-    package var withoutDescent: Set<Scope> = []
+    package var frontierOnlyScopes: Set<Scope> = []
     /// Whether the store should also report in which counter scopes this server has caught up.
     package var comparesCounters: Bool = false
 
@@ -72,11 +72,11 @@ package struct SyncSession: Sendable {
     private let wasShared: @Sendable (Scope) -> Bool
     private let paused: [Scope: Set<Author>]
     private let round: Int
-    private var window = SyncWindow.all
+    private var subset = ScopeSubset.all
     /// A cache that lasts for one message.
     private var tries: [Scope: AuthorTrie] = [:]
-    private var shared: [Scope] = []
-    private var summaryInput: [UInt8] = []
+    private var scopesByNumber: [Scope] = []
+    private var encodedRoots: [UInt8] = []
     var replyBytes = 0
     /// The logs that this session has mentioned.
     private var logsByTag: [UInt64: LogName] = [:]
@@ -99,42 +99,44 @@ package struct SyncSession: Sendable {
     }
 
     /// The initiator's first message.
-    package mutating func begin(_ index: some RecordIndex) throws -> SyncTurn {
-        window = SyncWindow(round: round, scopes: try scopes(index).count(where: mayShare))
-        summaryInput = encodeRoots(try roots(index))
-        return SyncTurn([.summary(salt.tag(summaryInput), window)])
+    package mutating func begin(_ index: some RecordIndex) throws -> SyncMessage {
+        subset = ScopeSubset(round: round, scopes: try scopes(index).count(where: mayShare))
+        encodedRoots = encodeRoots(try roots(index))
+        return SyncMessage([.summary(salt.tag(encodedRoots), subset)])
     }
 
     /// Processes one message of the peer.
     ///
     /// - Throws: `SyncViolation` if the message breaks the protocol, or any error of the index.
     package mutating func receive(
-        _ turn: SyncTurn, _ index: some RecordIndex
+        _ message: SyncMessage, _ index: some RecordIndex
     ) throws -> Outcome {
-        turns += 1
-        guard turns <= SyncTuning.turnsMax else { throw SyncViolation.endless }
+        messagesReceived += 1
+        guard messagesReceived <= SyncTuning.messagesPerRoundMax else {
+            throw SyncViolation.endless
+        }
         var outcome = Outcome()
         replyBytes = 0
         tries = [:]
-        for part in turn.parts {
+        for part in message.parts {
             // The next round finds the remaining differences.
             guard outcome.streams.count < SyncTuning.streamsMax else { break }
             try receive(part, index, outcome: &outcome)
         }
-        outcome.windows = window.count
-        outcome.scopes = ScopeAgreement(
-            turn, in: self, isInSync: outcome.isInSync, numbered: shared,
-            covers: { [mayShare, window] in mayShare($0) && window.contains($0) })
+        outcome.subsetCount = subset.count
+        outcome.scopeAgreement = ScopeAgreement(
+            message, in: self, isInSync: outcome.isInSync, scopesByNumber: scopesByNumber,
+            isCompared: { [mayShare, subset] in mayShare($0) && subset.contains($0) })
         return outcome
     }
 
     private func scopes(_ index: some RecordIndex) throws -> [Scope] {
-        try sites.map(index.scopes(ofSites:)) ?? index.scopes()
+        try peerSites.map(index.scopes(ofSites:)) ?? index.scopes()
     }
 
     private func roots(_ index: some RecordIndex) throws -> [(scope: Scope, root: Digest)] {
         var roots: [(scope: Scope, root: Digest)] = []
-        for scope in try scopes(index) where mayShare(scope) && window.contains(scope) {
+        for scope in try scopes(index) where mayShare(scope) && subset.contains(scope) {
             roots.append((scope, try index.trie(of: scope).root))
         }
         return Array(roots.prefix(SyncSpecification.scopesMax))
@@ -143,11 +145,11 @@ package struct SyncSession: Sendable {
     /// Scopes to list as empty, so that the initiator does not send them in full: those that have
     /// only paused logs, and those that are no longer shared.
     private func unwantedScopes(
-        beside roots: [(scope: Scope, root: Digest)], _ index: some RecordIndex
+        excluding roots: [(scope: Scope, root: Digest)], _ index: some RecordIndex
     ) throws -> [(scope: Scope, root: Digest)] {
         let unshared = try scopes(index).filter { wasShared($0) && !mayShare($0) }
         let others = Set(paused.keys.filter(mayShare) + unshared).subtracting(roots.map(\.scope))
-            .filter(window.contains)
+            .filter(subset.contains)
         return others.sorted().prefix(SyncSpecification.scopesMax - roots.count).map {
             ($0, AuthorTrie().root)
         }
@@ -158,7 +160,7 @@ package struct SyncSession: Sendable {
     private mutating func trie(
         of scope: Scope, _ index: some RecordIndex
     ) throws -> AuthorTrie {
-        if let known = tries[scope] { return known }
+        if let cached = tries[scope] { return cached }
         var trie = try index.trie(of: scope)
         for author in paused[scope] ?? [] where trie.state(of: author) == nil {
             trie.set(LogState(author: author, frontier: 0, root: .zero))
@@ -187,20 +189,20 @@ package struct SyncSession: Sendable {
         // Skip an unshared scope without an error: the peer may not yet know that groups changed.
         if let number = part.scopeNumber, !mayShare(try scope(number)) { return }
         switch part {
-        case .summary(let hash, let window):
+        case .summary(let hash, let subset):
             guard role == .responder else { throw SyncViolation.unexpected }
-            self.window = window
+            self.subset = subset
             let roots = try roots(index)
             let list = encodeRoots(roots)
             let isEqual = salt.tag(list) == hash
             outcome.isInSync = isEqual
             // The wire format requires scopes in ascending order.
-            let all = try (roots + unwantedScopes(beside: roots, index)).sorted { $0.0 < $1.0 }
-            shared = all.map(\.scope)
+            let all = try (roots + unwantedScopes(excluding: roots, index)).sorted { $0.0 < $1.0 }
+            scopesByNumber = all.map(\.scope)
             add(isEqual ? .inSync(proof(list)) : .scopes(entries(all)), &outcome)
         case .inSync(let peerProof):
             guard role == .initiator else { throw SyncViolation.unexpected }
-            guard peerProof == proof(summaryInput) else { throw SyncViolation.unproven }
+            guard peerProof == proof(encodedRoots) else { throw SyncViolation.unproven }
             outcome.isInSync = true
         case .scopes(let entries): try compare(scopes: entries, index, &outcome)
         case .authors(let scope, let path, let isResponse, let entries):
@@ -227,8 +229,8 @@ package struct SyncSession: Sendable {
     }
 
     func scope(_ number: Int) throws -> Scope {
-        guard number < shared.count else { throw SyncViolation.unknownScope }
-        return shared[number]
+        guard number < scopesByNumber.count else { throw SyncViolation.unknownScope }
+        return scopesByNumber[number]
     }
 
     /// Returns and remembers the salted hash by which later parts refer to a log.
@@ -252,7 +254,7 @@ package struct SyncSession: Sendable {
         var writer = WireWriter()
         part.encode(to: &writer)
         let isFirst = outcome.reply.parts.isEmpty
-        guard isFirst || replyBytes + writer.bytes.count <= SyncTuning.turnBytes else { return }
+        guard isFirst || replyBytes + writer.bytes.count <= SyncTuning.replyBytesMax else { return }
         replyBytes += writer.bytes.count
         outcome.reply.parts.append(part)
     }
@@ -275,17 +277,17 @@ extension SyncSession {
             throw SyncViolation.unknownScope
         }
         if role == .responder {
-            let known = Set(shared)
+            let listed = Set(scopesByNumber)
             for entry in theirs {
-                guard !known.contains(entry.scope) else { throw SyncViolation.unexpected }
-                shared.append(entry.scope)
+                guard !listed.contains(entry.scope) else { throw SyncViolation.unexpected }
+                scopesByNumber.append(entry.scope)
             }
             return
         }
         let mine = try roots(index)
         let theirScopes = Set(theirs.map(\.scope))
         let onlyMine = mine.filter { !theirScopes.contains($0.scope) }
-        shared = theirs.map(\.scope) + onlyMine.map(\.scope)
+        scopesByNumber = theirs.map(\.scope) + onlyMine.map(\.scope)
         if !onlyMine.isEmpty { add(.scopes(entries(onlyMine)), &outcome) }
         let myRoots = Dictionary(uniqueKeysWithValues: mine.map { ($0.scope, $0.root) })
         for (number, entry) in theirs.enumerated() where mayShare(entry.scope) {
@@ -309,19 +311,20 @@ extension SyncSession {
         _ trie: AuthorTrie, _ path: AuthorTrie.Path, at number: Int
     ) -> SyncPart {
         guard trie.isBucket(path) else {
-            return .branches(scope: number, path: path, trie.children(path).map(short))
+            return .branches(scope: number, path: path, trie.children(path).map(shortHash))
         }
-        let entries = trie.states(under: path).map { entry($0, in: shared[number]) }
+        let entries = trie.states(under: path).map { entry($0, in: scopesByNumber[number]) }
         return .authors(scope: number, path: path, isResponse: false, entries)
     }
 
     private mutating func entry(_ state: LogState, in scope: Scope) -> SyncPart.AuthorEntry {
         SyncPart.AuthorEntry(
-            tag: tag(state.author, in: scope), frontier: state.frontier, hash: short(state.hash),
+            tag: tag(state.author, in: scope), frontier: state.frontier,
+            hash: shortHash(state.hash),
             isPaused: paused[scope]?.contains(state.author) ?? false)
     }
 
-    func short(_ digest: Digest) -> UInt64 { digest == .zero ? 0 : salt.shortHash(digest) }
+    func shortHash(_ digest: Digest) -> UInt64 { digest == .zero ? 0 : salt.shortHash(digest) }
 
     private mutating func compare(
         branches theirs: [UInt64], _ path: AuthorTrie.Path, at number: Int,
@@ -332,7 +335,7 @@ extension SyncSession {
         let trie = try trie(of: scope, index)
         for (nibble, hash) in theirs.enumerated() {
             let child = path.child(nibble)
-            if short(trie.hash(child)) == hash { continue }
+            if shortHash(trie.hash(child)) == hash { continue }
             if hash == 0 {
                 for state in trie.states(under: child) where state.frontier > 0 {
                     outcome.streams.append(.tail(scope, state.author, after: 0))
@@ -378,7 +381,7 @@ extension SyncSession {
                 // This special log has one commit, which lists the node's earlier logs. Two
                 // versions of it can keep other frontiers from agreeing, so it is sent at once.
                 outcome.streams.append(
-                    .commits(scope, state.author, holding: [1], withRecords: false))
+                    .commits(scope, state.author, containing: [1], withRecords: false))
             } else if their?.hash != own.hash, state.frontier > 0 {
                 diverged.append(state)
             }

@@ -24,11 +24,11 @@ package enum SyncSpecification {
 /// Local limits of anti-entropy, which affect only its speed and need not match the peer's.
 package enum SyncTuning {
     /// The size at which a message is full. The next round finds the remaining differences.
-    package static let turnBytes = 256 * 1024
+    package static let replyBytesMax = 256 * 1024
     /// A `CommitsMessage` is sent once it has this many bytes of records.
     package static let commitsBytes = 128 * 1024
     /// How many streams one message may start. The next round finds the remaining differences.
     package static let streamsMax = 16_384
     /// A session is abandoned after this many messages.
-    package static let turnsMax = 32
+    package static let messagesPerRoundMax = 32
 }

@@ -12,7 +12,7 @@ internal import MeshReplication
 /// database file reaches the archived copies too.
 package struct DiscardArchive {
     package static let metadataKey: String = "discarded"
-    package static let period: Duration = .seconds(30 * 86_400)
+    package static let retentionPeriod: Duration = .seconds(30 * 86_400)
     package static let bytesMax: Int = 16 << 20
     private static let pagesMax: Int = 4096
     private static let pageBytes: Int = 16 << 10
@@ -20,11 +20,11 @@ package struct DiscardArchive {
     /// A page of size 0 is free.
     package private(set) var pageSizes: [Int] = []
     /// The number of records that did not fit since the archive was last empty.
-    package private(set) var overflow: UInt64 = 0
+    package private(set) var overflowCount: UInt64 = 0
 
     package init(decoding bytes: [UInt8]?) {
         var reader: WireReader = WireReader(bytes ?? [])
-        overflow = (try? reader.u64()) ?? 0
+        overflowCount = (try? reader.u64()) ?? 0
         while let size = try? reader.u32() { pageSizes.append(Int(size)) }
     }
 
@@ -35,20 +35,20 @@ package struct DiscardArchive {
     /// Reports records as an incident and archives those that fit. Expiry tombstones, parts of
     /// files and erased records are skipped. The caller must have read `metadataKey` into `work`.
     static func add(
-        _ versions: [HeldVersion], of scope: Scope, context: RuleContext,
+        _ versions: [RecordVersion], of scope: Scope, context: RuleContext,
         in work: inout Workspace
     ) {
-        guard !scope.isBuiltIn, context.drops[scope.namespace] == nil else { return }
+        guard !scope.isBuiltIn, context.droppedNamespaces[scope.namespace] == nil else { return }
         // Pack the records into pages. `discardedAt` stays 0 until a trusted clock sets it.
         var pages: [(bytes: [UInt8], count: UInt64)] = []
-        for held in versions
-        where !held.record.isExpiry && !FilePart.isPart(held.record.key)
-            && context.erasures[scope]?.covers(held.record, at: held.dot) != true
+        for version in versions
+        where !version.record.isExpiry && !FilePart.isPart(version.record.key)
+            && context.erasures[scope]?.covers(version.record, at: version.dot) != true
         {
-            work.report(.discarded, held.record.key, in: scope, at: held.dot)
+            work.report(.discarded, version.record.key, in: scope, at: version.dot)
             if pages.last?.bytes.count ?? .max >= pageBytes { pages.append(([], 0)) }
             pages[pages.count - 1].bytes +=
-                DiscardedRecord(scope: scope, held: held, time: 0).encoded
+                DiscardedRecord(scope: scope, version: version, discardedAt: 0).encoded
             pages[pages.count - 1].count += 1
         }
         var archive: Self = Self(decoding: work.metadata(metadataKey))
@@ -57,7 +57,7 @@ package struct DiscardArchive {
             if page < pagesMax, archive.pageSizes.reduce(bytes.count, +) <= bytesMax {
                 archive.set(page, to: context.cipher?.encrypt(bytes) ?? bytes, in: &work)
             } else {
-                archive.overflow &+= count
+                archive.overflowCount &+= count
             }
         }
         if !pages.isEmpty { archive.save(in: &work) }
@@ -68,7 +68,7 @@ package struct DiscardArchive {
         guard work.metadata(metadataKey(ofPage: page)) == old else { return }
         var archive: Self = Self(decoding: work.metadata(metadataKey))
         archive.set(page, to: new, in: &work)
-        if archive.isEmpty { archive.overflow = 0 }
+        if archive.isEmpty { archive.overflowCount = 0 }
         archive.save(in: &work)
     }
 
@@ -80,7 +80,7 @@ package struct DiscardArchive {
 
     private func save(in work: inout Workspace) {
         var writer: WireWriter = WireWriter()
-        writer.u64(overflow)
+        writer.u64(overflowCount)
         for size in pageSizes { writer.u32(UInt32(clamping: size)) }
         work.setMetadata(Self.metadataKey, to: writer.bytes)
     }

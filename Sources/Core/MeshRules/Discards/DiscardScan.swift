@@ -20,19 +20,20 @@ struct DiscardScan {
         reads.metadata = [DiscardArchive.metadataKey]
         reads.records[log] = [Self.window(of: range)]
         let end: UInt64 = Self.window(of: range).upperBound
-        if end < range.upperBound { reads.gaps[log] = [end, end + 1] }
+        if end < range.upperBound { reads.commitGaps[log] = [end, end + 1] }
         return reads
     }
 
     mutating func resume(_ context: RuleContext, in work: inout Workspace) {
         guard let (log, range) = remaining.popLast() else { return }
         let window: ClosedRange<UInt64> = Self.window(of: range)
-        let live: [HeldVersion] = work.records(of: log, in: window).filter(\.isLive).map(\.held)
+        let live: [RecordVersion] = work.records(of: log, in: window).filter(\.isLive).map(
+            \.version)
         DiscardArchive.add(live, of: log.scope, context: context, in: &work)
         // A log can be sparse, so skip to the next stored commit, which `reads` has asked for.
         let end: UInt64 = window.upperBound
         guard end < range.upperBound else { return }
-        let next: UInt64? = (work.gaps[log] ?? []).flatMap { [$0.before, $0.after] }
+        let next: UInt64? = (work.commitGaps[log] ?? []).flatMap { [$0.before, $0.after] }
             .compactMap(\.self).filter { $0.last > end }.map { max($0.first, end + 1) }.min()
         if let next, next <= range.upperBound { remaining.append((log, next...range.upperBound)) }
     }

@@ -7,18 +7,18 @@ internal import MeshReplication
 /// An application's record that was removed because its author was revoked or its log forked.
 package struct DiscardedRecord: Sendable {
     package let scope: Scope
-    package let held: HeldVersion
+    package let version: RecordVersion
     /// When a trusted clock first saw it discarded, in milliseconds since 1970; 0 until then.
-    package var time: UInt64
+    package var discardedAt: UInt64
 
     package var encoded: [UInt8] {
         var writer: WireWriter = WireWriter()
         writer.scope(scope)
-        writer.author(held.dot.author)
-        writer.u64(held.dot.sequence)
-        writer.u8(held.merge.rawValue)
-        writer.long(held.record.encoded)
-        writer.u64(time)
+        writer.author(version.dot.author)
+        writer.u64(version.dot.sequence)
+        writer.u8(version.merge.rawValue)
+        writer.long(version.record.encoded)
+        writer.u64(discardedAt)
         return writer.bytes
     }
 
@@ -33,8 +33,9 @@ package struct DiscardedRecord: Sendable {
             let dot: Dot = try Dot(author: reader.author(), sequence: reader.sequence())
             guard let merge = MergeKind(rawValue: try reader.u8()) else { throw .invalid("merge") }
             let record: Record = try Record(decoding: reader.long("record", limit: bytes.count))
-            let held: HeldVersion = HeldVersion(dot: dot, id: .zero, record: record, merge: merge)
-            records.append(Self(scope: scope, held: held, time: try reader.u64()))
+            let version: RecordVersion = RecordVersion(
+                dot: dot, id: .zero, record: record, merge: merge)
+            records.append(Self(scope: scope, version: version, discardedAt: try reader.u64()))
         }
         return records
     }

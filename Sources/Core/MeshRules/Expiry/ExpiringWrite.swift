@@ -9,9 +9,9 @@ internal import MeshReplication
 ///
 /// An *automatic* record is one that no client asked for: the tombstone of an expired key, or an
 /// unchanged member that is written again with a new lifetime.
-extension PartialWrite {
-    func with(_ lifetime: Lifetime?, isAutomatic: Bool = false) -> PartialWrite {
-        var write: PartialWrite = self
+extension RecordContent {
+    func with(_ lifetime: Lifetime?, isAutomatic: Bool = false) -> RecordContent {
+        var write: RecordContent = self
         write.lifetime = kind == .put ? lifetime : nil
         write.isAutomatic = isAutomatic
         return write
@@ -36,8 +36,8 @@ extension PartialWrite {
 
     /// An automatic record keeps the timestamp of the version that it replaces, so a concurrent
     /// write wins even on older servers that know nothing of expiry. Returns nil for other records.
-    func inheritedStamp(from live: @autoclosure () -> [HeldVersion]) -> HybridTime? {
+    func preservedStamp(from live: @autoclosure () -> [RecordVersion]) -> HybridTime? {
         guard isAutomatic else { return nil }
-        return live().filter { part.isEmpty || $0.record.part == part }.map(\.record.stamp).max()
+        return live().filter { field.isEmpty || $0.record.part == field }.map(\.record.stamp).max()
     }
 }

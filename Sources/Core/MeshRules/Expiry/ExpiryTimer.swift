@@ -18,51 +18,54 @@ package struct ExpiryTimer: Equatable, Sendable {
     /// touch timers, and must leave no copy of it.
     package private(set) var dot: Dot
     /// The `KeyLifetime.id` for which the timer was started.
-    private let lifetime: [UInt8]
-    private var due: UInt64
+    private let lifetimeID: [UInt8]
+    private var uptimeDeadline: UInt64
     /// The uptime at which to check the key: first the deadline, then the time of each retry.
-    package private(set) var wake: UInt64
+    package private(set) var nextCheck: UInt64
     /// Zero means not set yet, because the clock has not been confirmed since the timer started.
     /// Nil means no longer needed, because the timer is due.
-    package private(set) var date: UInt64?
+    package private(set) var wallDeadline: UInt64?
 
     /// Continues `earlier` unless the key was renewed.
     package init(
         _ key: KeyLifetime, in scope: Scope, continuing earlier: ExpiryTimer?, at time: ExpiryTime
     ) {
         let id: [UInt8] = key.id
-        (self.scope, dot, lifetime) = (scope, key.dot, id)
-        if let earlier, earlier.lifetime == id {
-            (due, wake, date) = (earlier.due, earlier.wake, earlier.date)
+        (self.scope, dot, lifetimeID) = (scope, key.dot, id)
+        if let earlier, earlier.lifetimeID == id {
+            (uptimeDeadline, nextCheck, wallDeadline) = (
+                earlier.uptimeDeadline, earlier.nextCheck, earlier.wallDeadline
+            )
         } else {
-            let end: UInt64 = time.running + key.milliseconds
-            (due, wake, date) = (end, end, 0)
+            let end: UInt64 = time.totalUptime + key.milliseconds
+            (uptimeDeadline, nextCheck, wallDeadline) = (end, end, 0)
         }
         advance(to: time)
     }
 
     /// Sets the wall-clock deadline once the clock is confirmed, and fires the timer if it passed.
     private mutating func advance(to time: ExpiryTime) {
-        if due <= time.running { date = nil }
-        guard let now = time.confirmed, let end = date else { return }
+        if uptimeDeadline <= time.totalUptime { wallDeadline = nil }
+        guard let now = time.wallClock, let end = wallDeadline else { return }
         if end == 0 {
-            date = now + (due - time.running) + Self.clockMargin
+            wallDeadline = now + (uptimeDeadline - time.totalUptime) + Self.clockMargin
         } else if end <= now {
-            (due, wake, date) = (time.running, time.running, nil)
+            (uptimeDeadline, nextCheck, wallDeadline) = (time.totalUptime, time.totalUptime, nil)
         }
     }
 
     /// How long the timer has been due; nil before that.
     package func overdue(at time: ExpiryTime) -> Duration? {
-        due <= time.running ? .milliseconds(time.running - due) : nil
+        uptimeDeadline <= time.totalUptime ? .milliseconds(time.totalUptime - uptimeDeadline) : nil
     }
 
     /// Schedules the next check of an overdue key, with exponential back-off. The centre cannot
     /// expire the keys of an offline site, and would otherwise check them constantly.
     package mutating func postpone(at time: ExpiryTime) {
-        let delay: UInt64 = (time.running - min(due, time.running)) / 2
-        wake =
-            time.running + min(max(delay, Self.retryDelays.lowerBound), Self.retryDelays.upperBound)
+        let delay: UInt64 = (time.totalUptime - min(uptimeDeadline, time.totalUptime)) / 2
+        nextCheck =
+            time.totalUptime
+            + min(max(delay, Self.retryDelays.lowerBound), Self.retryDelays.upperBound)
     }
 
     package var encoded: [UInt8] {
@@ -70,10 +73,10 @@ package struct ExpiryTimer: Equatable, Sendable {
         writer.scope(scope)
         writer.author(dot.author)
         writer.u64(dot.sequence)
-        writer.short(lifetime)
-        writer.varint(due)
-        writer.varint(wake)
-        if let date { writer.varint(date) }
+        writer.short(lifetimeID)
+        writer.varint(uptimeDeadline)
+        writer.varint(nextCheck)
+        if let wallDeadline { writer.varint(wallDeadline) }
         return writer.bytes
     }
 
@@ -81,10 +84,10 @@ package struct ExpiryTimer: Equatable, Sendable {
         var reader = WireReader(bytes)
         scope = try reader.scope()
         dot = Dot(author: try reader.author(), sequence: try reader.sequence())
-        lifetime = try reader.short()
-        due = try reader.varint()
-        wake = try reader.varint()
-        date = reader.left > 0 ? try reader.varint() : nil
+        lifetimeID = try reader.short()
+        uptimeDeadline = try reader.varint()
+        nextCheck = try reader.varint()
+        wallDeadline = reader.left > 0 ? try reader.varint() : nil
         try reader.finish()
     }
 }

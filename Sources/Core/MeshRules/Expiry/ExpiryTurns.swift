@@ -6,7 +6,7 @@ package import MeshCore
 ///
 /// Servers take turns so that usually only one writes a tombstone. The key's writer goes first,
 /// then the other servers of its home site in order of node ID, and finally the centre.
-package struct ExpiryDuty: Sendable {
+package struct ExpiryTurns: Sendable {
     /// Another current member of the mesh.
     package struct Peer: Sendable {
         let node: NodeID
@@ -19,7 +19,7 @@ package struct ExpiryDuty: Sendable {
         }
     }
 
-    private static let turn: Duration = .seconds(5)
+    private static let turnLength: Duration = .seconds(5)
     private static let centralDelay: Duration = .seconds(60)
 
     private let node: NodeID
@@ -33,19 +33,21 @@ package struct ExpiryDuty: Sendable {
     }
 
     /// - Parameter homeSite: The site of the key's scope, or in a shared scope that of its writer.
-    package func mayExpire(writtenBy writer: NodeID, home: String, overdue: Duration) -> Bool {
-        var left: Duration = overdue
-        if home != site, let servers = peers[home] {
+    package func mayExpire(writtenBy writer: NodeID, homeSite: String, overdue: Duration) -> Bool {
+        var remaining: Duration = overdue
+        if homeSite != site, let servers = peers[homeSite] {
             // A site that has not synchronised since the deadline may have renewed the key.
             guard servers.contains(where: { ($0.syncAge ?? overdue) < overdue }) else {
                 return false
             }
-            left -= Self.centralDelay
+            remaining -= Self.centralDelay
         }
         let neighbours: [Peer] = peers[site] ?? []
         // After a start, the neighbours get a moment to send the renewals that this server missed.
-        if !neighbours.isEmpty, uptime < Self.turn { return false }
-        let ahead: Int = neighbours.count { $0.isAlive && ($0.node == writer || $0.node < node) }
-        return left >= Self.turn * (writer == node ? 0 : ahead)
+        if !neighbours.isEmpty, uptime < Self.turnLength { return false }
+        let serversAhead: Int = neighbours.count {
+            $0.isAlive && ($0.node == writer || $0.node < node)
+        }
+        return remaining >= Self.turnLength * (writer == node ? 0 : serversAhead)
     }
 }

@@ -9,7 +9,7 @@ package import MeshReplication
 /// A key has several live values after concurrent writes, or if it is a JSON object with one record
 /// per field. `record.part` is then the field's name, and is empty in a record for the whole key.
 package struct KeyLifetime: Sendable {
-    private let all: Set<Lifetime>
+    private let lifetimes: Set<Lifetime>
     /// The lifetime that ends last on its writer's clock.
     package let last: Lifetime
     /// A record with that lifetime. Its author writes the tombstone, and others only step in later.
@@ -20,7 +20,7 @@ package struct KeyLifetime: Sendable {
         guard versions.contains(where: { $0.record.lifetime != nil }) else { return nil }
         let puts: [StoredVersion] = versions.filter { $0.record.kind == .put }
         let hasFields: Bool = puts.contains { !$0.record.part.isEmpty }
-        var found: [(Lifetime, Dot)] = []
+        var candidates: [(Lifetime, Dot)] = []
         for version in puts {
             // Renewing an object rewrites only its fields. The record that created the object keeps
             // an outdated lifetime, so ignore it.
@@ -28,20 +28,20 @@ package struct KeyLifetime: Sendable {
             guard version.merge.supportsExpiry, let lifetime = version.record.lifetime else {
                 return nil
             }
-            found.append((lifetime, version.dot))
+            candidates.append((lifetime, version.dot))
         }
-        guard let latest = found.max(by: { $0 < $1 }) else { return nil }
-        all = Set(found.map { $0.0 })
+        guard let latest = candidates.max(by: { $0 < $1 }) else { return nil }
+        lifetimes = Set(candidates.map { $0.0 })
         (last, dot) = latest
     }
 
     /// The longest time to live.
-    var milliseconds: UInt64 { UInt64(all.map(\.seconds).max() ?? last.seconds) * 1000 }
+    var milliseconds: UInt64 { UInt64(lifetimes.map(\.seconds).max() ?? last.seconds) * 1000 }
 
     /// A hash of the encoded lifetimes. A renewal changes it, and so restarts the key's timer. A
     /// record that is written again with its old lifetime does not.
     var id: [UInt8] {
-        let bytes: [UInt8] = all.sorted().flatMap { $0.field.bytes }
+        let bytes: [UInt8] = lifetimes.sorted().flatMap { $0.field.bytes }
         return Array(Blake2b.hash(bytes).array.prefix(8))
     }
 }

@@ -28,11 +28,11 @@ package struct ErasureProgress: Hashable, Sendable {
     ///
     /// - Returns: the erasures to send, the oldest first.
     @discardableResult
-    package mutating func compare(with applied: ErasureSet?) -> [Erasure] {
+    package mutating func reconcile(with applied: ErasureSet?) -> [Erasure] {
         // `ErasureSet` is ordered newest first, so its suffix has the oldest erasures.
-        var same = ErasureProgress()
-        for id in applied?.ids.suffix(Int(clamping: count)) ?? [] { same.add(id) }
-        if same != self { self = ErasureProgress() }
+        var expected = ErasureProgress()
+        for id in applied?.ids.suffix(Int(clamping: count)) ?? [] { expected.add(id) }
+        if expected != self { self = ErasureProgress() }
         return Array((applied?.all ?? []).dropLast(Int(count)).reversed())
     }
 

@@ -32,12 +32,12 @@ package enum EventID {
     /// - Parameter salt: Changes whenever a key may revert to an earlier state, as after a
     ///   revocation. The event would otherwise repeat an old id, and be dropped as a duplicate.
     package static func state(
-        of key: RecordKey, in scope: Scope, etag: String, generation: UInt64 = 0
+        of key: RecordKey, in scope: Scope, etag: String, salt: UInt64 = 0
     ) -> String {
         hash(.state, scope) {
             $0.medium(key.utf8)
             $0.short(etag.utf8)
-            $0.u64(generation)
+            $0.u64(salt)
         }
     }
 
@@ -58,8 +58,8 @@ package enum EventID {
     }
 
     /// The id of the beginning or the end of a reset.
-    package static func reset(of scope: Scope, generation: UInt64, isComplete: Bool) -> String {
-        hash(isComplete ? .complete : .reset, scope) { $0.u64(generation) }
+    package static func reset(of scope: Scope, salt: UInt64, isComplete: Bool) -> String {
+        hash(isComplete ? .complete : .reset, scope) { $0.u64(salt) }
     }
 
     private static func hash(

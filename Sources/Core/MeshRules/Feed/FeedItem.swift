@@ -35,9 +35,9 @@ package struct FeedItem: Sendable {
     }
 
     /// The state of a key, merged from its live versions. A new `salt` gives it a new event ID.
-    package init(stateOf key: KeyName, _ versions: [StoredVersion], generation: UInt64) {
+    package init(stateOf key: KeyName, _ versions: [StoredVersion], salt: UInt64) {
         let state = KeyState(key.key, versions)
-        id = EventID.state(of: key.key, in: key.scope, etag: state.etag, generation: generation)
+        id = EventID.state(of: key.key, in: key.scope, etag: state.etag, salt: salt)
         scope = key.scope
         kind = .change(key.key, version: state.versions.first, state: state, origin: state.origin)
     }
@@ -58,8 +58,8 @@ package struct FeedItem: Sendable {
     }
 
     /// The beginning or the end of a reset.
-    package init(resetOf scope: Scope, generation: UInt64, isComplete: Bool) {
-        id = EventID.reset(of: scope, generation: generation, isComplete: isComplete)
+    package init(resetOf scope: Scope, salt: UInt64, isComplete: Bool) {
+        id = EventID.reset(of: scope, salt: salt, isComplete: isComplete)
         (self.scope, kind) = (scope, isComplete ? .complete : .reset)
     }
 

@@ -41,9 +41,9 @@ package struct LogTag: Hashable, Sendable {
 /// How far a consumer has read one log.
 struct LogProgress: Hashable, Sendable {
     /// Every live record up to this sequence number was delivered.
-    var through: UInt64 = 0
+    var frontier: UInt64 = 0
     /// The abbreviated hash of the commit that contains `frontier`; 0 if it is unknown.
-    var commit: UInt64 = 0
+    var commitHash: UInt64 = 0
     /// The highest sequence number that was delivered. It exceeds `frontier` after a gap.
     var highest: UInt64 = 0
 
@@ -53,15 +53,15 @@ struct LogProgress: Hashable, Sendable {
         guard let numbers = ProgressText.decode(text, count: 3),
             max(numbers[0], numbers[2]) <= Dot.sequenceMax
         else { return nil }
-        (through, commit, highest) = (numbers[0], numbers[1], numbers[0] + numbers[2])
+        (frontier, commitHash, highest) = (numbers[0], numbers[1], numbers[0] + numbers[2])
     }
 
     // Bounded: `highest` is never less than `frontier`.
-    var text: String { ProgressText.encode(through, commit, highest - through) }
+    var text: String { ProgressText.encode(frontier, commitHash, highest - frontier) }
 }
 
 /// The part of a consumer's progress that concerns a scope as a whole.
-struct ScopeMarker: Hashable, Sendable {
+struct ScopeStatus: Hashable, Sendable {
     /// The name under which the consumer stores this value.
     static let name = "scope"
 
@@ -70,27 +70,27 @@ struct ScopeMarker: Hashable, Sendable {
         /// The consumer has received states (the merged values of keys), and not only log entries.
         static let hasStates = Flags(rawValue: 1)
         /// The consumer has everything up to its cursor, which is a position in one server's feed.
-        static let isAttached = Flags(rawValue: 2)
+        static let isCurrentAtCursor = Flags(rawValue: 2)
         /// The consumer is midway through a backlog of states. A state is a key's current value, so
         /// it may include records that `LogProgress` does not count yet.
-        static let isInexact = Flags(rawValue: 4)
+        static let statesMayBeAhead = Flags(rawValue: 4)
         /// The consumer needs the whole scope again (a reset), or is still receiving it.
         static let isResetting = Flags(rawValue: 8)
     }
 
     /// Identifies the keys that the consumer receives; the progress says nothing about others.
-    var filter: UInt64
+    var filterHash: UInt64
     /// Hashed into the event IDs of states. It grows at a reset and whenever a key may revert to an
     /// earlier state, which the consumer would otherwise drop as a duplicate.
-    var generation: UInt64 = 0
+    var eventIDSalt: UInt64 = 0
     var flags: Flags = []
 
-    init(filter: UInt64) { self.filter = filter }
+    init(filterHash: UInt64) { self.filterHash = filterHash }
 
     init?(_ text: String) {
         guard let numbers = ProgressText.decode(text, count: 3) else { return nil }
-        (filter, generation, flags) = (numbers[0], numbers[1], Flags(rawValue: numbers[2]))
+        (filterHash, eventIDSalt, flags) = (numbers[0], numbers[1], Flags(rawValue: numbers[2]))
     }
 
-    var text: String { ProgressText.encode(filter, generation, flags.rawValue) }
+    var text: String { ProgressText.encode(filterHash, eventIDSalt, flags.rawValue) }
 }

@@ -8,17 +8,18 @@ package import MeshTrust
 package struct ScopeSnapshot {
     let heads: [(log: LogName, head: LogHead)]
     /// The last sequence numbers that authors have declared for their finished logs.
-    let summarised: [Author: UInt64]
+    let declaredEnds: [Author: UInt64]
     let revoked: RevokedLogs
     let isRepairing: Bool
-    let writer: Author
+    let localAuthor: Author
 
     /// - Parameter heads: In the order in which the logs are to be scanned.
     package init(
-        heads: [(log: LogName, head: LogHead)], summarised: [Author: UInt64], revoked: RevokedLogs,
-        isRepairing: Bool, writer: Author
+        heads: [(log: LogName, head: LogHead)], declaredEnds: [Author: UInt64],
+        revoked: RevokedLogs,
+        isRepairing: Bool, localAuthor: Author
     ) {
-        (self.heads, self.summarised, self.writer) = (heads, summarised, writer)
+        (self.heads, self.declaredEnds, self.localAuthor) = (heads, declaredEnds, localAuthor)
         (self.revoked, self.isRepairing) = (revoked, isRepairing)
     }
 }
@@ -52,12 +53,12 @@ package struct ScopeFollower: Sendable {
     package var progress: ScopeProgress
     private var phase = Phase.new
     /// The logs to scan, the current one last.
-    private var unscanned: [Author] = []
-    private var scanned: UInt64?
+    private var logsToScan: [Author] = []
+    private var lastScanned: UInt64?
     /// The current log's first record that will be streamed instead of scanned; `.max` for none.
-    private var deferred = UInt64.max
+    private var firstAfterCursor = UInt64.max
     /// The logs in which the consumer may be behind this server, until `finishCatchUp` runs.
-    private var unsettled: Set<Author> = []
+    private var logsToAdvance: Set<Author> = []
 
     /// Starts from a consumer's progress. Call `plan` next.
     package init(_ scope: Scope, _ progress: ScopeProgress) {
@@ -65,9 +66,9 @@ package struct ScopeFollower: Sendable {
     }
 
     /// Follows a scope whose records all come after the cursor.
-    package init(newScope scope: Scope, filter: UInt64) {
-        self.init(scope, ScopeProgress(filter: filter))
-        progress.expectsAll = true
+    package init(newScope scope: Scope, filterHash: UInt64) {
+        self.init(scope, ScopeProgress(filterHash: filterHash))
+        progress.isPastInitialLoad = true
         phase = .streaming
     }
 
@@ -80,14 +81,14 @@ package struct ScopeFollower: Sendable {
     ///
     /// - Parameter dot: Nil for the notice that records of a key were removed.
     package func needsPlan(before dot: Dot?) -> Bool {
-        deadline != nil || dot.map { progress.isAhead(in: $0.author) } ?? true
+        deadline != nil || dot.map { progress.isAheadOfServer(in: $0.author) } ?? true
     }
 
-    package mutating func skip(_ snapshot: ScopeSnapshot) {
+    package mutating func skipExisting(_ snapshot: ScopeSnapshot) {
         for (log, head) in snapshot.heads {
-            progress.advance(log.author, to: head.delivered?.through ?? 0)
-            progress.pass(log.author, upTo: head.frontier)
-            unsettled.insert(log.author)
+            progress.advanceFrontier(log.author, to: head.delivered?.through ?? 0)
+            progress.markUnwanted(log.author, upTo: head.frontier)
+            logsToAdvance.insert(log.author)
         }
         phase = .streaming
     }
@@ -97,13 +98,13 @@ package struct ScopeFollower: Sendable {
     /// This can happen when a server resumes from a VM snapshot, and so reuses feed positions.
     ///
     /// - Parameter position: finds the first live record of a log after a sequence number.
-    package mutating func verify(
+    package mutating func checkCursor(
         _ cursor: FeedPosition, against snapshot: ScopeSnapshot,
         position: (LogName, UInt64) throws -> FeedPosition?
     ) rethrows {
-        guard phase == .new, progress.isAttached else { return }
+        guard phase == .new, progress.isCurrentAtCursor else { return }
         for (log, head) in snapshot.heads {
-            let received: UInt64 = progress.highest(of: log.author)
+            let received: UInt64 = progress.highestDelivered(of: log.author)
             if head.frontier > received, let next = try position(log, received), next <= cursor {
                 return progress.discardCursor()
             }
@@ -112,50 +113,53 @@ package struct ScopeFollower: Sendable {
 
     /// Chooses between waiting, scanning, streaming and a reset.
     package mutating func plan(
-        _ snapshot: ScopeSnapshot, at now: Duration, commit: (LogName, UInt64) throws -> Digest?
+        _ snapshot: ScopeSnapshot, at now: Duration, commitHash: (LogName, UInt64) throws -> Digest?
     ) rethrows -> [FeedItem] {
-        let cutoffs = progress.retract(in: scope, by: snapshot.revoked)
+        let cutoffs = progress.forgetRevokedLogs(in: scope, by: snapshot.revoked)
         // If the consumer has more of this server's own log, this server was rolled back.
-        let written = snapshot.heads.first { $0.log.author == snapshot.writer }?.head.frontier ?? 0
-        let isSame =
+        let ownLogEnd =
+            snapshot.heads.first { $0.log.author == snapshot.localAuthor }?.head.frontier ?? 0
+        let isSameHistory =
             try progress.compare(
-                with: snapshot.heads, summarised: snapshot.summarised, commit: commit)
-            && progress.highest(of: snapshot.writer) <= written
+                with: snapshot.heads, declaredEnds: snapshot.declaredEnds, commitHash: commitHash)
+            && progress.highestDelivered(of: snapshot.localAuthor) <= ownLogEnd
         var items = cutoffs.map { FeedItem(retractionAfter: $0, in: scope) }
         // A reset that this connection began continues, unless there is a new cause.
         let needsReset =
-            !cutoffs.isEmpty || !isSame || progress.wouldRegress
+            !cutoffs.isEmpty || !isSameHistory || progress.wouldRegress
             || (progress.isResetting && phase != .streaming)
-        if !cutoffs.isEmpty || !isSame { progress.requireReset() }
+        if !cutoffs.isEmpty || !isSameHistory { progress.requireReset() }
         let timeout = snapshot.heads.isEmpty ? Self.timeoutWhenEmpty : Self.timeout
         let until = deadline ?? now + timeout
         // Wait for missing records until the deadline, but for a repair as long as it takes.
         if (progress.wouldRegress && now < until) || (needsReset && snapshot.isRepairing) {
-            progress.detach()
+            progress.markBehindCursor()
             phase = .waiting(until: now < until ? until : now + timeout)
             return items
         }
         if needsReset {
             progress.beginReset()
             items.append(
-                FeedItem(resetOf: scope, generation: progress.generation, isComplete: false))
+                FeedItem(resetOf: scope, salt: progress.eventIDSalt, isComplete: false))
         }
         // The feed supplies only what follows the cursor, so earlier unread records need a scan.
-        let unread = snapshot.heads.filter {
+        let unreadLogs = snapshot.heads.filter {
             $0.head.frontier > progress.frontier(of: $0.log.author)
         }
-        unsettled.formUnion(unread.map(\.log.author))
-        if needsReset || (phase != .streaming && !progress.isAttached) {
-            (unscanned, scanned, deferred) = (unread.reversed().map(\.log.author), nil, .max)
+        logsToAdvance.formUnion(unreadLogs.map(\.log.author))
+        if needsReset || (phase != .streaming && !progress.isCurrentAtCursor) {
+            (logsToScan, lastScanned, firstAfterCursor) = (
+                unreadLogs.reversed().map(\.log.author), nil, .max
+            )
             // A forked log has two histories, so frontiers do not show which server lags. The
             // consumer may get an older state now and the newer one again later. New event IDs keep
             // it from discarding the newer state as a duplicate.
-            let isBeyondFork: Bool = unread.contains {
-                $0.head.forksAt ?? .max <= progress.highest(of: $0.log.author)
+            let isBeyondFork: Bool = unreadLogs.contains {
+                $0.head.forkStart ?? .max <= progress.highestDelivered(of: $0.log.author)
             }
-            if isBeyondFork { progress.renewStateIDs() }
+            if isBeyondFork { progress.renewEventIDs() }
         }
-        phase = unscanned.isEmpty ? .streaming : .scanning
+        phase = logsToScan.isEmpty ? .streaming : .scanning
         return items
     }
 
@@ -163,7 +167,7 @@ package struct ScopeFollower: Sendable {
 
     /// The record after which the scan continues; nil if there is nothing to scan.
     package var scanPosition: Dot? {
-        unscanned.last.map { Dot(author: $0, sequence: scanned ?? progress.frontier(of: $0)) }
+        logsToScan.last.map { Dot(author: $0, sequence: lastScanned ?? progress.frontier(of: $0)) }
     }
 
     /// Returns the event, if any, for the next live record of the log that is being scanned.
@@ -173,20 +177,20 @@ package struct ScopeFollower: Sendable {
         _ version: StoredVersion, of versions: [StoredVersion]?, head: LogHead, cursor: FeedPosition
     ) -> FeedItem? {
         let dot = version.dot
-        scanned = dot.sequence
+        lastScanned = dot.sequence
         guard version.position <= cursor else {
-            deferred = min(deferred, dot.sequence)
+            firstAfterCursor = min(firstAfterCursor, dot.sequence)
             return nil
         }
         let item = versions.flatMap { versions in
-            self.item(version, of: versions, wasPassed: { _ in false }) { other in
+            self.eventIfNeeded(version, of: versions, wasStreamed: { _ in false }) { other in
                 // Whether the stream, this log or a later log will still supply `other`.
                 if other.position > cursor { return !progress.covers(other.dot) }
                 if other.dot.author == dot.author { return other.dot.sequence > dot.sequence }
-                return !progress.covers(other.dot) && unscanned.contains(other.dot.author)
+                return !progress.covers(other.dot) && logsToScan.contains(other.dot.author)
             }
         }
-        progress.note(dot, isState: version.merge != .log)
+        progress.markDelivered(dot, isState: version.merge != .log)
         advanceScan(to: dot.sequence, head: head)
         return item
     }
@@ -194,14 +198,15 @@ package struct ScopeFollower: Sendable {
     /// Call this when the current log has no further live record.
     package mutating func finishLog(head: LogHead) {
         advanceScan(to: head.frontier, head: head)
-        _ = unscanned.popLast()
-        (scanned, deferred) = (nil, .max)
-        if unscanned.isEmpty { phase = .streaming }
+        _ = logsToScan.popLast()
+        (lastScanned, firstAfterCursor) = (nil, .max)
+        if logsToScan.isEmpty { phase = .streaming }
     }
 
     private mutating func advanceScan(to sequence: UInt64, head: LogHead) {
-        guard let author = unscanned.last else { return }
-        progress.advance(author, to: min(sequence, deferred - 1, head.delivered?.through ?? 0))
+        guard let author = logsToScan.last else { return }
+        progress.advanceFrontier(
+            author, to: min(sequence, firstAfterCursor - 1, head.delivered?.through ?? 0))
     }
 
     // MARK: Streaming
@@ -209,34 +214,36 @@ package struct ScopeFollower: Sendable {
     /// Returns the event, if any, for the next record of the feed.
     ///
     /// - Parameter versions: The live versions of its key; nil if the consumer filters it out.
-    package mutating func take(
+    package mutating func stream(
         _ version: StoredVersion, of versions: [StoredVersion]?, at now: Duration
     ) -> FeedItem? {
         let (dot, isState) = (version.dot, version.merge != .log)
         if let deadline {
             // The records that this server lacked are arriving, so extend the wait.
-            if progress.isAhead(in: dot.author) {
+            if progress.isAheadOfServer(in: dot.author) {
                 phase = .waiting(until: max(deadline, now + Self.timeout))
             }
             return nil
         }
         if isDelivered(version) { return nil }
         // The consumer is already past this record, so a repair has restored it. Use new event IDs.
-        if isState, progress.covers(dot) { progress.renewStateIDs() }
+        if isState, progress.covers(dot) { progress.renewEventIDs() }
         let item = versions.flatMap { versions in
-            self.item(version, of: versions, wasPassed: { $0.position < version.position }) {
+            self.eventIfNeeded(
+                version, of: versions, wasStreamed: { $0.position < version.position }
+            ) {
                 $0.position > version.position && !isDelivered($0)
             }
         }
-        progress.note(dot, isState: isState)
-        unsettled.insert(dot.author)
+        progress.markDelivered(dot, isState: isState)
+        logsToAdvance.insert(dot.author)
         return item
     }
 
     /// Returns a key's new state after some of its records were removed without a successor.
     ///
     /// - Parameter versions: The live versions of the key; nil if the consumer filters it out.
-    package mutating func takeRemoval(
+    package mutating func streamRemoval(
         of key: RecordKey, leaving versions: [StoredVersion]?
     ) -> FeedItem? {
         // Removed log entries need no event. If their author was revoked, `plan` sends a
@@ -247,27 +254,27 @@ package struct ScopeFollower: Sendable {
             progress.requireReset()
             return nil
         }
-        progress.renewStateIDs()
+        progress.renewEventIDs()
         return FeedItem(
-            stateOf: KeyName(scope: scope, key: key), versions, generation: progress.generation)
+            stateOf: KeyName(scope: scope, key: key), versions, salt: progress.eventIDSalt)
     }
 
     /// Whether the consumer received a record from another server before it arrived here.
     private func isDelivered(_ version: StoredVersion) -> Bool {
-        !progress.isAttached && progress.covers(version.dot)
+        !progress.isCurrentAtCursor && progress.covers(version.dot)
     }
 
-    private func item(
+    private func eventIfNeeded(
         _ version: StoredVersion, of versions: [StoredVersion],
-        wasPassed: (StoredVersion) -> Bool, willFollow: (StoredVersion) -> Bool
+        wasStreamed: (StoredVersion) -> Bool, comesLater: (StoredVersion) -> Bool
     ) -> FeedItem? {
         let isDue: Bool = Self.needsEvent(
-            version, among: versions, wasSent: { progress.covers($0.dot) || wasPassed($0) },
-            willFollow: willFollow)
+            version, among: versions, wasSent: { progress.covers($0.dot) || wasStreamed($0) },
+            comesLater: comesLater)
         guard isDue else { return nil }
         if version.merge == .log { return FeedItem(entry: version, among: versions, in: scope) }
         let key = KeyName(scope: scope, key: version.record.key)
-        return FeedItem(stateOf: key, versions, generation: progress.generation)
+        return FeedItem(stateOf: key, versions, salt: progress.eventIDSalt)
     }
 
     /// Avoids redundant events for a key with several live versions. If two servers stored the same
@@ -275,11 +282,11 @@ package struct ScopeFollower: Sendable {
     /// when the last of them is reached.
     package static func needsEvent(
         _ version: StoredVersion, among versions: [StoredVersion],
-        wasSent: (StoredVersion) -> Bool, willFollow: (StoredVersion) -> Bool
+        wasSent: (StoredVersion) -> Bool, comesLater: (StoredVersion) -> Bool
     ) -> Bool {
         !versions.contains { other in
             guard other.dot != version.dot else { return false }
-            guard version.merge == .log else { return other.merge != .log && willFollow(other) }
+            guard version.merge == .log else { return other.merge != .log && comesLater(other) }
             guard let write = IdempotentWrite(other.record, other.merge) else { return false }
             return write == IdempotentWrite(version.record, .log) && wasSent(other)
         }
@@ -289,19 +296,19 @@ package struct ScopeFollower: Sendable {
 
     /// Advances the progress to the ends of the logs, once the feed has no further entry. Returns
     /// the event `complete` if this finishes a reset.
-    package mutating func settle(
-        head: (LogName) throws -> LogHead, commit: (LogName, UInt64) throws -> Digest?
+    package mutating func finishCatchUp(
+        head: (LogName) throws -> LogHead, commitHash: (LogName, UInt64) throws -> Digest?
     ) rethrows -> FeedItem? {
         guard phase == .streaming else { return nil }
-        for author in unsettled {
+        for author in logsToAdvance {
             let log = LogName(scope: scope, author: author)
             let head = try head(log)
-            progress.advance(author, to: head.delivered?.through ?? 0)
-            try progress.anchor(log, at: head, commit: commit)
+            progress.advanceFrontier(author, to: head.delivered?.through ?? 0)
+            try progress.saveCommitHash(log, at: head, commitHash: commitHash)
         }
-        unsettled = []
-        defer { progress.settle() }
+        logsToAdvance = []
+        defer { progress.markCaughtUp() }
         guard progress.isResetting else { return nil }
-        return FeedItem(resetOf: scope, generation: progress.generation, isComplete: true)
+        return FeedItem(resetOf: scope, salt: progress.eventIDSalt, isComplete: true)
     }
 }

@@ -12,50 +12,50 @@ package import MeshTrust
 /// progress as name/value pairs: one per log, one for erasures, and one for the flags of the scope
 /// (`ScopeStatus`). The article `FeedProgress` explains the rules.
 package struct ScopeProgress: Sendable {
-    package enum Cursor: Sendable {
+    package enum CursorValidity: Sendable {
         /// The feed continues from it.
         case valid
         /// The cursor is from this server, but the row that it points to is gone. Only the logs
         /// show whether the row was purged or lost in a rollback.
-        case unverified
+        case rowMissing
         /// It is missing or from another server.
-        case unusable
+        case foreign
         /// The cursor is from this server, but a repair has since restarted the feed, or the feed
         /// has forgotten deletions that came after the cursor.
         case invalidated
     }
 
     private var logs: [LogTag: LogProgress] = [:]
-    private var marker: ScopeMarker
-    private var storedMarker: ScopeMarker?
+    private var status: ScopeStatus
+    private var storedStatus: ScopeStatus?
     package var erasures = ErasureProgress()
     private var storedErasures = ErasureProgress()
     private var changedLogs: Set<LogTag> = []
-    private var lagging: Set<LogTag> = []
+    private var logsAheadOfServer: Set<LogTag> = []
     /// Whether the consumer has caught up once, and so expects every further log entry.
-    package var expectsAll: Bool = false
-    private var skipped: [Author: [ClosedRange<UInt64>]] = [:]
+    package var isPastInitialLoad: Bool = false
+    private var gaps: [Author: [ClosedRange<UInt64>]] = [:]
 
     /// The progress of a consumer that has received nothing.
-    package init(filter: UInt64) { marker = ScopeMarker(filter: filter) }
+    package init(filterHash: UInt64) { status = ScopeStatus(filterHash: filterHash) }
 
     /// Reads a checkpoint's progress. Returns nil if it names a log that is not in `storedLogs`.
-    package init?(_ checkpoint: Checkpoint, in scope: Scope, held: [LogName]) {
-        self.init(filter: 0)
-        for log in held {
+    package init?(_ checkpoint: Checkpoint, in scope: Scope, storedLogs: [LogName]) {
+        self.init(filterHash: 0)
+        for log in storedLogs {
             guard let delivered = checkpoint.progress(of: log) else { continue }
-            advance(log.author, to: delivered.through)
-            logs[LogTag(log.author)]?.commit = delivered.commit
+            advanceFrontier(log.author, to: delivered.through)
+            logs[LogTag(log.author)]?.commitHash = delivered.commit
         }
         guard logs.count == checkpoint.counts[scope] ?? 0 else { return nil }
     }
 
     /// Adds a name/value pair that the consumer has stored. Returns false if it is malformed.
     package mutating func restore(_ name: String, _ value: String) -> Bool {
-        if name == ScopeMarker.name {
-            storedMarker = ScopeMarker(value)
-            marker = storedMarker ?? marker
-            return storedMarker != nil
+        if name == ScopeStatus.name {
+            storedStatus = ScopeStatus(value)
+            status = storedStatus ?? status
+            return storedStatus != nil
         }
         if name == ErasureProgress.name, let stored = ErasureProgress(value) {
             (erasures, storedErasures) = (stored, stored)
@@ -70,79 +70,83 @@ package struct ScopeProgress: Sendable {
     package mutating func takeChanges() -> [String: String?] {
         var changes: [String: String?] = [:]
         for tag in changedLogs { changes[tag.text] = .some(logs[tag]?.text) }
-        if marker != storedMarker { changes[ScopeMarker.name] = marker.text }
+        if status != storedStatus { changes[ScopeStatus.name] = status.text }
         if erasures != storedErasures { changes[ErasureProgress.name] = .some(erasures.text) }
-        (changedLogs, storedMarker, storedErasures) = ([], marker, erasures)
+        (changedLogs, storedStatus, storedErasures) = ([], status, erasures)
         return changes
     }
 
     /// Returns the sequence numbers that delivery has jumped over since the last call, such as 4
     /// and 5 if entry 6 followed entry 3. The caller reports those that have expired.
-    package mutating func takeSkipped() -> [Author: [ClosedRange<UInt64>]] {
-        exchange(&skipped, with: [:])
+    package mutating func takeGaps() -> [Author: [ClosedRange<UInt64>]] {
+        exchange(&gaps, with: [:])
     }
 
-    package var isAhead: Bool { !lagging.isEmpty }
+    package var isAheadOfServer: Bool { !logsAheadOfServer.isEmpty }
     /// Hashed into the event IDs of states. See `renewEventIDs`.
-    package var generation: UInt64 { marker.generation }
+    package var eventIDSalt: UInt64 { status.eventIDSalt }
     /// Whether the consumer has received everything up to the cursor.
-    package var isAttached: Bool { marker.flags.contains(.isAttached) }
+    package var isCurrentAtCursor: Bool { status.flags.contains(.isCurrentAtCursor) }
     /// Whether a reset is due or incomplete.
-    package var isResetting: Bool { marker.flags.contains(.isResetting) }
+    package var isResetting: Bool { status.flags.contains(.isResetting) }
     /// Whether the consumer has received states of keys, and not only log entries.
-    package var hasStates: Bool { marker.flags.contains(.hasStates) }
+    package var hasStates: Bool { status.flags.contains(.hasStates) }
     /// Whether this server would replace a state that the consumer has with an older one.
-    package var wouldRegress: Bool { hasStates && !lagging.isEmpty }
+    package var wouldRegress: Bool { hasStates && !logsAheadOfServer.isEmpty }
 
     /// The sequence number up to which a log was delivered without a gap.
-    package func frontier(of author: Author) -> UInt64 { logs[LogTag(author)]?.through ?? 0 }
-    package func highest(of author: Author) -> UInt64 { logs[LogTag(author)]?.highest ?? 0 }
+    package func frontier(of author: Author) -> UInt64 { logs[LogTag(author)]?.frontier ?? 0 }
+    package func highestDelivered(of author: Author) -> UInt64 {
+        logs[LogTag(author)]?.highest ?? 0
+    }
     /// Whether a record lies within the frontier of its log.
     package func covers(_ dot: Dot) -> Bool { dot.sequence <= frontier(of: dot.author) }
     /// Whether the consumer has received more of a log than this server stores.
-    package func isAhead(in author: Author) -> Bool { lagging.contains(LogTag(author)) }
+    package func isAheadOfServer(in author: Author) -> Bool {
+        logsAheadOfServer.contains(LogTag(author))
+    }
 
     // MARK: Resuming
 
     /// Decides which parts of the stored progress remain valid for a new connection.
     ///
     /// - Parameter filterHash: Identifies the selected keys; nil if the scope is not selected.
-    package mutating func resume(with cursor: Cursor, filter: UInt64?) {
-        if isAttached { expectsAll = true }
-        if cursor != .valid || filter == nil { detach() }
-        let filter = filter ?? marker.filter
+    package mutating func resume(with cursor: CursorValidity, filterHash: UInt64?) {
+        if isCurrentAtCursor { isPastInitialLoad = true }
+        if cursor != .valid || filterHash == nil { markBehindCursor() }
+        let filterHash = filterHash ?? status.filterHash
         // Without a valid cursor, the sequence numbers must show which states the consumer has.
         let areStatesUnknown =
             switch cursor {
             case .valid: false
-            case .unverified, .unusable: marker.flags.contains(.isInexact)
+            case .rowMissing, .foreign: status.flags.contains(.statesMayBeAhead)
             case .invalidated: hasStates
             }
-        if areStatesUnknown || marker.filter != filter { requireReset() }
-        marker.filter = filter
+        if areStatesUnknown || status.filterHash != filterHash { requireReset() }
+        status.filterHash = filterHash
     }
 
     /// Treats a cursor that the server accepted as one from another server.
-    mutating func discardCursor() { resume(with: .unusable, filter: marker.filter) }
+    mutating func discardCursor() { resume(with: .foreign, filterHash: status.filterHash) }
 
     /// All scopes share one cursor. Call this if it may pass undelivered records of this scope.
-    package mutating func detach() { marker.flags.remove(.isAttached) }
+    package mutating func markBehindCursor() { status.flags.remove(.isCurrentAtCursor) }
 
-    package mutating func requireReset() { marker.flags.insert(.isResetting) }
+    package mutating func requireReset() { status.flags.insert(.isResetting) }
 
     /// Forgets what was delivered.
     package mutating func beginReset() {
         changedLogs.formUnion(logs.keys)
-        (logs, lagging) = ([:], [])
-        marker.flags = [.isResetting]
-        renewStateIDs()
+        (logs, logsAheadOfServer) = ([:], [])
+        status.flags = [.isResetting]
+        renewEventIDs()
     }
 
     /// Forgets the logs of which revoked records were delivered.
     ///
     /// - Returns: The last valid record of each. If there is any, the scope needs a reset.
-    package mutating func retract(in scope: Scope, by revoked: RevokedLogs) -> [Dot] {
-        guard !revoked.isEmpty, !DocumentAdmission.appliesTo(scope) else { return [] }
+    package mutating func forgetRevokedLogs(in scope: Scope, by revoked: RevokedLogs) -> [Dot] {
+        guard !revoked.isEmpty, !DocumentAdmission.holdsSignedDocuments(scope) else { return [] }
         var cutoffs: [Dot] = []
         for (tag, progress) in logs {
             for node in revoked.nodes(withPrefix: tag.node) {
@@ -165,36 +169,38 @@ package struct ScopeProgress: Sendable {
     ///   - commitHash: Looks up the commit that contains a record; nil if it is no longer stored.
     /// - Returns: False if the consumer has read another branch of a forked log.
     package mutating func compare(
-        with heads: [(log: LogName, head: LogHead)], summarised: [Author: UInt64],
-        commit: (LogName, UInt64) throws -> Digest?
+        with heads: [(log: LogName, head: LogHead)], declaredEnds: [Author: UInt64],
+        commitHash: (LogName, UInt64) throws -> Digest?
     ) rethrows -> Bool {
-        let held = Dictionary(heads.map { (LogTag($0.log.author), $0) }) { first, _ in first }
-        let summarisedEnds = Dictionary(
-            summarised.map { (LogTag($0.key), $0.value) }, uniquingKeysWith: max)
+        let storedLogs = Dictionary(heads.map { (LogTag($0.log.author), $0) }) { first, _ in first }
+        let declaredEndsByTag = Dictionary(
+            declaredEnds.map { (LogTag($0.key), $0.value) }, uniquingKeysWith: max)
         var isSameHistory = true
-        lagging = []
-        for (author, end) in summarised where held[LogTag(author)] == nil && highest(of: author) > 0
-        {
-            skip(author, through: end)
+        logsAheadOfServer = []
+        for (author, end) in declaredEnds
+        where storedLogs[LogTag(author)] == nil && highestDelivered(of: author) > 0 {
+            recordGap(author, through: end)
         }
         for (tag, progress) in logs {
-            guard let (log, head) = held[tag] else {
+            guard let (log, head) = storedLogs[tag] else {
                 // A finished log was dropped on purpose. Any other absent log has yet to arrive.
-                if summarisedEnds[tag] ?? 0 >= progress.highest {
+                if declaredEndsByTag[tag] ?? 0 >= progress.highest {
                     set(nil, for: tag)
                 } else {
-                    lagging.insert(tag)
+                    logsAheadOfServer.insert(tag)
                 }
                 continue
             }
-            if head.forksAt ?? .max <= progress.through {
+            if head.forkStart ?? .max <= progress.frontier {
                 isSameHistory = false
-            } else if head.frontier < progress.highest || head.firstHole ?? .max <= progress.through
+            } else if head.frontier < progress.highest
+                || head.firstCorrupt ?? .max <= progress.frontier
             {
-                lagging.insert(tag)
-            } else if progress.commit != 0 {
-                let id = try Self.commit(holding: progress.through, of: log, head, commit)
-                if id != 0, id != progress.commit { isSameHistory = false }
+                logsAheadOfServer.insert(tag)
+            } else if progress.commitHash != 0 {
+                let id = try Self.shortCommitHash(
+                    containing: progress.frontier, of: log, head, commitHash)
+                if id != 0, id != progress.commitHash { isSameHistory = false }
             }
         }
         return isSameHistory
@@ -203,64 +209,68 @@ package struct ScopeProgress: Sendable {
     // MARK: Advancing
 
     /// Call this when a record was delivered, or needs no event of its own.
-    package mutating func note(_ dot: Dot, isState: Bool) {
+    package mutating func markDelivered(_ dot: Dot, isState: Bool) {
         // A state is a key's current value, so it may include records that are not counted yet.
-        if isState { marker.flags.formUnion([.hasStates, .isInexact]) }
-        skip(dot.author, through: max(dot.sequence, 1) - 1)
+        if isState { status.flags.formUnion([.hasStates, .statesMayBeAhead]) }
+        recordGap(dot.author, through: max(dot.sequence, 1) - 1)
         let tag = LogTag(dot.author)
         var progress = logs[tag] ?? LogProgress()
         progress.highest = max(progress.highest, dot.sequence)
         set(progress, for: tag)
-        if dot.sequence == progress.through + 1 { advance(dot.author, to: dot.sequence) }
+        if dot.sequence == progress.frontier + 1 { advanceFrontier(dot.author, to: dot.sequence) }
     }
 
     /// Call this when every live record of a log up to `sequence` was delivered.
-    package mutating func advance(_ author: Author, to sequence: UInt64) {
+    package mutating func advanceFrontier(_ author: Author, to sequence: UInt64) {
         let tag = LogTag(author)
         var progress = logs[tag] ?? LogProgress()
         // While this server lags, keep the frontier: `compare` has yet to check it for a fork.
-        guard sequence > progress.through, !lagging.contains(tag) else { return }
-        if hasStates { marker.flags.insert(.isInexact) }
-        skip(author, through: sequence)
-        (progress.through, progress.commit) = (sequence, 0)
+        guard sequence > progress.frontier, !logsAheadOfServer.contains(tag) else { return }
+        if hasStates { status.flags.insert(.statesMayBeAhead) }
+        recordGap(author, through: sequence)
+        (progress.frontier, progress.commitHash) = (sequence, 0)
         progress.highest = max(progress.highest, sequence)
         set(progress, for: tag)
     }
 
     /// Skips a log up to `sequence`, even past a corrupt record or a fork. The frontier stays.
-    mutating func pass(_ author: Author, upTo sequence: UInt64) {
-        guard sequence > highest(of: author) else { return }
+    mutating func markUnwanted(_ author: Author, upTo sequence: UInt64) {
+        guard sequence > highestDelivered(of: author) else { return }
         var progress: LogProgress = logs[LogTag(author)] ?? LogProgress()
         progress.highest = sequence
         set(progress, for: LogTag(author))
     }
 
     /// Stores the hash of the commit at a log's frontier, so that another server can detect a fork.
-    package mutating func anchor(
-        _ log: LogName, at head: LogHead, commit: (LogName, UInt64) throws -> Digest?
+    package mutating func saveCommitHash(
+        _ log: LogName, at head: LogHead, commitHash: (LogName, UInt64) throws -> Digest?
     ) rethrows {
         let tag = LogTag(log.author)
-        guard var progress = logs[tag], progress.commit == 0, !lagging.contains(tag) else { return }
-        if let fork = head.forksAt { progress.through = min(progress.through, max(fork, 1) - 1) }
-        progress.commit = try Self.commit(holding: progress.through, of: log, head, commit)
+        guard var progress = logs[tag], progress.commitHash == 0, !logsAheadOfServer.contains(tag)
+        else { return }
+        if let fork = head.forkStart {
+            progress.frontier = min(progress.frontier, max(fork, 1) - 1)
+        }
+        progress.commitHash = try Self.shortCommitHash(
+            containing: progress.frontier, of: log, head, commitHash)
         set(progress, for: tag)
     }
 
     /// Gives later states new event IDs, so that the consumer does not drop a repeated one.
-    package mutating func renewStateIDs() { marker.generation &+= 1 }
+    package mutating func renewEventIDs() { status.eventIDSalt &+= 1 }
 
     /// Call this when the consumer has exactly what this server stores. It completes a reset.
-    package mutating func settle() {
-        marker.flags.subtract([.isInexact, .isResetting])
-        if lagging.isEmpty { marker.flags.insert(.isAttached) }
-        expectsAll = true
+    package mutating func markCaughtUp() {
+        status.flags.subtract([.statesMayBeAhead, .isResetting])
+        if logsAheadOfServer.isEmpty { status.flags.insert(.isCurrentAtCursor) }
+        isPastInitialLoad = true
     }
 
-    private mutating func skip(_ author: Author, through end: UInt64) {
+    private mutating func recordGap(_ author: Author, through end: UInt64) {
         guard !hasStates, !isResetting else { return }
-        let received: UInt64 = highest(of: author)
-        guard end > received, expectsAll || received > 0 else { return }
-        skipped[author, default: []].append((received + 1)...end)
+        let received: UInt64 = highestDelivered(of: author)
+        guard end > received, isPastInitialLoad || received > 0 else { return }
+        gaps[author, default: []].append((received + 1)...end)
     }
 
     private mutating func set(_ progress: LogProgress?, for tag: LogTag) {
@@ -269,8 +279,8 @@ package struct ScopeProgress: Sendable {
         changedLogs.insert(tag)
     }
 
-    private static func commit(
-        holding sequence: UInt64, of log: LogName, _ head: LogHead,
+    private static func shortCommitHash(
+        containing sequence: UInt64, of log: LogName, _ head: LogHead,
         _ lookUp: (LogName, UInt64) throws -> Digest?
     ) rethrows -> UInt64 {
         guard sequence > 0 else { return 0 }

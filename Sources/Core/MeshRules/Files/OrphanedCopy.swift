@@ -20,10 +20,10 @@ package struct OrphanedCopy: Sendable {
     package static let takeoverFactor: Int = 6
 
     private let writer: Writer
-    private let isClosed: Bool
+    private let isUploadFinished: Bool
 
-    package init(writer: Writer, isClosed: Bool) {
-        (self.writer, self.isClosed) = (writer, isClosed)
+    package init(writer: Writer, isUploadFinished: Bool) {
+        (self.writer, self.isUploadFinished) = (writer, isUploadFinished)
     }
 
     /// - Parameters:
@@ -32,9 +32,9 @@ package struct OrphanedCopy: Sendable {
     package func isDue(age: Duration, grace: Duration, hasSynced: Bool) -> Bool {
         switch writer {
         case .thisGeneration: age >= grace
-        case .earlierGeneration: age >= grace && (isClosed || hasSynced)
-        case .otherServer: age >= grace * Self.takeoverFactor && isClosed
-        case .formerServer: age >= grace * Self.takeoverFactor && (isClosed || hasSynced)
+        case .earlierGeneration: age >= grace && (isUploadFinished || hasSynced)
+        case .otherServer: age >= grace * Self.takeoverFactor && isUploadFinished
+        case .formerServer: age >= grace * Self.takeoverFactor && (isUploadFinished || hasSynced)
         }
     }
 }

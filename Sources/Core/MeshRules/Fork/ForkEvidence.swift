@@ -18,28 +18,30 @@ struct ForkEvidence {
     /// author may not have seen those records, so they are queued to be restored.
     ///
     /// - Parameter rivals: The stored commits that `commit` contradicts.
-    func record(
-        _ commit: Commit, against rivals: [HeldCommit], in work: inout Workspace,
+    func storeIfNew(
+        _ commit: Commit, against rivals: [StoredCommit], in work: inout Workspace,
         followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
         let log: LogName = commit.header.log
         // If the author is revoked, the revocation has an inventory of its valid commits. Any other
         // commit may be signed with a stolen key, and proves no fork.
-        let rivals: [HeldCommit] = rivals.filter { !work.isUnlisted($0.header, in: mesh) }
+        let rivals: [StoredCommit] = rivals.filter {
+            !work.isMissingFromInventory($0.header, in: mesh)
+        }
         guard !rivals.isEmpty,
-            let update = work.recordFork(log, rivals.map(\.header) + [commit.header], in: mesh)
+            let update = work.addForkEvidence(log, rivals.map(\.header) + [commit.header], in: mesh)
         else { return }
         let headers: [SignedHeader] =
             rivals.map { SignedHeader($0.header, $0.signature) }
             + [SignedHeader(commit.header, commit.signature)]
-        work.change(.evidence(log, headers))
+        work.change(.storeEvidence(log, headers))
         work.counts.forks += 1
         outcome.isFork = true
-        outcome.provenTo = work.head(log).provenTo
+        outcome.signedThrough = work.head(log).signedThrough
         // Report the affected range to the operator, up to the highest signed sequence number.
-        if let first = work.head(log).forksAt {
-            let last: UInt64 = max(first, work.head(log).provenTo)
-            work.findings[.fork, of: log.author.node].add(first...last, of: log)
+        if let forkStart = work.head(log).forkStart {
+            let forkEnd: UInt64 = max(forkStart, work.head(log).signedThrough)
+            work.findings[.fork, of: log.author.node].add(forkStart...forkEnd, of: log)
         }
         if case .began(let sequence) = update {
             followUps.restoreRecords(supersededBy: sequence...Dot.sequenceMax, of: log)
@@ -58,7 +60,8 @@ struct ForkEvidence {
         where !other.header.range.overlaps(header.range)
             && other.header.contradicts(header, in: mesh)
         {
-            record(commit, against: [other], in: &work, followUps: &followUps, outcome: &outcome)
+            storeIfNew(
+                commit, against: [other], in: &work, followUps: &followUps, outcome: &outcome)
         }
     }
 }
@@ -67,7 +70,9 @@ extension RecordTransaction {
     /// Selects the headers of a log that a store retains as evidence. The earliest contradictory
     /// pair proves the fork. The header with the highest sequence number proves the log's length,
     /// which matters because other authors' records may refer to any record up to that number.
-    package static func evidence(_ headers: [CommitHeader], in mesh: MeshID) -> [CommitHeader] {
+    package static func evidenceToRetain(_ headers: [CommitHeader], in mesh: MeshID)
+        -> [CommitHeader]
+    {
         let sorted: [CommitHeader] = headers.sorted { header, other in
             (header.first, header.last) == (other.first, other.last)
                 ? header.encoded.lexicographicallyPrecedes(other.encoded)

@@ -9,83 +9,90 @@ internal import MeshReplication
 /// and after a restore from a snapshot. Only one commit survives. The other's records were
 /// acknowledged to clients, so they are queued for `RecordRewriter` to write again.
 enum RecordRescue {
-    private typealias Loser = (id: Digest, sequence: UInt64, record: Record)
+    private typealias LosingRecord = (id: Digest, sequence: UInt64, record: Record)
 
     /// Rescues the records of an arriving commit that loses to a stored one.
     static func rescue(
-        _ admitted: AdmittedCommit, author: inout LocalAuthor, in work: inout Workspace,
+        _ admitted: AdmittedCommit, localAuthor: inout LocalAuthor, in work: inout Workspace,
         followUps: inout FollowUps
     ) {
-        let losers: [Loser] = admitted.commit.sequences.enumerated().map { index, sequence in
-            (admitted.ids[index], sequence, admitted.records[index])
+        let records: [LosingRecord] = admitted.commit.sequences.enumerated().map {
+            index, sequence in
+            (admitted.recordHashes[index], sequence, admitted.records[index])
         }
         queue(
-            losers, of: admitted.commit.header, merge: admitted.merge, author: &author, in: &work,
+            records, of: admitted.commit.header, merge: admitted.merge, localAuthor: &localAuthor,
+            in: &work,
             followUps: &followUps)
     }
 
     /// Rescues the live records of a stored commit that loses to an arriving one.
     static func rescueLiveRecords(
-        of header: CommitHeader, author: inout LocalAuthor, in work: inout Workspace,
+        of header: CommitHeader, localAuthor: inout LocalAuthor, in work: inout Workspace,
         followUps: inout FollowUps
     ) {
-        let live: [HeldVersion] = liveRecords(in: header, work)
+        let live: [RecordVersion] = liveRecords(in: header, work)
         // Even with nothing to rescue, the fork shows that the node has reused sequence numbers. It
         // moves to a new writer generation, which has new logs.
-        guard let merge = live.first?.merge else { return author.leaveInitialGeneration(in: &work) }
+        guard let merge = live.first?.merge else {
+            return localAuthor.ensureNewGeneration(in: &work)
+        }
         queue(
             live.map { ($0.id, $0.dot.sequence, $0.record) }, of: header, merge: merge,
-            author: &author, in: &work, followUps: &followUps)
+            localAuthor: &localAuthor, in: &work, followUps: &followUps)
     }
 
     /// Rescues live records that have lost their signed commit to corruption, if an arriving commit
     /// uses their sequence numbers for different records.
-    static func rescueRows(
-        displacedBy admitted: AdmittedCommit, author: inout LocalAuthor, in work: inout Workspace,
+    static func rescueUnsignedRecords(
+        displacedBy admitted: AdmittedCommit, localAuthor: inout LocalAuthor,
+        in work: inout Workspace,
         followUps: inout FollowUps
     ) {
         let header: CommitHeader = admitted.commit.header
-        let ids: [UInt64: Digest] = Dictionary(
-            zip(admitted.commit.sequences, admitted.ids), uniquingKeysWith: { first, _ in first })
-        let displaced: [HeldVersion] = liveRecords(in: header, work).filter { held in
-            ids[held.dot.sequence].map { $0 != held.id } ?? false
+        let arrivingHashes: [UInt64: Digest] = Dictionary(
+            zip(admitted.commit.sequences, admitted.recordHashes),
+            uniquingKeysWith: { first, _ in first })
+        let displaced: [RecordVersion] = liveRecords(in: header, work).filter { version in
+            arrivingHashes[version.dot.sequence].map { $0 != version.id } ?? false
         }
         guard let merge = displaced.first?.merge else { return }
         queue(
             displaced.map { ($0.id, $0.dot.sequence, $0.record) }, of: header, merge: merge,
-            author: &author, in: &work, followUps: &followUps)
+            localAuthor: &localAuthor, in: &work, followUps: &followUps)
     }
 
-    private static func liveRecords(in header: CommitHeader, _ work: Workspace) -> [HeldVersion] {
-        work.records(of: header.log, in: header.range).filter(\.isLive).map(\.held)
+    private static func liveRecords(in header: CommitHeader, _ work: Workspace) -> [RecordVersion] {
+        work.records(of: header.log, in: header.range).filter(\.isLive).map(\.version)
     }
 
     /// Queues the records, and begins a new writer generation if the fork affects the current one.
     private static func queue(
-        _ losers: [Loser], of header: CommitHeader, merge: MergeKind, author: inout LocalAuthor,
+        _ records: [LosingRecord], of header: CommitHeader, merge: MergeKind,
+        localAuthor: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
-        let current: Author = author.current
+        let current: Author = localAuthor.current
         // Several peers may return the same record, and it must be rewritten only once. So its hash
         // is stored. The message is nil, because the author has nobody to forward the commit to.
-        for (id, sequence, record) in losers where !work.isLoser(id) {
-            work.change(.loser(id, of: current.node, nil))
+        for (id, sequence, record) in records where !work.hasLostFork(id) {
+            work.change(.storeLosingCommit(id, of: current.node, nil))
             followUps.add(
                 Rewrite(
                     scope: header.scope, policy: header.policy,
-                    origin: Dot(author: header.author, sequence: sequence), record: record,
+                    originalDot: Dot(author: header.author, sequence: sequence), record: record,
                     merge: merge))
         }
-        let inherited: Inheritance? = work.head(LogName(scope: header.scope, author: current))
-            .inherits.first { $0.generation == header.author.generation }
+        let forkedAncestor: LineageEntry? = work.head(LogName(scope: header.scope, author: current))
+            .lineage.first { $0.generation == header.author.generation }
         // A new write implicitly follows all of the current log, and the earlier logs in that log's
         // lineage. It must not claim to follow both branches of a fork. So switch to new logs if
         // the current log has forked, or if its lineage includes the forked log up to the fork.
         // (The defaults make the comparison false if there is no such ancestor or no known fork.)
         if header.author == current
-            || inherited?.through ?? 0 >= work.head(header.log).forksAt ?? .max
+            || forkedAncestor?.through ?? 0 >= work.head(header.log).forkStart ?? .max
         {
-            author.leaveInitialGeneration(in: &work)
+            localAuthor.ensureNewGeneration(in: &work)
         }
     }
 }

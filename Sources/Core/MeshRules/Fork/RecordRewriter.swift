@@ -8,11 +8,11 @@ internal import MeshReplication
 struct Rewrite {
     let scope: Scope
     let policy: PolicyID
-    let origin: Dot
+    let originalDot: Dot
     let record: Record
     let merge: MergeKind
     /// If false, the cause is a fork, and another record may have taken the original dot.
-    var isUnproven: Bool = false
+    var hasCorruptCommit: Bool = false
 }
 
 /// Writes records again, without superseding anything that their clients had not seen.
@@ -28,62 +28,71 @@ struct RecordRewriter {
 
     /// Writes one record, unless it is erased or this node has the same write under another dot.
     func write(
-        _ lost: Rewrite, with writer: inout LogWriter, in work: inout Workspace,
+        _ rewrite: Rewrite, with writer: inout LogWriter, in work: inout Workspace,
         followUps: inout FollowUps
     ) {
-        if erasures[lost.scope]?.covers(lost.record, at: lost.origin) == true { return }
-        let author: Author = writer.author.current
-        let own: [HeldVersion] = work.live(lost.record.key, in: lost.scope).filter {
-            $0.dot.author.node == author.node
+        if erasures[rewrite.scope]?.covers(rewrite.record, at: rewrite.originalDot) == true {
+            return
         }
-        guard !own.contains(where: { $0.record.isSameWrite(as: lost.record) }),
-            replacement(for: lost, by: author, beside: own, in: work) != nil
+        let author: Author = writer.author.current
+        let ownVersions: [RecordVersion] = work.liveVersions(rewrite.record.key, in: rewrite.scope)
+            .filter {
+                $0.dot.author.node == author.node
+            }
+        guard !ownVersions.contains(where: { $0.record.isSameWrite(as: rewrite.record) }),
+            replacement(for: rewrite, by: author, ownVersions: ownVersions, in: work) != nil
         else { return }
         // Within one log, a record supersedes earlier versions of its field, so such a version
         // calls for yet another new log. `part` is the field's name, or empty for the whole key.
-        let field: [UInt8] = lost.record.part
-        let wouldSupersede: Bool = own.contains {
+        let field: [UInt8] = rewrite.record.part
+        let wouldSupersede: Bool = ownVersions.contains {
             $0.dot.author == author && ($0.record.part == field || field.isEmpty)
         }
         if !writer.author.isInRescueGeneration || wouldSupersede {
             writer.beginRescueGeneration(in: &work)
         }
-        guard let record = replacement(for: lost, by: writer.author.current, beside: own, in: work)
+        guard
+            let record = replacement(
+                for: rewrite, by: writer.author.current, ownVersions: ownVersions, in: work)
         else { return }
         writer.reserve(
-            records: 1, bytes: record.encoded.count + 4, of: lost.scope, under: lost.policy,
+            records: 1, bytes: record.encoded.count + 4, of: rewrite.scope, under: rewrite.policy,
             in: &work)
         let dot: Dot = writer.nextDot(
-            of: lost.scope, under: lost.policy, merge: lost.merge, in: &work, followUps: &followUps)
+            of: rewrite.scope, under: rewrite.policy, merge: rewrite.merge, in: &work,
+            followUps: &followUps)
         writer.append(
-            record, at: dot, merge: lost.merge, to: lost.scope, in: &work, followUps: &followUps)
+            record, at: dot, merge: rewrite.merge, to: rewrite.scope, in: &work,
+            followUps: &followUps)
         work.counts.rewritten += 1
     }
 
     /// Builds the record to write. A counter's record is a cell, which totals one node's
     /// increments. Returns nil if this node's live cells already include the original's increments.
     private func replacement(
-        for lost: Rewrite, by author: Author, beside own: [HeldVersion], in work: Workspace
+        for rewrite: Rewrite, by author: Author, ownVersions: [RecordVersion], in work: Workspace
     ) -> Record? {
-        switch lost.merge {
-        case .log: return lost.record
+        switch rewrite.merge {
+        case .log: return rewrite.record
         case .register, .fields:
-            return lost.record.with(explicitContext(of: lost, in: work), body: lost.record.body)
+            return rewrite.record.with(
+                explicitContext(of: rewrite, in: work), body: rewrite.record.body)
         case .counter:
-            guard let old = try? CounterCell(decoding: lost.record.body),
-                let cell = old.rewritten(beside: own.compactMap(\.cell), in: author.generation)
+            guard let originalCell = try? CounterCell(decoding: rewrite.record.body),
+                let cell = originalCell.rewritten(
+                    unlessIn: ownVersions.compactMap(\.cell), in: author.generation)
             else { return nil }
-            return lost.record.with(.empty, body: cell.encoded)
+            return rewrite.record.with(.empty, body: cell.encoded)
         }
     }
 
     /// The record's context, plus what its original position implied: the earlier logs that its log
     /// follows (the lineage), and the preceding records of that log.
-    private func explicitContext(of lost: Rewrite, in work: Workspace) -> Context {
-        let author: Author = lost.origin.author
-        let head: LogHead = work.head(LogName(scope: lost.scope, author: author))
-        var seen: [Dot] = lost.record.context.dots
-        for entry in head.inherits {
+    private func explicitContext(of rewrite: Rewrite, in work: Workspace) -> Context {
+        let author: Author = rewrite.originalDot.author
+        let head: LogHead = work.head(LogName(scope: rewrite.scope, author: author))
+        var seen: [Dot] = rewrite.record.context.dots
+        for entry in head.lineage {
             let ancestor = Author(node: author.node, generation: entry.generation)
             seen.append(Dot(author: ancestor, sequence: entry.through))
         }
@@ -91,11 +100,11 @@ struct RecordRewriter {
         // If the commit was corrupt, the context includes the original dot too. The rewrite then
         // supersedes the original, should a peer return an intact copy.
         let lastUnambiguous: UInt64 =
-            lost.isUnproven
-            ? min(lost.origin.sequence, (head.forksAt ?? .max) - 1)
-            : min(lost.origin.sequence, head.forksAt ?? 1) - 1
+            rewrite.hasCorruptCommit
+            ? min(rewrite.originalDot.sequence, (head.forkStart ?? .max) - 1)
+            : min(rewrite.originalDot.sequence, head.forkStart ?? 1) - 1
         if lastUnambiguous > 0 { seen.append(Dot(author: author, sequence: lastUnambiguous)) }
-        return Context(seen).truncated(keeping: Set(lost.record.context.dots))
+        return Context(seen).truncated(keeping: Set(rewrite.record.context.dots))
     }
 }
 

@@ -12,7 +12,7 @@ package struct Findings: Sendable {
     /// The incidents by their keys. There is at most one for each kind and known server.
     package var incidents: [String: Incident] = [:]
     /// Counters that fell below zero. They are not incidents yet, as an addition may be in transit.
-    package var counters: Set<KeyName> = []
+    package var negativeCounters: Set<KeyName> = []
 
     package init() {}
 
@@ -22,7 +22,9 @@ package struct Findings: Sendable {
         var reader: WireReader = WireReader(stored)
         while reader.left > 0 {
             let incident: Incident = try Incident(from: &reader)
-            if now - min(now, incident.noticed) < Incident.retentionMilliseconds { add(incident) }
+            if now - min(now, incident.detectedAt) < Incident.retentionMilliseconds {
+                add(incident)
+            }
         }
     }
 
@@ -34,7 +36,9 @@ package struct Findings: Sendable {
 
     package mutating func add(_ other: Findings) {
         for incident in other.incidents.values { add(incident) }
-        if counters.count < Self.countersMax { counters.formUnion(other.counters) }
+        if negativeCounters.count < Self.countersMax {
+            negativeCounters.formUnion(other.negativeCounters)
+        }
     }
 
     subscript(kind: Incident.Kind, of server: NodeID) -> Incident {

@@ -10,26 +10,26 @@ internal import MeshReplication
 /// those rights, which should keep the total from becoming negative.
 package enum FloorBreach {
     /// This record extension says that the last decrement of the cell's server had a floor.
-    static let field: Extensions.Field = Extensions.Field(tag: 140, bytes: [])
+    static let floorFlag: Extensions.Field = Extensions.Field(tag: 140, bytes: [])
 
-    static func usesFloor(_ node: NodeID, among live: [HeldVersion]) -> Bool {
-        let own = live.lazy.filter { $0.dot.author.node == node }
+    static func usesFloor(_ node: NodeID, among live: [RecordVersion]) -> Bool {
+        let nodeCells = live.lazy.filter { $0.dot.author.node == node }
         // A server starts another cell when one is full, so only its newest cell is up to date.
-        let latest: HeldVersion? = own.max { $0.record.stamp < $1.record.stamp }
-        return latest?.record.extensions[field.tag] != nil
+        let latest: RecordVersion? = nodeCells.max { $0.record.stamp < $1.record.stamp }
+        return latest?.record.extensions[floorFlag.tag] != nil
     }
 
     /// Flags the counter if this node uses a floor and a peer's cell lowered the total below zero.
     static func watch(
-        _ name: KeyName, before: [HeldVersion], at node: NodeID, in work: inout Workspace
+        _ counter: KeyName, before: [RecordVersion], at node: NodeID, in work: inout Workspace
     ) {
         guard usesFloor(node, among: before) else { return }
-        let value: Int64 = work.live(name).counterValue
-        if value < 0, value < before.counterValue { work.findings.counters.insert(name) }
+        let value: Int64 = work.liveVersions(counter).counterValue
+        if value < 0, value < before.counterValue { work.findings.negativeCounters.insert(counter) }
     }
 
     /// The last cell of each server that used a floor, yet subtracted more than its rights.
-    package static func oversellers(among live: [HeldVersion]) -> [Dot] {
+    package static func overdrawnCells(among live: [RecordVersion]) -> [Dot] {
         guard live.counterValue < 0 else { return [] }
         let rights: CounterRights = CounterRights(live.cellsByNode)
         return Dictionary(grouping: live.map(\.dot), by: \.author.node)

@@ -22,7 +22,7 @@ package struct Incident: Hashable, Sendable {
 
     /// An affected record. Only a hash of its key is stored, because a key can be personal data,
     /// and erasures do not reach the system scope that holds incidents.
-    package struct Item: Hashable, Sendable {
+    package struct Example: Hashable, Sendable {
         package let scope: Scope
         package let dot: Dot
         /// This is zero if the key was not known.
@@ -38,21 +38,21 @@ package struct Incident: Hashable, Sendable {
 
     package static let keyPrefix: String = "incident/"
     package static let retentionMilliseconds: UInt64 = 30 * 86_400_000
-    private static let itemsMax: Int = 50
+    private static let examplesMax: Int = 50
     private static let reportersMax: Int = 16
     private static let rangesMax: Int = 1024
 
     package let kind: Kind
     package let server: NodeID
     /// When damage was last found, in milliseconds since 1970.
-    package var noticed: UInt64 = 0
+    package var detectedAt: UInt64 = 0
     package var acknowledgedAt: UInt64?
     package var reporters: Set<NodeID> = []
-    package private(set) var items: [Item] = []
+    package private(set) var examples: [Example] = []
     /// Identifies each unit of damage, so that it counts once even if several servers report it. A
     /// record's ID is a hash of its log plus its sequence number, so consecutive records form one
     /// range. A clone incident has no records, and uses the minutes since 1970 as IDs.
-    private var points: RangeSet<UInt64> = RangeSet()
+    private var damageIDs: RangeSet<UInt64> = RangeSet()
 
     package init(_ kind: Kind, of server: NodeID) {
         self.kind = kind
@@ -63,15 +63,17 @@ package struct Incident: Hashable, Sendable {
     package init(cloneOf server: NodeID, at milliseconds: UInt64) {
         self.init(.clone, of: server)
         let minute: UInt64 = milliseconds / 60_000
-        noticed = milliseconds
-        points = RangeSet(minute..<minute + 1)
+        detectedAt = milliseconds
+        damageIDs = RangeSet(minute..<minute + 1)
     }
 
     /// Every server derives the same ID for the same damage.
     package var id: String { "\(kind.rawValue)-\(server.description.prefix(8))" }
     package var key: String { "\(Self.keyPrefix)\(kind.rawValue)/\(server)" }
-    package var count: UInt64 { points.ranges.reduce(0) { $0 + ($1.upperBound - $1.lowerBound) } }
-    package var isCountComplete: Bool { points.ranges.count < Self.rangesMax }
+    package var count: UInt64 {
+        damageIDs.ranges.reduce(0) { $0 + ($1.upperBound - $1.lowerBound) }
+    }
+    package var isCountComplete: Bool { damageIDs.ranges.count < Self.rangesMax }
 
     package func hasExpired(at milliseconds: UInt64) -> Bool {
         acknowledgedAt.map { milliseconds - min($0, milliseconds) > Self.retentionMilliseconds }
@@ -81,74 +83,80 @@ package struct Incident: Hashable, Sendable {
     package mutating func add(
         _ key: RecordKey, in scope: Scope, at dot: Dot, number: SerialNumber? = nil
     ) {
-        addPoints(dot.sequence...dot.sequence, of: dot.author, in: scope)
-        list(Item(scope: scope, dot: dot, keyHash: Item.hash(of: key, in: scope), number: number))
+        addDamageIDs(dot.sequence...dot.sequence, of: dot.author, in: scope)
+        addExample(
+            Example(
+                scope: scope, dot: dot, keyHash: Example.hash(of: key, in: scope), number: number))
     }
 
     /// Adds records whose keys are not at hand.
     mutating func add(_ sequences: ClosedRange<UInt64>, of log: LogName) {
-        addPoints(sequences, of: log.author, in: log.scope)
-        for sequence in sequences.prefix(Self.itemsMax) {
-            list(Item(scope: log.scope, dot: Dot(author: log.author, sequence: sequence)))
+        addDamageIDs(sequences, of: log.author, in: log.scope)
+        for sequence in sequences.prefix(Self.examplesMax) {
+            addExample(Example(scope: log.scope, dot: Dot(author: log.author, sequence: sequence)))
         }
     }
 
-    private mutating func addPoints(_ run: ClosedRange<UInt64>, of author: Author, in scope: Scope)
-    {
+    private mutating func addDamageIDs(
+        _ sequences: ClosedRange<UInt64>, of author: Author, in scope: Scope
+    ) {
         // Bounded: the base is below 2^62, and a sequence number below 2^63.
         let base: UInt64 = SeriesAllocator.hash("\(scope) \(author.generation.value)") >> 2
         if isCountComplete {
-            points.insert(contentsOf: base + run.lowerBound..<base + run.upperBound + 1)
+            damageIDs.insert(
+                contentsOf: base + sequences.lowerBound..<base + sequences.upperBound + 1)
         }
     }
 
     /// Adds an example, or completes a known one with its key hash. A full list makes room for a
     /// new scope by evicting an example of a scope that has several.
-    private mutating func list(_ item: Item) {
-        let known: Int? = items.firstIndex {
-            $0.dot == item.dot && $0.scope == item.scope
-                && ($0.keyHash == item.keyHash || min($0.keyHash, item.keyHash) == 0)
+    private mutating func addExample(_ example: Example) {
+        let existingIndex: Int? = examples.firstIndex {
+            $0.dot == example.dot && $0.scope == example.scope
+                && ($0.keyHash == example.keyHash || min($0.keyHash, example.keyHash) == 0)
         }
-        if let known, item.keyHash != 0 { items[known] = item }
-        if items.count == Self.itemsMax, !items.contains(where: { $0.scope == item.scope }),
-            let spare = items.lastIndex(where: { listed in
-                items.count { $0.scope == listed.scope } > 1
+        if let existingIndex, example.keyHash != 0 { examples[existingIndex] = example }
+        if examples.count == Self.examplesMax,
+            !examples.contains(where: { $0.scope == example.scope }),
+            let evictedIndex = examples.lastIndex(where: { candidate in
+                examples.count { $0.scope == candidate.scope } > 1
             })
         {
-            items.remove(at: spare)
+            examples.remove(at: evictedIndex)
         }
-        if known == nil, items.count < Self.itemsMax { items.append(item) }
+        if existingIndex == nil, examples.count < Self.examplesMax { examples.append(example) }
     }
 
     /// Joins versions of one incident. It is open if any of them has unacknowledged damage.
     package static func merged(_ versions: [Incident]) -> Incident? {
         guard let first = versions.first else { return nil }
-        var all: Incident = Incident(first.kind, of: first.server)
-        var accepted: RangeSet<UInt64> = RangeSet()
-        for version in versions.sorted(by: { $0.noticed > $1.noticed }) {
-            all.noticed = max(all.noticed, version.noticed)
-            for range in version.points.ranges where all.isCountComplete {
-                all.points.insert(contentsOf: range)
+        var union: Incident = Incident(first.kind, of: first.server)
+        var acknowledgedIDs: RangeSet<UInt64> = RangeSet()
+        for version in versions.sorted(by: { $0.detectedAt > $1.detectedAt }) {
+            union.detectedAt = max(union.detectedAt, version.detectedAt)
+            for range in version.damageIDs.ranges where union.isCountComplete {
+                union.damageIDs.insert(contentsOf: range)
             }
-            all.reporters = Set(
-                all.reporters.union(version.reporters).sorted().prefix(reportersMax))
-            for item in version.items { all.list(item) }
-            if version.acknowledgedAt != nil { accepted.formUnion(version.points) }
+            union.reporters = Set(
+                union.reporters.union(version.reporters).sorted().prefix(reportersMax))
+            for example in version.examples { union.addExample(example) }
+            if version.acknowledgedAt != nil { acknowledgedIDs.formUnion(version.damageIDs) }
         }
-        if versions.allSatisfy({ $0.points.subtracting(accepted).isEmpty }) {
-            all.acknowledgedAt = versions.compactMap(\.acknowledgedAt).max()
+        if versions.allSatisfy({ $0.damageIDs.subtracting(acknowledgedIDs).isEmpty }) {
+            union.acknowledgedAt = versions.compactMap(\.acknowledgedAt).max()
         }
-        return all
+        return union
     }
 
     /// Returns the replacement for the stored incident; nil if this one adds nothing to it.
     package func updating(_ stored: Incident?) -> Incident? {
         guard let stored else { return self }
-        let all: Incident? = Self.merged([self, stored])
-        if points.subtracting(stored.points).isEmpty {
-            return stored.acknowledgedAt == nil && all?.reporters != stored.reporters ? all : nil
+        let union: Incident? = Self.merged([self, stored])
+        if damageIDs.subtracting(stored.damageIDs).isEmpty {
+            return stored.acknowledgedAt == nil && union?.reporters != stored.reporters
+                ? union : nil
         }
-        return stored.hasExpired(at: noticed) ? self : all
+        return stored.hasExpired(at: detectedAt) ? self : union
     }
 
     // MARK: Encoding
@@ -157,23 +165,23 @@ package struct Incident: Hashable, Sendable {
         var writer: WireWriter = WireWriter()
         writer.short(kind.rawValue.utf8)
         writer.append(server)
-        writer.u64(noticed)
+        writer.u64(detectedAt)
         writer.u64(acknowledgedAt ?? 0)
         writer.count(reporters.count)
         for reporter in reporters.sorted() { writer.append(reporter) }
-        writer.count(points.ranges.count)
-        for range in points.ranges {
+        writer.count(damageIDs.ranges.count)
+        for range in damageIDs.ranges {
             writer.u64(range.lowerBound)
             writer.u64(range.upperBound)
         }
-        writer.count(items.count)
-        for item in items {
-            writer.scope(item.scope)
-            writer.u64(item.dot.author.generation.value)
-            writer.u64(item.dot.sequence)
-            writer.u64(item.keyHash)
-            writer.u8(item.number == nil ? 0 : 1)
-            item.number?.encode(to: &writer)
+        writer.count(examples.count)
+        for example in examples {
+            writer.scope(example.scope)
+            writer.u64(example.dot.author.generation.value)
+            writer.u64(example.dot.sequence)
+            writer.u64(example.keyHash)
+            writer.u8(example.number == nil ? 0 : 1)
+            example.number?.encode(to: &writer)
         }
         return writer.bytes
     }
@@ -181,7 +189,7 @@ package struct Incident: Hashable, Sendable {
     package init(from reader: inout WireReader) throws(WireError) {
         guard let kind = Kind(rawValue: try reader.name("kind")) else { throw .invalid("kind") }
         self.init(kind, of: try reader.bytes32())
-        noticed = try reader.u64()
+        detectedAt = try reader.u64()
         let time: UInt64 = try reader.u64()
         acknowledgedAt = time == 0 ? nil : time
         for _ in 0..<(try reader.count("reporters", limit: Self.reportersMax)) {
@@ -191,17 +199,17 @@ package struct Incident: Hashable, Sendable {
             let start: UInt64 = try reader.u64()
             let end: UInt64 = try reader.u64()
             guard start < end else { throw .invalid("range") }
-            points.insert(contentsOf: start..<end)
+            damageIDs.insert(contentsOf: start..<end)
         }
-        for _ in 0..<(try reader.count("items", limit: Self.itemsMax)) {
+        for _ in 0..<(try reader.count("items", limit: Self.examplesMax)) {
             let scope: Scope = try reader.scope()
             let author: Author = Author(
                 node: server, generation: WriterGeneration(try reader.u64()))
             let dot: Dot = Dot(author: author, sequence: try reader.u64())
             guard (1...Dot.sequenceMax).contains(dot.sequence) else { throw .invalid("sequence") }
-            var item: Item = Item(scope: scope, dot: dot, keyHash: try reader.u64())
-            if try reader.u8() != 0 { item.number = try SerialNumber(from: &reader) }
-            items.append(item)
+            var example: Example = Example(scope: scope, dot: dot, keyHash: try reader.u64())
+            if try reader.u8() != 0 { example.number = try SerialNumber(from: &reader) }
+            examples.append(example)
         }
     }
 }

@@ -15,8 +15,8 @@ struct IncidentDetector {
     private static let lastIncompleteKey: String = "refilled"
 
     let node: NodeID
-    let missing: MissingRecords
-    let wall: UInt64
+    let missingRecords: MissingRecords
+    let wallMilliseconds: UInt64
 
     static func addReads(ofOwn records: [[Record]], in scope: Scope, to reads: inout ReadSet) {
         reads.metadata.insert(lastIncompleteKey)
@@ -27,57 +27,60 @@ struct IncidentDetector {
 
     /// Dates and saves the transaction's incidents, and returns them. If the transaction added
     /// records to an incomplete database, this also updates the time under `lastIncompleteKey`.
-    static func finish(_ work: inout Workspace, input: RuleInput) -> Findings {
-        if input.missing.isExtentUnknown || !input.missing.scopes.isEmpty,
+    static func saveFindings(_ work: inout Workspace, input: RuleInput) -> Findings {
+        if input.missingRecords.isExtentUnknown || !input.missingRecords.scopes.isEmpty,
             work.counts.ingested + work.counts.written > 0
         {
-            work.setMetadata(lastIncompleteKey, to: Array(String(input.wall).utf8))
+            work.setMetadata(lastIncompleteKey, to: Array(String(input.wallMilliseconds).utf8))
         }
-        var found: Findings = work.findings
-        if found.incidents.isEmpty { return found }
-        for key in found.incidents.keys { found.incidents[key]?.noticed = input.wall }
-        var all: Findings = input.findings
-        all.add(found)
-        work.setMetadata(Findings.metadataKey, to: all.sorted.flatMap(\.encoded))
-        return found
+        var newFindings: Findings = work.findings
+        if newFindings.incidents.isEmpty { return newFindings }
+        for key in newFindings.incidents.keys {
+            newFindings.incidents[key]?.detectedAt = input.wallMilliseconds
+        }
+        var allFindings: Findings = input.unpublishedFindings
+        allFindings.add(newFindings)
+        work.setMetadata(Findings.metadataKey, to: allFindings.sorted.flatMap(\.encoded))
+        return newFindings
     }
 
     /// Reports the records on both sides of a fork. Call this before either commit is removed.
-    func inspect(contested commit: AdmittedCommit, in work: inout Workspace) {
-        let header: CommitHeader = commit.commit.header
-        for (held, _) in work.records(of: header.log, in: header.range) {
-            work.report(.fork, held.record.key, in: header.scope, at: held.dot)
+    func inspect(forking admitted: AdmittedCommit, in work: inout Workspace) {
+        let header: CommitHeader = admitted.commit.header
+        for (version, _) in work.records(of: header.log, in: header.range) {
+            work.report(.fork, version.record.key, in: header.scope, at: version.dot)
         }
-        for (sequence, record) in zip(commit.commit.sequences, commit.records) {
+        for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
             let dot: Dot = Dot(author: header.author, sequence: sequence)
             work.report(.fork, record.key, in: header.scope, at: dot)
-            let live: [HeldVersion] = work.live(record.key, in: header.scope)
+            let live: [RecordVersion] = work.liveVersions(record.key, in: header.scope)
             if dot.author.node == node, !live.contains(where: { $0.record.stamp == record.stamp }) {
-                checkNumber(of: record, in: header.scope, at: dot, &work)
+                reportIfSerialRepeated(of: record, in: header.scope, at: dot, &work)
             }
         }
     }
 
     /// Reports a rollback if a peer's commit has unexpectedly extended one of this node's own logs.
-    func inspect(new commit: AdmittedCommit, in work: inout Workspace) {
-        guard commit.commit.header.author.node == node else { return }
-        let header: CommitHeader = commit.commit.header
-        if header.scope.isBuiltIn || missing.mayAffect(header.scope) { return }
+    func inspect(new admitted: AdmittedCommit, in work: inout Workspace) {
+        guard admitted.commit.header.author.node == node else { return }
+        let header: CommitHeader = admitted.commit.header
+        if header.scope.isBuiltIn || missingRecords.mayAffect(header.scope) { return }
         // Records written before a known loss, such as a deliberate restore, are no sign of a
         // rollback. A peer that was offline may send them back much later.
         let stored: String = String(
             decoding: work.metadata(Self.lastIncompleteKey) ?? [], as: UTF8.self)
         // A time in the future comes from a clock that has been corrected since.
-        let lastIncomplete: UInt64 = UInt64(stored).flatMap { $0 <= wall ? $0 : nil } ?? 0
-        for (sequence, record) in zip(commit.commit.sequences, commit.records)
+        let lastIncomplete: UInt64 =
+            UInt64(stored).flatMap { $0 <= wallMilliseconds ? $0 : nil } ?? 0
+        for (sequence, record) in zip(admitted.commit.sequences, admitted.records)
         where record.stamp.milliseconds > lastIncomplete {
             let dot: Dot = Dot(author: header.author, sequence: sequence)
             work.report(.rollback, record.key, in: header.scope, at: dot)
-            checkNumber(of: record, in: header.scope, at: dot, &work)
+            reportIfSerialRepeated(of: record, in: header.scope, at: dot, &work)
         }
     }
 
-    private func checkNumber(
+    private func reportIfSerialRepeated(
         of record: Record, in scope: Scope, at dot: Dot, _ work: inout Workspace
     ) {
         guard let number = SerialNumber(record.extensions),

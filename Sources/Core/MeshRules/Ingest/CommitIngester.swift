@@ -15,60 +15,68 @@ internal import MeshTrust
 /// If the author has signed two commits with the same sequence numbers, the log has forked, and
 /// `ForkResolver` picks the winner.
 struct CommitIngester {
-    private let context: RuleContext
+    private let ruleContext: RuleContext
     private let validator: CommitValidator
-    private let evidence: ForkEvidence
-    private let forks: ForkResolver
-    private let incidents: IncidentDetector
+    private let forkEvidence: ForkEvidence
+    private let forkResolver: ForkResolver
+    private let incidentDetector: IncidentDetector
     private var merger: CommitMerger
     /// Tracks counter records that relays have skipped, but that duplicate detection needs to see.
-    private(set) var gaps: GapTracker
+    private(set) var counterGaps: GapTracker
 
-    init(_ context: RuleContext, input: RuleInput) {
-        self.context = context
-        validator = CommitValidator(context, wallMilliseconds: input.wall)
-        evidence = ForkEvidence(mesh: context.mesh)
-        forks = ForkResolver(node: context.node, mesh: context.mesh)
-        incidents = IncidentDetector(node: context.node, missing: input.missing, wall: input.wall)
-        merger = CommitMerger(context, input: input)
-        gaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
+    init(_ ruleContext: RuleContext, input: RuleInput) {
+        self.ruleContext = ruleContext
+        validator = CommitValidator(ruleContext, wallMilliseconds: input.wallMilliseconds)
+        forkEvidence = ForkEvidence(mesh: ruleContext.mesh)
+        forkResolver = ForkResolver(node: ruleContext.node, mesh: ruleContext.mesh)
+        incidentDetector = IncidentDetector(
+            node: ruleContext.node, missingRecords: input.missingRecords,
+            wallMilliseconds: input.wallMilliseconds)
+        merger = CommitMerger(ruleContext, input: input)
+        counterGaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
     }
 
     /// Adds the rows that must be loaded before `ingest` runs.
     static func addReads(
-        of message: CommitsMessage, records: [[Record]], context: RuleContext,
+        of message: CommitsMessage, records: [[Record]], context ruleContext: RuleContext,
         to reads: inout ReadSet
     ) {
         let (scope, node) = (message.scope, message.author.node)
         reads.certificates.insert(node)
         // If the author is revoked, the inventory lists its commits that remain valid.
         reads.inventories.insert(message.log)
-        reads.oldestOwnEntry = true
-        reads.families.insert(LogFamilyID(scope: scope, node: context.node))
-        reads.families.insert(LogFamilyID(scope: scope, node: node))
+        reads.oldestIdempotencyEntry = true
+        reads.logsByNode.insert(NodeLogsID(scope: scope, node: ruleContext.node))
+        reads.logsByNode.insert(NodeLogsID(scope: scope, node: node))
         if let name = SystemNamespaces.policyKey(of: scope.namespace) { reads.keys.insert(name) }
         PurgeFilter.addReads(of: message, to: &reads)
-        if node == context.node { IncidentDetector.addReads(ofOwn: records, in: scope, to: &reads) }
-        let forks = ForkResolver(node: context.node, mesh: context.mesh)
+        if node == ruleContext.node {
+            IncidentDetector.addReads(ofOwn: records, in: scope, to: &reads)
+        }
+        let forkResolver = ForkResolver(node: ruleContext.node, mesh: ruleContext.mesh)
         var ranges: [ClosedRange<UInt64>] = []
-        for (commit, list) in zip(message.commits, records) {
+        for (commit, commitRecords) in zip(message.commits, records) {
             ranges.append(commit.header.range)
-            if !message.isRun || node == context.node { forks.addReads(of: commit, to: &reads) }
-            for record in list {
+            if !message.advancesLog || node == ruleContext.node {
+                forkResolver.addReads(of: commit, to: &reads)
+            }
+            for record in commitRecords {
                 reads.keys.insert(KeyName(scope: scope, key: record.key))
                 // Idempotency entries reveal whether two servers have applied the same request.
                 if let name = RequestInfo(record.extensions) {
-                    reads.idempotency.insert(RequestIdentity.neighbourEntry(name.id, in: scope))
-                    reads.idempotency.insert(RequestIdentity.ownEntry(name.id, in: scope))
+                    reads.idempotencyEntries.insert(
+                        RequestIdentity.neighbourKey(name.id, in: scope))
+                    reads.idempotencyEntries.insert(RequestIdentity.localKey(name.id, in: scope))
                 }
                 for dot in record.context.dots {
-                    reads.families.insert(LogFamilyID(scope: scope, node: dot.author.node))
+                    reads.logsByNode.insert(NodeLogsID(scope: scope, node: dot.author.node))
                 }
             }
         }
         // The commits of a fill are checked against the adjacent ones in the hash chain.
         reads.commits[message.log, default: []] +=
-            message.isRun ? ranges : ranges.map { max($0.lowerBound, 2) - 1...$0.upperBound + 1 }
+            message.advancesLog
+            ? ranges : ranges.map { max($0.lowerBound, 2) - 1...$0.upperBound + 1 }
         reads.lastCommits.insert(message.log)
         // Load the stored records in these ranges. They are needed if their commit loses a fork,
         // and they may exist without a commit if that was corrupt.
@@ -83,7 +91,7 @@ struct CommitIngester {
     ///   - localAuthor: This node as a writer. Its pending writes must be signed first, because
     ///     the message may force it to switch to new logs (a new writer generation).
     mutating func ingest(
-        _ received: ReceivedCommits, records: [[Record]], author: inout LocalAuthor,
+        _ received: ReceivedCommits, records: [[Record]], localAuthor: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps
     ) -> IngestOutcome {
         let log: LogName = received.message.log
@@ -91,73 +99,77 @@ struct CommitIngester {
         outcome.previousFrontier = work.head(log).frontier
         do throws(Refusal) {
             try process(
-                received, records: records, author: &author, in: &work, followUps: &followUps,
+                received, records: records, localAuthor: &localAuthor, in: &work,
+                followUps: &followUps,
                 outcome: &outcome)
         } catch {
             outcome.refusal = error
         }
         // If a peer knows more of this node's current log than the node itself, then the node has
         // lost its latest writes, or a clone is running. Appending could reuse sequence numbers.
-        if log.author == author.initial,
+        if log.author == localAuthor.initial,
             outcome.stored > 0 || outcome.hasGap || outcome.isFork || outcome.hasAdvanced
         {
-            author.leaveInitialGeneration(in: &work)
+            localAuthor.ensureNewGeneration(in: &work)
         }
-        followUps.forkLosses.finish(received.message, at: context.node, outcome: &outcome)
+        followUps.forkLosses.finish(received.message, at: ruleContext.node, outcome: &outcome)
         let head: LogHead = work.head(log)
         outcome.frontier = head.frontier
         outcome.commit = head.isIntact ? head.id : nil
-        if outcome.waitsFor != nil { work.counts.waiting += 1 }
+        if outcome.waitsFor != nil { work.counts.commitsDeferred += 1 }
         return outcome
     }
 
     private mutating func process(
-        _ received: ReceivedCommits, records: [[Record]], author: inout LocalAuthor,
+        _ received: ReceivedCommits, records: [[Record]], localAuthor: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) throws(Refusal) {
         let message: CommitsMessage = received.message
         let certificates: [Certificate] = try authorize(message, in: work, outcome: &outcome)
         // Old commits are still of use if the author resends counter records that a relay skipped.
-        let isBackfill: Bool = try gaps.backfill(
+        let isResentCounterHistory: Bool = try counterGaps.checkResentCommits(
             from: received, records: records, certificates: certificates, validator: validator,
-            author: author, in: &work, retries: &followUps.retries)
+            localAuthor: localAuthor, in: &work, retries: &followUps.retries)
         let head: LogHead = work.head(message.log)
         if skipsKnownCommits(message, in: work), message.through <= head.frontier {
-            return outcome.isDuplicate = !isBackfill
+            return outcome.isDuplicate = !isResentCounterHistory
         }
         // Reject commits beyond a gap; anti-entropy will fetch them in order. Its digests end at
         // the frontier, so such records could supersede others here without any peer noticing.
-        if message.isRun
+        if message.advancesLog
             ? message.after > head.frontier
             : message.commits.contains(where: { $0.header.first > head.frontier })
         {
             // A fill of bare headers does not show that anything is missing here.
-            outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.isRun
+            outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.advancesLog
             // The last header still proves the log's length, which unblocks records that depend on
             // the log. Skip this for a run of an entirely unknown log: what those records supersede
             // depends on the log's first commit, and that may never arrive.
-            if !message.isRun || head.provenTo > 0 {
-                keepLastHeader(of: received, certificates, in: &work, outcome: &outcome)
+            if !message.advancesLog || head.signedThrough > 0 {
+                storeProofOfLength(of: received, certificates, in: &work, outcome: &outcome)
             }
             return
         }
         let admitted: [AdmittedCommit] = try admit(
             received, records: records, certificates: certificates, in: &work, outcome: &outcome)
-        if message.isRun {
+        if message.advancesLog {
             checkChain(
                 of: admitted, after: head, in: &work, followUps: &followUps, outcome: &outcome)
         }
         let last: Commit? = apply(
-            admitted, isRun: message.isRun, author: &author, in: &work, followUps: &followUps,
+            admitted, advancesLog: message.advancesLog, localAuthor: &localAuthor, in: &work,
+            followUps: &followUps,
             outcome: &outcome)
         work.counts.ingested += outcome.stored
-        guard message.isRun, let last, last.header.last > head.frontier else { return }
+        guard message.advancesLog, let last, last.header.last > head.frontier else { return }
         outcome.hasAdvanced = true
-        work.moveHead(to: last.header, last.signature, in: context.mesh, followUps: &followUps)
+        work.moveHead(to: last.header, last.signature, in: ruleContext.mesh, followUps: &followUps)
         // A neighbour is a server that shares this node's clients, so both may have counted a
         // retried increment. If the run skipped counter records, the neighbour must resend them.
-        if message.author.node != context.node, context.isNeighbour(message.author.node, in: work) {
-            outcome.needsBackfill = gaps.noteSkippedCells(
+        if message.author.node != ruleContext.node,
+            ruleContext.isNeighbour(message.author.node, in: work)
+        {
+            outcome.needsBackfill = counterGaps.openGapIfCellsSkipped(
                 in: admitted, of: received, after: head.frontier, work: &work)
         }
     }
@@ -167,23 +179,24 @@ struct CommitIngester {
     private func authorize(
         _ message: CommitsMessage, in work: Workspace, outcome: inout IngestOutcome
     ) throws(Refusal) -> [Certificate] {
-        guard context.certificates.contains(where: { $0.allows(.read, message.scope) }) else {
+        guard ruleContext.certificates.contains(where: { $0.allows(.read, message.scope) }) else {
             throw .wrongAudience
         }
         let certificates: [Certificate] = work.certificates(of: message.author.node)
-            .map(context.fleet.cumulative)
+            .map(ruleContext.fleet.withPastGroups)
         guard let newest = certificates.first else { throw .authorUnknown }
         outcome.authorSite = newest.ticket.site
         // After a site has left a group, only its own writes still pass through, to the centre.
-        if context.isWithdrawn(message.scope), !isOwnSite(outcome.authorSite) {
+        if ruleContext.hasLeftGroupOf(message.scope), !isOwnSite(outcome.authorSite) {
             throw .wrongAudience
         }
-        if !DocumentAdmission.appliesTo(message.scope),
-            let cutoff = work.revoked.end(of: message.author, in: message.scope)
+        if !DocumentAdmission.holdsSignedDocuments(message.scope),
+            let cutoff = work.revokedLogs.end(of: message.author, in: message.scope)
         {
             guard message.through <= cutoff,
                 message.commits.allSatisfy({
-                    $0.header.last <= cutoff && !work.isUnlisted($0.header, in: context.mesh)
+                    $0.header.last <= cutoff
+                        && !work.isMissingFromInventory($0.header, in: ruleContext.mesh)
                 })
             else { throw .revoked }
         }
@@ -195,7 +208,7 @@ struct CommitIngester {
     /// The exception is an old log that its author has marked as deletable by signing a summary.
     /// This node's digests may omit that log, so anti-entropy would never compare its records.
     private func skipsKnownCommits(_ message: CommitsMessage, in work: Workspace) -> Bool {
-        message.isRun
+        message.advancesLog
             && !work.generations(in: message.scope).isSummarised(message.author, through: 1)
     }
 
@@ -206,18 +219,18 @@ struct CommitIngester {
     ) throws(Refusal) -> [AdmittedCommit] {
         let message: CommitsMessage = received.message
         let frontier: UInt64 = work.head(message.log).frontier
-        var permit: CommitValidator.Permit?
+        var policyCheck: CommitValidator.PolicyCheck?
         var admitted: [AdmittedCommit] = []
         admitted.reserveCapacity(records.count)
-        for (index, list) in records.enumerated() {
+        for (index, commitRecords) in records.enumerated() {
             let isKnown: Bool = message.commits[index].header.last <= frontier
             if isKnown, skipsKnownCommits(message, in: work) { continue }
             do throws(CommitValidator.Obstacle) {
                 let next: AdmittedCommit = try validator.admit(
-                    at: index, of: received, records: list, certificates: certificates,
-                    permit: &permit, in: &work)
+                    at: index, of: received, records: commitRecords, certificates: certificates,
+                    policyCheck: &policyCheck, in: &work)
                 admitted.append(next)
-                if next.records.count < list.count { outcome.hasPurged = true }
+                if next.records.count < commitRecords.count { outcome.hasPurged = true }
                 work.counts.verifications += 1
             } catch {
                 switch error {
@@ -227,7 +240,7 @@ struct CommitIngester {
                     guard refusal.blocksLog else { throw refusal }
                     outcome.refusal = refusal
                 }
-                keepLastHeader(of: received, certificates, in: &work, outcome: &outcome)
+                storeProofOfLength(of: received, certificates, in: &work, outcome: &outcome)
                 break
             }
         }
@@ -239,21 +252,21 @@ struct CommitIngester {
     ///
     /// The header names a namespace policy, which may be unknown here. It suffices that some known
     /// policy lets the author write, since the author could have named that one instead.
-    private func keepLastHeader(
+    private func storeProofOfLength(
         of received: ReceivedCommits, _ certificates: [Certificate], in work: inout Workspace,
         outcome: inout IngestOutcome
     ) {
         let message: CommitsMessage = received.message
-        let policies = work.policies(of: message.scope.namespace, root: context.root)
+        let policies = work.policies(of: message.scope.namespace, root: ruleContext.root)
         guard let last = message.commits.last,
-            work.head(message.log).provenTo < last.header.last,
+            work.head(message.log).signedThrough < last.header.last,
             policies.contains(where: {
                 $0.policy.has(message.scope) && $0.policy.admits(certificates, to: message.scope)
             }),
-            received.verified(at: message.commits.count - 1, in: context.mesh) != nil
+            received.verified(at: message.commits.count - 1, in: ruleContext.mesh) != nil
         else { return }
-        work.storeEvidence(last.header, last.signature, in: context.mesh)
-        outcome.provenTo = last.header.last
+        work.storeEvidence(last.header, last.signature, in: ruleContext.mesh)
+        outcome.signedThrough = last.header.last
     }
 
     /// Checks that a run continues from the last commit here. If not, the log has forked.
@@ -265,9 +278,9 @@ struct CommitIngester {
         else { return }
         let log: LogName = next.header.log
         if next.header.previous == head.id {
-            if head.isIntact { merger.noteContinuation(of: log) }
+            if head.isIntact { merger.markContinuation(of: log) }
         } else if let last = work.lastCommit(of: log), last.header.last == head.frontier {
-            evidence.record(
+            forkEvidence.storeIfNew(
                 next, against: [last], in: &work, followUps: &followUps, outcome: &outcome)
         }
     }
@@ -277,68 +290,74 @@ struct CommitIngester {
     /// A run stops at a commit that loses a fork. The later ones would lie beyond the frontier,
     /// where no digest covers them.
     private func apply(
-        _ commits: [AdmittedCommit], isRun: Bool, author: inout LocalAuthor,
+        _ commits: [AdmittedCommit], advancesLog: Bool, localAuthor: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) -> Commit? {
-        guard let first = commits.first?.commit.header else { return nil }
-        let frontier: UInt64 = work.head(first.log).frontier
+        guard let firstHeader = commits.first?.commit.header else { return nil }
+        let frontier: UInt64 = work.head(firstHeader.log).frontier
         // A log's first commit has its lineage: the node's earlier logs that this log follows. The
         // merge needs it to decide what the records supersede.
-        if first.first == 1, frontier == 0 { work.inherit(first) }
-        let isFromNeighbour: Bool = context.isNeighbour(first.author.node, in: work)
+        if firstHeader.first == 1, frontier == 0 { work.adoptLineage(firstHeader) }
+        let isFromNeighbour: Bool = ruleContext.isNeighbour(firstHeader.author.node, in: work)
         let recordCount: Int = commits.reduce(0) { $0 + $1.records.count }
-        work.reserve(commits: commits.count, records: recordCount, in: first.log)
-        var last: Int?
+        work.reserve(commits: commits.count, records: recordCount, in: firstHeader.log)
+        var lastMergedIndex: Int?
         for (index, admitted) in commits.enumerated() {
             let header: CommitHeader = admitted.commit.header
-            let isFill: Bool = !isRun || header.last <= frontier
+            let isBehindFrontier: Bool = !advancesLog || header.last <= frontier
             // Detect and resolve a fork.
-            let overlapping: [HeldCommit] = work.commits(of: header.log, overlapping: header.range)
-            let rivals: [HeldCommit] = ForkResolver.rivals(of: header, among: overlapping, in: work)
-            if isFill {
-                evidence.checkAdjacentCommits(
+            let overlapping: [StoredCommit] = work.commits(
+                of: header.log, overlapping: header.range)
+            let rivals: [StoredCommit] = ForkResolver.rivals(
+                of: header, among: overlapping, in: work)
+            if isBehindFrontier {
+                forkEvidence.checkAdjacentCommits(
                     of: admitted.commit, in: &work, followUps: &followUps, outcome: &outcome)
             }
-            if rivals.contains(where: { !work.isUnlisted($0.header, in: context.mesh) }) {
-                incidents.inspect(contested: admitted, in: &work)
+            if rivals.contains(where: {
+                !work.isMissingFromInventory($0.header, in: ruleContext.mesh)
+            }) {
+                incidentDetector.inspect(forking: admitted, in: &work)
             }
-            for rival in rivals where header.author.node == context.node {
+            for rival in rivals where header.author.node == ruleContext.node {
                 // If the rival loses, its superseded records are deleted too. Save them for the
                 // check for records that another node overwrote without having seen them.
-                followUps.forkLosses.suspects[header.log, default: []] +=
+                followUps.forkLosses.possiblyLost[header.log, default: []] +=
                     work.records(of: header.log, in: rival.header.range).filter { !$0.isLive }.map(
-                        \.held)
+                        \.version)
             }
             if !rivals.isEmpty,
-                !forks.resolve(
-                    admitted, against: rivals, author: &author, in: &work,
+                !forkResolver.resolve(
+                    admitted, against: rivals, author: &localAuthor, in: &work,
                     followUps: &followUps, outcome: &outcome)
             {
-                if isRun { break }
+                if advancesLog { break }
                 continue
             }
             // The commit is accepted. Look for requests that were applied twice, and then merge it.
-            RetryInspector(author: author).inspect(
+            RetryInspector(author: localAuthor).inspect(
                 admitted, isFromNeighbour: isFromNeighbour, in: &work,
                 retries: &followUps.retries)
-            let stored: HeldCommit? = overlapping.first { $0.header == header }
-            if stored == nil, header.author.node == context.node {
-                RecordRescue.rescueRows(
-                    displacedBy: admitted, author: &author, in: &work, followUps: &followUps)
+            let stored: StoredCommit? = overlapping.first { $0.header == header }
+            if stored == nil, header.author.node == ruleContext.node {
+                RecordRescue.rescueUnsignedRecords(
+                    displacedBy: admitted, localAuthor: &localAuthor, in: &work,
+                    followUps: &followUps)
             }
             let storedBefore: Int = outcome.stored
             merger.merge(
-                admitted, into: stored, isFill: isFill, in: &work, followUps: &followUps,
+                admitted, into: stored, isBehindFrontier: isBehindFrontier, in: &work,
+                followUps: &followUps,
                 outcome: &outcome)
-            if !isFill, outcome.stored > storedBefore {
-                incidents.inspect(new: admitted, in: &work)
+            if !isBehindFrontier, outcome.stored > storedBefore {
+                incidentDetector.inspect(new: admitted, in: &work)
             }
-            last = index
+            lastMergedIndex = index
         }
-        return last.map { commits[$0].commit }
+        return lastMergedIndex.map { commits[$0].commit }
     }
 
     private func isOwnSite(_ site: String?) -> Bool {
-        site == context.certificates.first?.ticket.site
+        site == ruleContext.certificates.first?.ticket.site
     }
 }

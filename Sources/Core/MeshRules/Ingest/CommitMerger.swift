@@ -23,7 +23,7 @@ struct CommitMerger {
 
     init(_ context: RuleContext, input: RuleInput) {
         node = context.node
-        now = input.wall
+        now = input.wallMilliseconds
         root = context.root
         ownCertificates = context.certificates
         ownGenerations =
@@ -32,7 +32,7 @@ struct CommitMerger {
     }
 
     /// Declares that the log's arriving records continue its hash chain, and so are not concurrent.
-    mutating func noteContinuation(of log: LogName) {
+    mutating func markContinuation(of log: LogName) {
         if log.author.node == node { continuedLogs.insert(log) }
     }
 
@@ -41,33 +41,34 @@ struct CommitMerger {
     ///   - isBehindFrontier: Whether the commit lies in the part of the log already known. The
     ///     sender is then told what supersedes its records.
     func merge(
-        _ admitted: AdmittedCommit, into stored: HeldCommit?, isFill: Bool,
+        _ admitted: AdmittedCommit, into stored: StoredCommit?, isBehindFrontier: Bool,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
         let (commit, header) = (admitted.commit, admitted.commit.header)
         // A row can outlive its commit, if that was corrupt.
-        var rows: [UInt64: HeldCommit.Row] = stored?.rows ?? work.rows(of: header)
+        var rows: [UInt64: StoredCommit.Row] = stored?.rows ?? work.rows(of: header)
         for (index, sequence) in commit.sequences.enumerated() {
-            let id: Digest = admitted.ids[index]
-            let row: HeldCommit.Row? = rows[sequence]
+            let id: Digest = admitted.recordHashes[index]
+            let row: StoredCommit.Row? = rows[sequence]
             let isPresent: Bool = row.map { $0.id == id && $0.isIntact } ?? false
-            if isPresent, !isFill { continue }
-            let held = HeldVersion(
+            if isPresent, !isBehindFrontier { continue }
+            let version = RecordVersion(
                 dot: Dot(author: header.author, sequence: sequence), id: id,
                 record: admitted.records[index], merge: admitted.merge)
             let isLive: Bool
             if isPresent {
                 isLive = remerge(
-                    held, of: header.scope, wasLive: row?.isLive == true, in: &work,
+                    version, of: header.scope, wasLive: row?.isLive == true, in: &work,
                     outcome: &outcome)
             } else {
                 // The signed commit overrules a row that differs from it.
                 if row != nil { work.remove(header.log, sequence) }
                 isLive = insert(
-                    held, bytes: commit.records[index], into: header.scope, isFill: isFill,
+                    version, bytes: commit.records[index], into: header.scope,
+                    isBehindFrontier: isBehindFrontier,
                     in: &work, followUps: &followUps, outcome: &outcome)
             }
-            rows[sequence] = HeldCommit.Row(id: id, isLive: isLive)
+            rows[sequence] = StoredCommit.Row(id: id, isLive: isLive)
         }
         // Both Merkle proofs lead to the same signed root, so their union does too. The parity
         // allows a record's hash to be recovered if its row is corrupted later.
@@ -75,8 +76,10 @@ struct CommitMerger {
         work.storeCommit(
             header, commit.signature, proof: proof,
             parity: LeafParity(of: rows, proof, from: header.first), rows: rows)
-        guard isFill else { return }
-        for sequence in commit.sequences { work.change(.filled(header.log, sequence...sequence)) }
+        guard isBehindFrontier else { return }
+        for sequence in commit.sequences {
+            work.change(.markRepaired(header.log, sequence...sequence))
+        }
         if header.last > work.head(header.log).frontier {
             work.moveHead(to: header, commit.signature, in: root.meshID, followUps: &followUps)
         }
@@ -84,39 +87,42 @@ struct CommitMerger {
 
     /// Inserts a new record, and returns whether it is live.
     private func insert(
-        _ held: HeldVersion, bytes: [UInt8], into scope: Scope, isFill: Bool,
+        _ version: RecordVersion, bytes: [UInt8], into scope: Scope, isBehindFrontier: Bool,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) -> Bool {
         let generations: ScopeGenerations = work.generations(in: scope)
-        let live: [HeldVersion] = work.live(held.record.key, in: scope)
-        switch Merge.integrate(held.version, into: live.map(\.version), generations: generations) {
+        let live: [RecordVersion] = work.liveVersions(version.record.key, in: scope)
+        switch Merge.integrate(
+            version.mergeInput, into: live.map(\.mergeInput), generations: generations)
+        {
         case .superseded(let winner):
-            if mayBeConcurrent(arriving: held.dot, with: winner, in: scope) {
-                rescue(held, of: scope, in: &work, followUps: &followUps)
+            if mayBeConcurrent(arriving: version.dot, with: winner, in: scope) {
+                queueRewrite(version, of: scope, in: &work, followUps: &followUps)
             }
-            let share = UndoShare(scope, of: held, by: winner)
-            work.insert(held, in: scope, bytes: bytes, superseded: (winner, share))
-            if isFill {
-                outcome.evidence += Self.proof(
-                    that: winner, supersedes: held.dot, in: scope, among: live)
+            let bucket = UndoBucket(scope, of: version, by: winner)
+            work.insert(version, in: scope, bytes: bytes, superseded: (winner, bucket))
+            if isBehindFrontier {
+                outcome.replies += Self.repliesShowing(
+                    that: winner, supersedes: version.dot, in: scope, among: live)
             }
             return false
         case .live(let superseded):
             for old in live where superseded.contains(old.dot) {
-                if mayBeConcurrent(arriving: held.dot, with: old.dot, in: scope) {
-                    rescue(old, of: scope, in: &work, followUps: &followUps)
+                if mayBeConcurrent(arriving: version.dot, with: old.dot, in: scope) {
+                    queueRewrite(old, of: scope, in: &work, followUps: &followUps)
                 }
-                work.supersede(old, in: scope, by: held.dot)
+                work.supersede(old, in: scope, by: version.dot)
                 // If this node's log has forked, the other node may not have seen `old` at all.
-                if old.dot.author.node == node, held.dot.author.node != node {
-                    followUps.forkLosses.note(old, of: scope, replacedBy: held, now: now, in: work)
+                if old.dot.author.node == node, version.dot.author.node != node {
+                    followUps.forkLosses.trackSuperseded(
+                        old, of: scope, replacedBy: version, now: now, in: work)
                 }
             }
-            work.insert(held, in: scope, bytes: bytes)
-            followUps.noteLive(held.record, of: scope, root: root, in: &work)
-            if held.merge == .counter {
+            work.insert(version, in: scope, bytes: bytes)
+            followUps.handleSystemRecord(version.record, of: scope, root: root, in: &work)
+            if version.merge == .counter {
                 // Check whether a bounded counter has fallen below zero.
-                let counter: KeyName = KeyName(scope: scope, key: held.record.key)
+                let counter: KeyName = KeyName(scope: scope, key: version.record.key)
                 FloorBreach.watch(counter, before: live, at: node, in: &work)
             }
             outcome.stored += 1
@@ -128,29 +134,30 @@ struct CommitMerger {
     ///
     /// A peer sends such a record only if the two nodes disagree about whether it is superseded.
     private func remerge(
-        _ held: HeldVersion, of scope: Scope, wasLive: Bool, in work: inout Workspace,
+        _ version: RecordVersion, of scope: Scope, wasLive: Bool, in work: inout Workspace,
         outcome: inout IngestOutcome
     ) -> Bool {
         let generations: ScopeGenerations = work.generations(in: scope)
-        let name = KeyName(scope: scope, key: held.record.key)
-        let live: [HeldVersion] = work.live(name)
+        let key = KeyName(scope: scope, key: version.record.key)
+        let live: [RecordVersion] = work.liveVersions(key)
         if let winner = live.first(where: {
-            $0.version.supersedes(held.version, generations: generations)
+            $0.mergeInput.supersedes(version.mergeInput, generations: generations)
         }) {
-            outcome.evidence += Self.proof(
-                that: winner.dot, supersedes: held.dot, in: scope, among: live)
-            if wasLive { work.supersede(held, in: scope, by: winner.dot) }
+            outcome.replies += Self.repliesShowing(
+                that: winner.dot, supersedes: version.dot, in: scope, among: live)
+            if wasLive { work.supersede(version, in: scope, by: winner.dot) }
             return false
         }
-        if wasLive, work.head(LogName(scope: scope, author: held.dot.author)).forksAt != nil {
+        if wasLive, work.head(LogName(scope: scope, author: version.dot.author)).forkStart != nil {
             // The sender does not know that the log has forked, so send the headers that prove it.
-            outcome.evidence.append(.evidence(scope, held.dot.author))
+            outcome.replies.append(.evidence(scope, version.dot.author))
         }
         // The record that superseded it may have been removed without this node noticing.
-        if !wasLive { work.revive(ScopedVersion(scope: scope, held: held)) }
-        for old in live where held.version.supersedes(old.version, generations: generations) {
-            work.supersede(old, in: scope, by: held.dot)
-            work.change(.notice(name))
+        if !wasLive { work.revive(ScopedVersion(scope: scope, version: version)) }
+        for old in live
+        where version.mergeInput.supersedes(old.mergeInput, generations: generations) {
+            work.supersede(old, in: scope, by: version.dot)
+            work.change(.reportKeyChange(key))
         }
         return true
     }
@@ -158,10 +165,10 @@ struct CommitMerger {
     /// What a peer needs to see that `winner` supersedes `dot`. The winning record suffices if it
     /// is in the same log, or its version vector names `dot`. Otherwise the peer also needs the
     /// header at sequence number 1 of the winner's log, which lists the earlier logs it follows.
-    private static func proof(
-        that winner: Dot, supersedes dot: Dot, in scope: Scope, among live: [HeldVersion]
+    private static func repliesShowing(
+        that winner: Dot, supersedes dot: Dot, in scope: Scope, among live: [RecordVersion]
     ) -> [StreamRequest] {
-        let isNamed: Bool =
+        let coversDirectly: Bool =
             winner.author == dot.author
             || live.contains { version in
                 version.dot == winner
@@ -169,9 +176,11 @@ struct CommitMerger {
                         $0.author == dot.author && $0.sequence >= dot.sequence
                     }
             }
-        let record: StreamRequest = .dots(scope, winner.author, SyncPart.entries([winner.sequence]))
-        return isNamed
-            ? [record] : [.commits(scope, winner.author, holding: [1], withRecords: false), record]
+        let winningRecord: StreamRequest = .dots(
+            scope, winner.author, SyncPart.entries([winner.sequence]))
+        return coversDirectly
+            ? [winningRecord]
+            : [.commits(scope, winner.author, containing: [1], withRecords: false), winningRecord]
     }
 
     /// Whether the order of two dots in one log may not be causal.
@@ -185,18 +194,19 @@ struct CommitMerger {
     }
 
     /// Queues a record to be rewritten as a sibling of the one that appears to supersede it.
-    private func rescue(
-        _ held: HeldVersion, of scope: Scope, in work: inout Workspace, followUps: inout FollowUps
+    private func queueRewrite(
+        _ version: RecordVersion, of scope: Scope, in work: inout Workspace,
+        followUps: inout FollowUps
     ) {
         // The record was acknowledged, but the newest policy may no longer let this node write.
         let policies = work.policies(of: scope.namespace, root: root).filter {
-            $0.policy.merge == held.merge
+            $0.policy.merge == version.merge
         }
-        let admitting = policies.first { $0.policy.admits(ownCertificates, to: scope) }
-        guard let policy = admitting ?? policies.first else { return }
+        let writablePolicy = policies.first { $0.policy.admits(ownCertificates, to: scope) }
+        guard let policy = writablePolicy ?? policies.first else { return }
         followUps.add(
             Rewrite(
-                scope: scope, policy: policy.id, origin: held.dot, record: held.record,
-                merge: held.merge))
+                scope: scope, policy: policy.id, originalDot: version.dot, record: version.record,
+                merge: version.merge))
     }
 }

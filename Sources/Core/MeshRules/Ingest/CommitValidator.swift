@@ -7,23 +7,27 @@ internal import MeshTrust
 /// A peer's commit that has passed validation.
 struct AdmittedCommit {
     private(set) var commit: Commit
-    private(set) var ids: [Digest]
+    private(set) var recordHashes: [Digest]
     private(set) var records: [Record]
     let merge: MergeKind
 
     fileprivate init(_ verified: VerifiedCommit, records: [Record], merge: MergeKind) {
-        (commit, ids, self.records, self.merge) = (verified.commit, verified.ids, records, merge)
+        (commit, recordHashes, self.records, self.merge) = (
+            verified.commit, verified.ids, records, merge
+        )
     }
 
     /// Returns the commit with only the records at some indexes.
     ///
     /// - Parameter dropped: The hashes of the other records, by their offsets in the commit.
-    func keeping(_ kept: [Int], dropping dropped: [Int: Digest]) -> AdmittedCommit {
+    func keeping(_ indexes: [Int], dropping dropped: [Int: Digest]) -> AdmittedCommit {
         var rest: AdmittedCommit = self
         rest.commit = Commit(
             header: commit.header, signature: commit.signature,
-            proof: commit.proof.dropping(dropped), records: kept.map { commit.records[$0] })
-        (rest.ids, rest.records) = (kept.map { ids[$0] }, kept.map { records[$0] })
+            proof: commit.proof.dropping(dropped), records: indexes.map { commit.records[$0] })
+        (rest.recordHashes, rest.records) = (
+            indexes.map { recordHashes[$0] }, indexes.map { records[$0] }
+        )
         return rest
     }
 }
@@ -39,19 +43,19 @@ struct CommitValidator {
     }
 
     /// The result of the policy check, which later commits of a message reuse under that policy.
-    struct Permit {
+    struct PolicyCheck {
         fileprivate let policy: PolicyID
         fileprivate let merge: MergeKind
         fileprivate let mayBePurged: Bool
     }
 
     private let root: RootDocument
-    private let purged: PurgeFilter
+    private let purgeFilter: PurgeFilter
 
     init(_ context: RuleContext, wallMilliseconds: UInt64) {
         root = context.root
-        purged = PurgeFilter(
-            root: root, erasures: context.erasures, barriers: context.barriers,
+        purgeFilter = PurgeFilter(
+            root: root, erasures: context.erasures, blocklists: context.purgeBlocklists,
             now: wallMilliseconds)
     }
 
@@ -62,15 +66,16 @@ struct CommitValidator {
     ///   - previous: The result for the previous commit of the same message; nil for the first.
     func admit(
         at index: Int, of received: ReceivedCommits, records: [Record],
-        certificates: [Certificate], permit previous: inout Permit?, in work: inout Workspace
+        certificates: [Certificate], policyCheck previous: inout PolicyCheck?,
+        in work: inout Workspace
     ) throws(Obstacle) -> AdmittedCommit {
         let header: CommitHeader = received.message.commits[index].header
-        let permit: Permit
-        if let known = previous, known.policy == header.policy {
-            permit = known
+        let policyCheck: PolicyCheck
+        if let reusable = previous, reusable.policy == header.policy {
+            policyCheck = reusable
         } else {
-            permit = try authorize(header, certificates: certificates, in: &work)
-            previous = permit
+            policyCheck = try authorize(header, certificates: certificates, in: &work)
+            previous = policyCheck
         }
         // A critical extension comes from a newer release, and must not be ignored.
         guard header.extensions.firstCriticalTag == nil else { throw .refused(.newer) }
@@ -81,29 +86,29 @@ struct CommitValidator {
         // those. They are causal dependencies, with two exceptions. Counter records are ordered by
         // their content. A *summary* is an empty commit that lists old logs so that they can be
         // deleted, so those logs may never arrive.
-        if !header.author.generation.isSummary, permit.merge != .counter {
+        if !header.author.generation.isSummary, policyCheck.merge != .counter {
             for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
         }
         for (record, sequence) in zip(records, verified.commit.sequences) {
             let dot = Dot(author: header.author, sequence: sequence)
-            try validate(record, at: dot, of: header.scope, merge: permit.merge, in: work)
+            try validate(record, at: dot, of: header.scope, merge: policyCheck.merge, in: work)
         }
-        let admitted = AdmittedCommit(verified, records: records, merge: permit.merge)
-        return permit.mayBePurged ? purged.filter(admitted, in: &work) : admitted
+        let admitted = AdmittedCommit(verified, records: records, merge: policyCheck.merge)
+        return policyCheck.mayBePurged ? purgeFilter.filter(admitted, in: &work) : admitted
     }
 
     private func authorize(
         _ header: CommitHeader, certificates: [Certificate], in work: inout Workspace
-    ) throws(Obstacle) -> Permit {
+    ) throws(Obstacle) -> PolicyCheck {
         let policies = work.policies(of: header.scope.namespace, root: root)
         guard let policy = policies.first(where: { $0.id == header.policy })?.policy else {
             throw .waits(.policy(header.policy, namespace: header.scope.namespace))
         }
         guard policy.has(header.scope) else { throw .refused(.wrongAudience) }
         guard policy.admits(certificates, to: header.scope) else { throw .refused(.notGranted) }
-        return Permit(
+        return PolicyCheck(
             policy: header.policy, merge: policy.merge,
-            mayBePurged: purged.applies(to: header.scope, in: &work))
+            mayBePurged: purgeFilter.applies(to: header.scope, in: &work))
     }
 
     private func validate(
@@ -118,7 +123,7 @@ struct CommitValidator {
         // An inventory lists the commits of a revoked server that stay valid. It has no signature,
         // so wait for the signed revocation that refers to it.
         if scope.namespace == Inventory.namespace,
-            work.revoked.log(ofList: Inventory.name(of: record.body)) == nil
+            work.revokedLogs.log(ofList: Inventory.name(of: record.body)) == nil
         {
             throw .waits(.revocation)
         }
@@ -152,7 +157,7 @@ struct CommitValidator {
     /// Superseded records are not sent, so two logs that name each other could otherwise deadlock.
     private func requireKnown(_ dot: Dot, of scope: Scope, in work: Workspace) throws(Obstacle) {
         let log = LogName(scope: scope, author: dot.author)
-        if work.head(log).provenTo >= dot.sequence { return }
+        if work.head(log).signedThrough >= dot.sequence { return }
         // The log may be deleted, in which case a summary states its length. If its node signed two
         // conflicting summaries, one was discarded. That may have listed the dot, so do not wait.
         let generations: NodeGenerations = work.generations(in: scope)[node: dot.author.node]
@@ -163,7 +168,9 @@ struct CommitValidator {
         }
         // Do not wait for a revoked author's log. Nothing arrives beyond the revocation's cutoff.
         // Earlier records may be superseded on every server, so the signed cutoff counts as proof.
-        if !DocumentAdmission.appliesTo(scope), work.revoked.end(of: dot.author, in: scope) != nil {
+        if !DocumentAdmission.holdsSignedDocuments(scope),
+            work.revokedLogs.end(of: dot.author, in: scope) != nil
+        {
             return
         }
         throw .waits(.record(log, sequence: dot.sequence))

@@ -13,7 +13,7 @@ internal import MeshTrust
 package enum DocumentAdmission {
     /// Whether a scope's records carry their own signatures, and so survive their author's
     /// revocation.
-    package static func appliesTo(_ scope: Scope) -> Bool {
+    package static func holdsSignedDocuments(_ scope: Scope) -> Bool {
         scope.namespace == ContentSpecification.namespace
             || scope.namespace == Revocation.namespace || scope.namespace == Inventory.namespace
             || scope.namespace == Erasure.namespace
@@ -37,8 +37,9 @@ package enum DocumentAdmission {
         case ContentSpecification.namespace:
             guard kind == .put, let signed = try? SignedRelease(decoding: body, root: root),
                 signed.release.audience == scope.audience,
-                let own = try? SignedRelease.key(signed.release.channel, signed.release.number),
-                own == key
+                let expectedKey = try? SignedRelease.key(
+                    signed.release.channel, signed.release.number),
+                expectedKey == key
             else { throw .badRelease }
         case Revocation.namespace:
             guard kind == .put, let revocation = try? Revocation(decoding: body, root: root),

@@ -91,7 +91,7 @@ package struct PermanentRecord: Hashable, Sendable {
 
     /// Whether this record is among the live versions of its key. The bodies are compared only for
     /// a policy, because the key of any other kind has only one possible value.
-    package func isAmong(_ versions: [HeldVersion]) -> Bool {
+    package func isAmong(_ versions: [RecordVersion]) -> Bool {
         versions.contains { kind != .policy || $0.record.body == body }
     }
 

@@ -89,7 +89,7 @@ package struct RecordCopy: Sendable {
 
     /// Whether a stored copy makes this one unnecessary. Any valid endorsement will do, so that
     /// central servers do not overwrite each other's copies.
-    package func isCovered(by stored: [UInt8], under root: RootDocument) -> Bool {
+    package func isMadeRedundant(by stored: [UInt8], under root: RootDocument) -> Bool {
         if stored == encoded { return true }
         guard let other = try? Self(decoding: stored), other.record == record,
             other.endorsement?.isRetired(under: root) == false

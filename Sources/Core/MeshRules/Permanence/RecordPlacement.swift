@@ -13,10 +13,10 @@ package struct RecordPlacement: Sendable {
         /// The record's own scope, from which the record has been lost.
         case original
         /// A copy for the centre, because this server may not write the original.
-        case upstream(site: String)
+        case forCentre(site: String)
         /// A copy for a site that has left a group. The site no longer receives the group's
         /// records, but must still learn of an order to erase those on its disk.
-        case formerHolder(site: String)
+        case formerGroupMember(site: String)
         /// A copy from which a restored or new central server recovers the record.
         case backup(site: String)
     }
@@ -24,63 +24,70 @@ package struct RecordPlacement: Sendable {
     private static let backupSiteCount: Int = 3
 
     /// This server's newest certificate, with the groups that it belongs to now.
-    private let own: Certificate
+    private let ownCertificate: Certificate
     /// Its certificates with all past and present groups, against which peers check its writes.
-    private let writers: [Certificate]
+    private let ownWriteCertificates: [Certificate]
     private let fleet: FleetState
     /// For each site, the certificates of each active non-central server, the newest first.
-    private let members: [String: [[Certificate]]]
+    private let serversBySite: [String: [[Certificate]]]
     /// Every other site that was ever known, in the order of enrolment.
     private let sitesByAge: [String]
-    private let ranks: [String: Int]
+    private let ageRanks: [String: Int]
 
     /// - Parameters:
     ///   - ownCertificates: this server's certificates, the newest first. Returns nil if empty.
     ///   - allCertificates: every known certificate. Only a central server needs them.
     ///   - isGone: whether a server was revoked or has left.
     package init?(
-        own: [Certificate], fleet: FleetState, known: [Certificate], isGone: (Certificate) -> Bool
+        ownCertificates: [Certificate], fleet: FleetState, allCertificates: [Certificate],
+        isGone: (Certificate) -> Bool
     ) {
-        guard let newest = own.first else { return nil }
-        (self.own, writers, self.fleet) = (fleet.current(newest), own.map(fleet.cumulative), fleet)
-        let others: [Certificate] = known.filter { !$0.ticket.isCentral }
+        guard let newest = ownCertificates.first else { return nil }
+        (self.ownCertificate, ownWriteCertificates, self.fleet) = (
+            fleet.withCurrentGroups(newest), ownCertificates.map(fleet.withPastGroups), fleet
+        )
+        let siteCertificates: [Certificate] = allCertificates.filter { !$0.ticket.isCentral }
             .sorted { $1.ticket.serial.lexicographicallyPrecedes($0.ticket.serial) }
-        let histories: [NodeID: [Certificate]] = Dictionary(grouping: others, by: \.node)
-        var members: [String: [[Certificate]]] = [:]
-        var names: Set<[String]> = []
+        let histories: [NodeID: [Certificate]] = Dictionary(grouping: siteCertificates, by: \.node)
+        var serversBySite: [String: [[Certificate]]] = [:]
+        var seenServerNames: Set<[String]> = []
         // A server that enrols under an existing name replaces the older one, so take the newest.
-        for certificate in others
-        where names.insert([certificate.ticket.site, certificate.ticket.node]).inserted {
+        for certificate in siteCertificates
+        where seenServerNames.insert([certificate.ticket.site, certificate.ticket.node]).inserted {
             guard !isGone(certificate), let history = histories[certificate.node],
                 history.first == certificate,
                 newest.allows(.write, CopyCodec.scope(at: certificate.ticket.site))
             else { continue }
-            members[certificate.ticket.site, default: []].append(history)
+            serversBySite[certificate.ticket.site, default: []].append(history)
         }
-        self.members = members
-        var seen: Set<String> = [newest.ticket.site, newest.ticket.appSite]
-        sitesByAge = others.reversed().map(\.ticket.site).filter { seen.insert($0).inserted }
-        ranks = Dictionary(uniqueKeysWithValues: zip(sitesByAge, 0...))
+        self.serversBySite = serversBySite
+        var seenSites: Set<String> = [newest.ticket.site, newest.ticket.defaultSite]
+        sitesByAge = siteCertificates.reversed().map(\.ticket.site).filter {
+            seenSites.insert($0).inserted
+        }
+        ageRanks = Dictionary(uniqueKeysWithValues: zip(sitesByAge, 0...))
     }
 
     /// Where a record of a scope belongs if no log holds it any more.
     package func targetIfLost(in scope: Scope) -> Target? {
         let mayWrite: Bool =
-            SystemNamespaces.policy(of: scope.namespace)?.admits(writers, to: scope) == true
-        if mayWrite, own.allows(.read, scope) { return .original }
-        return own.ticket.isCentral ? nil : .upstream(site: own.ticket.site)
+            SystemNamespaces.policy(of: scope.namespace)?.admits(ownWriteCertificates, to: scope)
+            == true
+        if mayWrite, ownCertificate.allows(.read, scope) { return .original }
+        return ownCertificate.ticket.isCentral ? nil : .forCentre(site: ownCertificate.ticket.site)
     }
 
     /// The copies that every permanent record of a scope needs.
     package func copies(for scope: Scope) -> [Target] {
         switch scope.audience {
         case .all: return []
-        case .site(let site): return own.allows(.read, scope) ? backups(besides: site) : []
+        case .site(let site):
+            return ownCertificate.allows(.read, scope) ? backups(besides: site) : []
         case .group:
-            let former: [String] = members.filter { _, histories in
-                histories.contains { fleet.hasLost(scope, history: $0) }
+            let formerSites: [String] = serversBySite.filter { _, histories in
+                histories.contains { fleet.hasLostAccess(scope, history: $0) }
             }.keys.sorted()
-            return former.map { .formerHolder(site: $0) } + backups(besides: nil)
+            return formerSites.map { .formerGroupMember(site: $0) } + backups(besides: nil)
         }
     }
 
@@ -88,22 +95,23 @@ package struct RecordPlacement: Sendable {
     /// For example, sites 4, 3 and 2 back up site 5. Backups are thus spread over the fleet and do
     /// not move as it grows. The oldest sites back up the records of the centre and of groups.
     private func backups(besides site: String?) -> [Target] {
-        let rank: Int = site.flatMap { ranks[$0] } ?? 0
+        let rank: Int = site.flatMap { ageRanks[$0] } ?? 0
         var chosen: [Target] = []
         for step in sitesByAge.indices {
             if chosen.count == Self.backupSiteCount { break }
             let candidate: String = sitesByAge[step < rank ? rank - 1 - step : step]
-            if candidate != site, members[candidate] != nil {
+            if candidate != site, serversBySite[candidate] != nil {
                 chosen.append(.backup(site: candidate))
             }
         }
         // If the centre is sharded, this shard may serve too few sites. It then also uses the site
         // of the centre's own applications, which all shards share.
-        let shared: String = own.ticket.appSite
-        if chosen.count < Self.backupSiteCount, own.ticket.isCentral, shared != own.ticket.site,
-            site != nil, site != shared
+        let centreSite: String = ownCertificate.ticket.defaultSite
+        if chosen.count < Self.backupSiteCount, ownCertificate.ticket.isCentral,
+            centreSite != ownCertificate.ticket.site,
+            site != nil, site != centreSite
         {
-            chosen.append(.backup(site: shared))
+            chosen.append(.backup(site: centreSite))
         }
         return chosen
     }
@@ -114,10 +122,10 @@ extension FleetState {
     /// the records.
     ///
     /// - Parameter history: the server's certificates, the newest first.
-    package func hasLost(_ scope: Scope, history: [Certificate]) -> Bool {
+    package func hasLostAccess(_ scope: Scope, history: [Certificate]) -> Bool {
         guard scope.hasGroupAudience, let newest = history.first, !newest.ticket.isCentral,
-            !current(newest).allows(.read, scope)
+            !withCurrentGroups(newest).allows(.read, scope)
         else { return false }
-        return history.contains { cumulative($0).allows(.read, scope) }
+        return history.contains { withPastGroups($0).allows(.read, scope) }
     }
 }

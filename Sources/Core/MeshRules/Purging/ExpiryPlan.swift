@@ -12,17 +12,17 @@ package protocol PurgePlan {
     mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) rethrows -> Bool
 
     /// Tells the plan that a log has no further row up to `frontier`.
-    mutating func finish(_ author: Author, frontier: UInt64)
+    mutating func advance(_ author: Author, frontier: UInt64)
 
     /// The sequence numbers to add to the purge lists.
     var additions: [Author: SequenceSet] { get }
 
     /// Each log's last entry that expired with a future timestamp (see `PurgeList.futureDatedKey`).
-    var misdated: [Author: SequenceSet] { get }
+    var futureDated: [Author: SequenceSet] { get }
 }
 
 extension PurgePlan {
-    package var misdated: [Author: SequenceSet] { [:] }
+    package var futureDated: [Author: SequenceSet] { [:] }
 }
 
 /// Selects the log entries that the centre has stored for the retention period.
@@ -33,23 +33,25 @@ package struct ExpiryPlan: PurgePlan {
     private let rule: PurgeRule
     private let period: Duration
     package private(set) var additions: [Author: SequenceSet] = [:]
-    package private(set) var misdated: [Author: SequenceSet] = [:]
+    package private(set) var futureDated: [Author: SequenceSet] = [:]
 
     package init(_ rule: PurgeRule, period: Duration) { (self.rule, self.period) = (rule, period) }
 
     package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) -> Bool {
         guard rule.age(of: row) >= period else { return false }
-        if row.held.merge == .log, rule.stamp(of: row.held.record, allows: period) {
-            additions[row.held.dot.author, default: SequenceSet()]
+        if row.version.merge == .log,
+            rule.timestamp(of: row.version.record, allowsExpiryAfter: period)
+        {
+            additions[row.version.dot.author, default: SequenceSet()]
                 .append(row.sequence...row.sequence)
-            if rule.age(of: row.held.record) < period {
-                misdated[row.held.dot.author] = SequenceSet([row.sequence...row.sequence])
+            if rule.age(of: row.version.record) < period {
+                futureDated[row.version.dot.author] = SequenceSet([row.sequence...row.sequence])
             }
         }
         return true
     }
 
-    package func finish(_ author: Author, frontier: UInt64) {}
+    package func advance(_ author: Author, frontier: UInt64) {}
 }
 
 /// Selects everything in a dropped namespace, except recent writes that arrived after the drop.
@@ -60,20 +62,20 @@ package struct DropPlan: PurgePlan {
     package private(set) var additions: [Author: SequenceSet] = [:]
 
     /// - Parameter droppedAt: When this server stored the policy that drops the namespace.
-    package init(_ rule: PurgeRule, droppedAt: FeedPosition, _ evidence: PurgeEvidence) {
+    package init(_ rule: PurgeRule, droppedAt: FeedPosition, _ conditions: PurgeConditions) {
         (self.rule, self.droppedAt) = (rule, droppedAt)
-        isClockConfirmed = evidence.canMeasure(PurgeRule.lateWriteGrace)
+        isClockConfirmed = conditions.trustsClockFor(PurgeRule.lateWriteRetention)
     }
 
     package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) -> Bool {
         let isDue =
             !row.isLive || row.position <= droppedAt
-            || (isClockConfirmed && rule.age(of: row) >= PurgeRule.lateWriteGrace)
-        if !isDue { finish(row.held.dot.author, frontier: row.sequence - 1) }
+            || (isClockConfirmed && rule.age(of: row) >= PurgeRule.lateWriteRetention)
+        if !isDue { advance(row.version.dot.author, frontier: row.sequence - 1) }
         return isDue
     }
 
-    package mutating func finish(_ author: Author, frontier: UInt64) {
+    package mutating func advance(_ author: Author, frontier: UInt64) {
         if frontier > 0 { additions[author] = SequenceSet([1...frontier]) }
     }
 }

@@ -44,7 +44,7 @@ package struct FeedTimeline: Hashable, Sendable {
     }
 
     /// Samples the feed's end, at most once in `interval`, and keeps enough to measure `span`.
-    package mutating func note(
+    package mutating func addSample(
         end: FeedPosition, at now: UInt64, interval: Duration, span: Duration
     ) {
         guard Self.isAhead(end, of: now) else { return samples.removeAll() }
@@ -60,7 +60,7 @@ package struct FeedTimeline: Hashable, Sendable {
     }
 
     /// The last position that is known to be at least `age` old.
-    package func position(aged age: Duration, at now: UInt64) -> FeedPosition {
+    package func lastPosition(olderThan age: Duration, at now: UInt64) -> FeedPosition {
         samples.last { $0.age(at: now) >= age }?.end ?? .beginning
     }
 }

@@ -12,28 +12,29 @@ internal import MeshTrust
 struct PurgeFilter {
     private let root: RootDocument
     private let erasures: [Scope: ErasureSet]
-    private let barriers: [Scope: DotSet]
+    private let blocklists: [Scope: DotSet]
     /// Milliseconds since 1970.
     private let now: UInt64
 
-    init(root: RootDocument, erasures: [Scope: ErasureSet], barriers: [Scope: DotSet], now: UInt64)
-    {
+    init(
+        root: RootDocument, erasures: [Scope: ErasureSet], blocklists: [Scope: DotSet], now: UInt64
+    ) {
         self.root = root
         self.erasures = erasures
-        self.barriers = barriers
+        self.blocklists = blocklists
         self.now = now
     }
 
     /// Adds the purge lists that `filter` reads.
     static func addReads(of message: CommitsMessage, to reads: inout ReadSet) {
         guard !message.scope.isBuiltIn else { return }
-        var last: UInt64?
+        var lastListIndex: UInt64?
         for commit in message.commits where !commit.records.isEmpty {
             // A commit has fewer records than one list covers, so it touches at most two lists.
             for sequence in [commit.header.first, commit.header.last]
-            where (sequence - 1) / PurgeList.span != last {
-                last = (sequence - 1) / PurgeList.span
-                reads.keys.insert(KeyName(listOf: message.log, holding: sequence))
+            where (sequence - 1) / PurgeList.sequencesPerList != lastListIndex {
+                lastListIndex = (sequence - 1) / PurgeList.sequencesPerList
+                reads.keys.insert(KeyName(listOf: message.log, containing: sequence))
             }
         }
     }
@@ -50,33 +51,34 @@ struct PurgeFilter {
         let rule: PurgeRule? =
             log.scope.isBuiltIn ? nil : work.purgeRule(of: log.scope, root: root, now: now)
         let erased: ErasureSet? = erasures[log.scope]
-        let barrier: DotSet? = barriers[log.scope]
+        let blocklist: DotSet? = blocklists[log.scope]
         var dropped: [Int: Digest] = [:]
         var kept: [Int] = []
         for (index, sequence) in commit.sequences.enumerated() {
             let record: Record = admitted.records[index]
             let dot = Dot(author: log.author, sequence: sequence)
-            let isBarred: Bool = record.kind != .delete && barrier?.contains(dot) == true
+            let isBlocked: Bool = record.kind != .delete && blocklist?.contains(dot) == true
             let isPurged: Bool =
                 erased?.covers(record, at: dot) == true
-                || (rule?.purges(record, admitted.merge) == true
-                    && (isBarred || work.isListed(sequence, of: log)))
+                || (rule?.allowsPurging(record, admitted.merge) == true
+                    && (isBlocked || work.isOnPurgeList(sequence, of: log)))
             if isPurged {
-                dropped[commit.header.offset(of: sequence)] = admitted.ids[index]
+                dropped[commit.header.offset(of: sequence)] = admitted.recordHashes[index]
             } else {
                 kept.append(index)
             }
         }
         if dropped.isEmpty { return admitted }
-        work.counts.purgedRefused += dropped.count
+        work.counts.purgedOnArrival += dropped.count
         return admitted.keeping(kept, dropping: dropped)
     }
 }
 
 extension KeyName {
     /// The purge list that can contain a sequence number of a log.
-    package init(listOf log: LogName, holding sequence: UInt64) {
+    package init(listOf log: LogName, containing sequence: UInt64) {
         self.init(
-            scope: PurgeList.scope(for: log.scope), key: PurgeList.key(of: log, holding: sequence))
+            scope: PurgeList.scope(for: log.scope),
+            key: PurgeList.key(of: log, containing: sequence))
     }
 }

@@ -15,13 +15,13 @@ package enum PurgeJob: Sendable {
     /// Restores hidden rows that no list names any more.
     case restore([ScopedVersion])
     /// Marks corrupt records as repaired because they are purged, so no peer could resend them.
-    case forgetHoles(LogName, SequenceSet)
+    case abandonRepair(LogName, SequenceSet)
     /// Replaces a commit that lost a fork with a copy that lacks the erased records.
     case replaceLoser(Digest, with: CommitsMessage)
     /// Rewrites a page of `DiscardArchive`, which keeps records removed by revocations and forks.
-    case replaceDiscarded(page: Int, old: [UInt8]?, new: [UInt8])
+    case replaceArchivePage(page: Int, old: [UInt8]?, new: [UInt8])
     /// Deletes the change feed's entries about removed records, up to a position.
-    case forgetNotices(through: FeedPosition)
+    case removeFeedNotices(through: FeedPosition)
     /// Stores the purger's progress.
     case metadata(String, [UInt8])
 
@@ -36,15 +36,15 @@ package enum PurgeJob: Sendable {
             reads.records[log, default: []].append(range)
         case .restore(let hidden):
             for row in hidden {
-                let sequence: UInt64 = row.held.dot.sequence
+                let sequence: UInt64 = row.version.dot.sequence
                 reads.records[row.log, default: []].append(sequence...sequence)
                 reads.add(keyOf: row)
             }
-        case .replaceDiscarded(let page, _, _):
+        case .replaceArchivePage(let page, _, _):
             reads.metadata.formUnion([
                 DiscardArchive.metadataKey, DiscardArchive.metadataKey(ofPage: page),
             ])
-        case .forgetHoles, .replaceLoser, .forgetNotices, .metadata: break
+        case .abandonRepair, .replaceLoser, .removeFeedNotices, .metadata: break
         }
     }
 
@@ -55,18 +55,19 @@ package enum PurgeJob: Sendable {
             Self.purge(rows, within: range, of: log, in: &work)
             return log
         case .restore(let hidden):
-            for row in hidden where Self.isStored(row.held, isLive: false, of: row.log, in: work) {
+            for row in hidden where Self.isStored(row.version, isLive: false, of: row.log, in: work)
+            {
                 if work.restore(row) { work.counts.recordsRestored += 1 }
             }
-        case .forgetHoles(let log, let set):
-            for range in set.ranges { work.change(.filled(log, range)) }
-        case .replaceLoser(let name, let message):
-            work.change(.forgetLoser(name))
-            work.change(.loser(name, of: message.author.node, message))
-        case .replaceDiscarded(let page, let old, let new):
+        case .abandonRepair(let log, let set):
+            for range in set.ranges { work.change(.markRepaired(log, range)) }
+        case .replaceLoser(let hash, let message):
+            work.change(.removeLosingCommit(hash))
+            work.change(.storeLosingCommit(hash, of: message.author.node, message))
+        case .replaceArchivePage(let page, let old, let new):
             DiscardArchive.replace(page, old: old, new: new, in: &work)
-        case .forgetNotices(let position): work.change(.forgetNotices(through: position))
-        case .metadata(let name, let value): work.change(.metadata(name, value))
+        case .removeFeedNotices(let position): work.change(.removeFeedNotices(through: position))
+        case .metadata(let hash, let value): work.change(.setMetadata(hash, value))
         }
         return nil
     }
@@ -78,13 +79,14 @@ package enum PurgeJob: Sendable {
         var removed: [UInt64: Digest] = [:]
         for (row, action) in rows {
             switch action {
-            case .hide where isStored(row.held, isLive: true, of: log, in: work):
-                work.supersede(row.held, in: log.scope, by: placeholderSuccessor)
-                guard row.held.record.kind == .put else { continue }
-                work.change(.notice(KeyName(scope: log.scope, key: row.held.record.key)))
+            case .hide where isStored(row.version, isLive: true, of: log, in: work):
+                work.supersede(row.version, in: log.scope, by: placeholderSuccessor)
+                guard row.version.record.kind == .put else { continue }
+                work.change(
+                    .reportKeyChange(KeyName(scope: log.scope, key: row.version.record.key)))
             case .remove
-            where isStored(row.held, isLive: false, of: log, in: work)
-                || (row.isLive && isStored(row.held, isLive: true, of: log, in: work)):
+            where isStored(row.version, isLive: false, of: log, in: work)
+                || (row.isLive && isStored(row.version, isLive: true, of: log, in: work)):
                 work.remove(log, row.sequence)
                 removed[row.sequence] = row.id
             case .hide, .remove: continue
@@ -98,9 +100,9 @@ package enum PurgeJob: Sendable {
     }
 
     private static func isStored(
-        _ held: HeldVersion, isLive: Bool, of log: LogName, in work: Workspace
+        _ version: RecordVersion, isLive: Bool, of log: LogName, in work: Workspace
     ) -> Bool {
-        work.records(of: log, in: held.dot.sequence...held.dot.sequence)
-            .contains { $0.held.id == held.id && $0.isLive == isLive }
+        work.records(of: log, in: version.dot.sequence...version.dot.sequence)
+            .contains { $0.version.id == version.id && $0.isLive == isLive }
     }
 }

@@ -21,7 +21,7 @@ package import MeshReplication
 /// The article `Purging` has the rules, under "Lost lists". Times are milliseconds since 1970.
 package struct PurgeLedger: Hashable, Sendable {
     /// The rows removed by a sweep, which is one pass over the stored records that the lists name.
-    package struct Findings: Sendable {
+    package struct RemovedRows: Sendable {
         fileprivate var expired = DotSet()
         fileprivate var superseded = DotSet()
 
@@ -30,8 +30,8 @@ package struct PurgeLedger: Hashable, Sendable {
         /// The rows of a log must come in order.
         package mutating func add(_ row: StoredRow, action: PurgeRule.Action?) {
             switch (action, row.isLive) {
-            case (.remove, true): expired.append(row.held.dot)
-            case (.remove, false): superseded.append(row.held.dot)
+            case (.remove, true): expired.append(row.version.dot)
+            case (.remove, false): superseded.append(row.version.dot)
             default: break
             }
         }
@@ -39,153 +39,164 @@ package struct PurgeLedger: Hashable, Sendable {
 
     private struct Batch: Hashable {
         var listedAt: UInt64
-        var entries: DotSet
+        var dots: DotSet
     }
 
     /// For how long after a list is lost the centre accepts requests to list its dots again.
-    package static let claimPeriod: Duration = .seconds(30 * 86_400)
+    package static let relistPeriod: Duration = .seconds(30 * 86_400)
     private static let batchesMax: Int = 32
 
     package private(set) var verified = DotSet()
     /// The dots that left the lists before they were verified.
-    package private(set) var withdrawn = DotSet()
+    package private(set) var unlistedUnverified = DotSet()
     /// The dots in this server's unanswered `RelistRequest`.
-    package var claimed = DotSet()
+    package var requested = DotSet()
     /// A copy of the verified part of `ScopePurgeLists.futureDated`, which can be lost too.
-    package private(set) var misdated = DotSet()
+    package private(set) var futureDated = DotSet()
     /// The record was live here or had not arrived when it was listed, so the list may be forged.
-    private var disputed = DotSet()
+    private var doubted = DotSet()
     /// The recently listed dots, grouped by the time at which their verification delay began.
     private var batches: [Batch] = []
     /// The part of `verified` that has left the lists.
-    package private(set) var lost = DotSet()
-    private var lostAt: UInt64?
+    package private(set) var unlistedVerified = DotSet()
+    private var lastUnlistedAt: UInt64?
     private var revokedCentres: UInt64 = 0
 
     package init() {}
 
-    private var recent: DotSet { batches.reduce(DotSet()) { $0.union($1.entries) } }
+    private var recentlyListed: DotSet { batches.reduce(DotSet()) { $0.union($1.dots) } }
 
-    package var entries: DotSet { verified.union(withdrawn).union(disputed).union(recent) }
+    package var allDots: DotSet {
+        verified.union(unlistedUnverified).union(doubted).union(recentlyListed)
+    }
 
     /// The time since dots last left the lists; nil if none has within `relistPeriod`.
-    package func timeSinceLoss(at now: UInt64) -> Duration? {
-        lostAt.map { .milliseconds(now - min(now, $0)) }
+    package func timeSinceUnlisting(at now: UInt64) -> Duration? {
+        lastUnlistedAt.map { .milliseconds(now - min(now, $0)) }
     }
 
     /// The records that must stay purged here although they have left the lists.
-    package func barrier(under rule: PurgeRule) -> DotSet {
-        isHolding(under: rule) ? lost.union(withdrawn) : lost
+    package func blocklist(under rule: PurgeRule) -> DotSet {
+        isAwaitingRelist(under: rule)
+            ? unlistedVerified.union(unlistedUnverified) : unlistedVerified
     }
 
-    package func isHolding(under rule: PurgeRule) -> Bool {
-        timeSinceLoss(at: rule.now).map { $0 < rule.hold } ?? false
+    package func isAwaitingRelist(under rule: PurgeRule) -> Bool {
+        timeSinceUnlisting(at: rule.now).map { $0 < rule.lostListTimeout } ?? false
     }
 
     /// Updates which dots have left or rejoined the lists, and applies the timeouts.
-    package mutating func compare(with lists: ScopeLists, under rule: PurgeRule) {
-        let before: DotSet = lost.union(withdrawn)
-        lost = verified.subtracting(lists.listed)
-        addBatch(withdrawn.intersection(lists.listed), at: rule.now)
-        withdrawn = withdrawn.union(disputed).union(recent).subtracting(lists.listed)
-        misdated = misdated.union(lists.misdated.intersection(verified))
-        updateBatches { $0.intersection(lists.listed) }
-        let hasLostMore: Bool = !lost.union(withdrawn).subtracting(before).isEmpty
-        lostAt = hasLostMore ? rule.now : lostAt.map { min($0, rule.now) }
-        if !isHolding(under: rule) {
+    package mutating func reconcile(with lists: ScopePurgeLists, under rule: PurgeRule) {
+        let unlistedBefore: DotSet = unlistedVerified.union(unlistedUnverified)
+        unlistedVerified = verified.subtracting(lists.dots)
+        addBatch(unlistedUnverified.intersection(lists.dots), at: rule.now)
+        unlistedUnverified = unlistedUnverified.union(doubted).union(recentlyListed).subtracting(
+            lists.dots)
+        futureDated = futureDated.union(lists.futureDated.intersection(verified))
+        updateBatches { $0.intersection(lists.dots) }
+        let hasNewlyUnlisted: Bool = !unlistedVerified.union(unlistedUnverified).subtracting(
+            unlistedBefore
+        ).isEmpty
+        lastUnlistedAt = hasNewlyUnlisted ? rule.now : lastUnlistedAt.map { min($0, rule.now) }
+        if !isAwaitingRelist(under: rule) {
             // The timeout is over, so the doubted records that left the lists are restored. Forget
             // them, because the centre would grant a request to relist any dot in its ledger.
-            (disputed, withdrawn) = (
-                disputed.subtracting(withdrawn), withdrawn.subtracting(disputed)
+            (doubted, unlistedUnverified) = (
+                doubted.subtracting(unlistedUnverified), unlistedUnverified.subtracting(doubted)
             )
         }
-        if timeSinceLoss(at: rule.now) ?? .zero >= Self.claimPeriod {
-            (withdrawn, lostAt) = (DotSet(), nil)
+        if timeSinceUnlisting(at: rule.now) ?? .zero >= Self.relistPeriod {
+            (unlistedUnverified, lastUnlistedAt) = (DotSet(), nil)
         }
     }
 
-    package mutating func dispute(_ entries: DotSet, at now: UInt64) {
-        if entries.isEmpty { return }
-        let fresh: DotSet = entries.subtracting(verified).subtracting(disputed)
-        addBatch(fresh, at: now)
-        disputed = disputed.union(fresh)
+    package mutating func markDoubted(_ dots: DotSet, at now: UInt64) {
+        if dots.isEmpty { return }
+        let newlyDoubted: DotSet = dots.subtracting(verified).subtracting(doubted)
+        addBatch(newlyDoubted, at: now)
+        doubted = doubted.union(newlyDoubted)
     }
 
     /// Verifies dots after a sweep has read every row of `listed`. Doubted dots stay unverified,
     /// unless their records have expired by this server's own check.
     ///
     /// - Parameter delay: How long a dot must be listed, unless the sweep has deleted its row.
-    package mutating func record(
-        _ findings: Findings, of listed: DotSet, delay: Duration, now: UInt64
+    package mutating func recordSweep(
+        _ removed: RemovedRows, of listed: DotSet, delay: Duration, now: UInt64
     ) {
-        addBatch(listed.subtracting(verified).subtracting(disputed.union(recent)), at: now)
-        disputed = disputed.subtracting(findings.expired)
-        var due: DotSet = findings.expired.union(findings.superseded)
+        addBatch(listed.subtracting(verified).subtracting(doubted.union(recentlyListed)), at: now)
+        doubted = doubted.subtracting(removed.expired)
+        var verifiable: DotSet = removed.expired.union(removed.superseded)
         for index in batches.indices {
             batches[index].listedAt = min(batches[index].listedAt, now)
             guard .milliseconds(now - batches[index].listedAt) >= delay else { continue }
-            due = due.union(batches[index].entries)
+            verifiable = verifiable.union(batches[index].dots)
         }
-        verified = verified.union(due.subtracting(disputed))
-        updateBatches { $0.subtracting(due) }
+        verified = verified.union(verifiable.subtracting(doubted))
+        updateBatches { $0.subtracting(verifiable) }
     }
 
     /// Handles the centre's answer. Requested dots that it has not listed again lose their verified
     /// state. They stay blocked for one more timeout, in case the new list is still on its way.
-    package mutating func closeClaim(at now: UInt64) {
-        let refused: DotSet = claimed.intersection(lost)
-        claimed = DotSet()
+    package mutating func closeRelistRequest(at now: UInt64) {
+        let refused: DotSet = requested.intersection(unlistedVerified)
+        requested = DotSet()
         guard !refused.isEmpty else { return }
-        (verified, lost) = (verified.subtracting(refused), lost.subtracting(refused))
-        (withdrawn, lostAt) = (withdrawn.union(refused), now)
+        (verified, unlistedVerified) = (
+            verified.subtracting(refused), unlistedVerified.subtracting(refused)
+        )
+        (unlistedUnverified, lastUnlistedAt) = (unlistedUnverified.union(refused), now)
     }
 
     /// Forgets the verified, unlisted dots beyond the ends of logs that a revocation has truncated.
-    package mutating func forgetLost(outside known: DotSet) {
-        verified = verified.subtracting(lost.subtracting(known))
-        lost = lost.intersection(known)
+    package mutating func forgetUnlisted(outside written: DotSet) {
+        verified = verified.subtracting(unlistedVerified.subtracting(written))
+        unlistedVerified = unlistedVerified.intersection(written)
     }
 
     /// Returns true if dots are doubted and a central server was revoked since the last call.
-    package mutating func note(revokedCentres count: Int) -> Bool {
-        UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !disputed.isEmpty
+    package mutating func detectPossibleForgery(revokedCentres count: Int) -> Bool {
+        UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !doubted.isEmpty
     }
 
     /// After a revocation, distrusts the dots that were listed recently or lie outside `written`.
     /// Returns the rest of `written`, or nil if no distrusted dot is doubted and all may stay.
-    package func trusted(among known: DotSet) -> DotSet? {
-        let old: DotSet = known.subtracting(recent)
-        return disputed.subtracting(old).isEmpty ? nil : old
+    package func dotsToKeepListed(among written: DotSet) -> DotSet? {
+        let notRecent: DotSet = written.subtracting(recentlyListed)
+        return doubted.subtracting(notRecent).isEmpty ? nil : notRecent
     }
 
-    private mutating func addBatch(_ entries: DotSet, at now: UInt64) {
-        if entries.isEmpty { return }
+    private mutating func addBatch(_ dots: DotSet, at now: UInt64) {
+        if dots.isEmpty { return }
         let isMerged: Bool = batches.count == Self.batchesMax || batches.last?.listedAt == now
-        let all: DotSet = isMerged ? batches.removeLast().entries.union(entries) : entries
-        batches.append(Batch(listedAt: now, entries: all))
+        let all: DotSet = isMerged ? batches.removeLast().dots.union(dots) : dots
+        batches.append(Batch(listedAt: now, dots: all))
     }
 
     private mutating func updateBatches(_ transform: (DotSet) -> DotSet) {
-        batches = batches.map { Batch(listedAt: $0.listedAt, entries: transform($0.entries)) }
-            .filter { !$0.entries.isEmpty }
+        batches = batches.map { Batch(listedAt: $0.listedAt, dots: transform($0.dots)) }
+            .filter { !$0.dots.isEmpty }
     }
 
     // MARK: The stored form
 
     private static var sets: [WritableKeyPath<Self, DotSet>] {
-        [\.verified, \.withdrawn, \.claimed, \.misdated, \.disputed, \.lost]
+        [
+            \.verified, \.unlistedUnverified, \.requested, \.futureDated, \.doubted,
+            \.unlistedVerified,
+        ]
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
         for set in Self.sets { self[keyPath: set].encode(to: &writer) }
-        writer.u64(lostAt ?? 0)
+        writer.u64(lastUnlistedAt ?? 0)
         writer.varint(revokedCentres)
         writer.count(batches.count)
         for batch in batches {
             writer.u64(batch.listedAt)
-            batch.entries.encode(to: &writer)
+            batch.dots.encode(to: &writer)
         }
         return writer.bytes
     }
@@ -195,10 +206,10 @@ package struct PurgeLedger: Hashable, Sendable {
         guard try reader.u8() == 1 else { throw .invalid("purge ledger version") }
         for set in Self.sets { self[keyPath: set] = try DotSet(from: &reader) }
         let time: UInt64 = try reader.u64()
-        lostAt = time == 0 ? nil : time
+        lastUnlistedAt = time == 0 ? nil : time
         revokedCentres = try reader.varint()
         for _ in 0..<(try reader.count("batches", limit: Self.batchesMax)) {
-            batches.append(Batch(listedAt: try reader.u64(), entries: try DotSet(from: &reader)))
+            batches.append(Batch(listedAt: try reader.u64(), dots: try DotSet(from: &reader)))
         }
         try reader.finish()
     }

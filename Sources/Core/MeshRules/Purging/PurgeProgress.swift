@@ -9,15 +9,15 @@ package struct PurgeProgress: Hashable, Sendable {
         /// Milliseconds since 1970.
         fileprivate var at: UInt64 = 0
         /// Identifies the policies and purge lists on which the round was based.
-        fileprivate var input: [UInt8] = []
+        fileprivate var inputHash: [UInt8] = []
 
         package init() {}
 
-        package init(at: UInt64, input: [UInt8]) { (self.at, self.input) = (at, input) }
+        package init(at: UInt64, inputHash: [UInt8]) { (self.at, self.inputHash) = (at, inputHash) }
 
         /// The time until the next round. New input or a clock that went back makes it due.
-        package func remaining(of interval: Duration, now: UInt64, input: [UInt8]) -> Duration {
-            guard input == self.input, now >= at else { return .zero }
+        package func remaining(of interval: Duration, now: UInt64, inputHash: [UInt8]) -> Duration {
+            guard inputHash == self.inputHash, now >= at else { return .zero }
             return max(.zero, interval - .milliseconds(now - at))
         }
     }
@@ -30,15 +30,15 @@ package struct PurgeProgress: Hashable, Sendable {
     /// Unreadable progress makes both rounds due.
     package init(decoding bytes: [UInt8]?) {
         var reader = WireReader(bytes ?? [])
-        listing = (try? Round(at: reader.u64(), input: reader.short())) ?? Round()
-        sweep = (try? Round(at: reader.u64(), input: reader.short())) ?? Round()
+        listing = (try? Round(at: reader.u64(), inputHash: reader.short())) ?? Round()
+        sweep = (try? Round(at: reader.u64(), inputHash: reader.short())) ?? Round()
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
         for round in [listing, sweep] {
             writer.u64(round.at)
-            writer.short(round.input)
+            writer.short(round.inputHash)
         }
         return writer.bytes
     }

@@ -25,7 +25,7 @@ package struct PurgeRule: Sendable {
 
     private static let day = Duration.seconds(86_400)
     /// How long a write that reaches a dropped namespace late can be exported.
-    package static let lateWriteGrace = day * 30
+    package static let lateWriteRetention = day * 30
 
     /// The retention of the newest policy.
     package let retention: Retention
@@ -39,18 +39,20 @@ package struct PurgeRule: Sendable {
     package var timeline: FeedTimeline?
     /// Log entries stamped up to this time since 1970 had expired before their policy was replaced.
     /// They stay expired even if the new policy has a longer period.
-    private let expiredThrough: Duration?
-    private let isLog: Bool
+    private let earlierPolicyCutoff: Duration?
+    private let isAppendOnly: Bool
 
     /// - Parameter policies: The namespace's policies, the newest first.
-    package init(_ documents: [PolicyDocument], root: RootDocument, now: UInt64) {
-        let valid: [PolicyDocument] = documents.filter { $0.isValid(under: root) }
-        let all: [Retention] = valid.map(\.retention)
-        isLog = valid.first?.policy.merge == .log
-        expiredThrough = zip(valid, all.dropFirst()).compactMap { successor, replaced in
+    package init(_ policies: [PolicyDocument], root: RootDocument, now: UInt64) {
+        let valid: [PolicyDocument] = policies.filter { $0.isValid(under: root) }
+        let retentions: [Retention] = valid.map(\.retention)
+        isAppendOnly = valid.first?.policy.merge == .log
+        earlierPolicyCutoff = zip(valid, retentions.dropFirst()).compactMap { successor, replaced in
             replaced.period.map { Duration.milliseconds(min(now, successor.created)) - $0.duration }
         }.max()
-        (retention, isEnabled) = (all.first ?? .forever, all.contains { $0 != .forever })
+        (retention, isEnabled) = (
+            retentions.first ?? .forever, retentions.contains { $0 != .forever }
+        )
         self.now = now
     }
 
@@ -63,29 +65,38 @@ package struct PurgeRule: Sendable {
     }
 
     /// How long a hidden or superseded row stays, even if it is listed.
-    private var grace: Duration { min(retention.period?.duration ?? Self.day * 30, Self.day * 30) }
+    private var undoPeriod: Duration {
+        min(retention.period?.duration ?? Self.day * 30, Self.day * 30)
+    }
 
     /// How long to wait before trusting a list about a record that is not stored here. Until then,
     /// other servers may only have hidden the record, and could still restore it.
-    package var verificationDelay: Duration { isLog || retention == .dropped ? .zero : grace }
+    package var verificationDelay: Duration {
+        isAppendOnly || retention == .dropped ? .zero : undoPeriod
+    }
 
     /// How long values stay hidden after their list is lost. If they really were deleted, this
     /// gives their tombstones or a new list time to arrive, so that they never reappear.
-    package var hold: Duration { min(max(verificationDelay, .seconds(20)), .seconds(60)) }
+    package var lostListTimeout: Duration {
+        min(max(verificationDelay, .seconds(20)), .seconds(60))
+    }
 
     /// How long the centre adds no tombstones to the lists, so that restored values can reach it.
-    package var listingPause: Duration { hold + min(grace, .seconds(3600)) }
+    package var pauseAfterListLoss: Duration { lostListTimeout + min(undoPeriod, .seconds(3600)) }
 
     /// Whether the policy lets a listed record be purged. This checks the age of a log entry, so a
     /// central server cannot delete one early, even if it is stolen or its clock is wrong.
-    package func purges(_ record: Record, _ merge: MergeKind) -> Bool {
+    package func allowsPurging(_ record: Record, _ merge: MergeKind) -> Bool {
         if retention == .dropped { return true }
         switch merge {
         case .log:
-            if let expiredThrough, .milliseconds(record.stamp.milliseconds) <= expiredThrough {
+            if let earlierPolicyCutoff,
+                .milliseconds(record.stamp.milliseconds) <= earlierPolicyCutoff
+            {
                 return true
             }
-            return retention.period.map { stamp(of: record, allows: $0.duration) } ?? false
+            return retention.period.map { timestamp(of: record, allowsExpiryAfter: $0.duration) }
+                ?? false
         case .register, .fields: return isEnabled
         case .counter: return false
         }
@@ -93,24 +104,24 @@ package struct PurgeRule: Sendable {
 
     /// What becomes of a listed row now; nil if it stays as it is.
     package func action(for row: StoredRow) -> Action? {
-        guard purges(row.held.record, row.held.merge) else { return nil }
-        if retention == .dropped || row.held.merge == .log { return .remove }
+        guard allowsPurging(row.version.record, row.version.merge) else { return nil }
+        if retention == .dropped || row.version.merge == .log { return .remove }
         if row.isLive { return .hide }
-        return age(of: row) >= grace ? .remove : nil
+        return age(of: row) >= undoPeriod ? .remove : nil
     }
 
     /// Whether to delay a recent list because this server knows fewer records than the list's
     /// author did, and so may lack the versions that replace the listed ones. An arrival time more
     /// than a minute in the future does not count as recent.
-    package func mustWait(for list: PurgeList, arrived: FeedPosition, knownCount: UInt64) -> Bool {
-        retention != .dropped && knownCount < list.knownCount
+    package func mustWait(for list: PurgeList, arrived: FeedPosition, frontierSum: UInt64) -> Bool {
+        retention != .dropped && frontierSum < list.frontierSum
             && arrived <= FeedPosition(at: now + 60_000)
-            && arrived.age(at: now) < min(grace, Self.day)
+            && arrived.age(at: now) < min(undoPeriod, Self.day)
     }
 
     /// Whether a record's timestamp is at least `period` old, or more than a day in the future. In
     /// the second case a clock is wrong, so the timestamp must not prevent expiry.
-    package func stamp(of record: Record, allows period: Duration) -> Bool {
+    package func timestamp(of record: Record, allowsExpiryAfter period: Duration) -> Bool {
         age(of: record) >= period
             || .milliseconds(max(now, record.stamp.milliseconds) - now) > Self.day
     }
@@ -121,7 +132,9 @@ package struct PurgeRule: Sendable {
     }
 
     /// The time since a row arrived or was superseded here.
-    package func age(of row: StoredRow) -> Duration { age(of: row.held.record, at: row.position) }
+    package func age(of row: StoredRow) -> Duration {
+        age(of: row.version.record, at: row.position)
+    }
 
     /// The time since a record got this position in the change feed.
     package func age(of record: Record, at position: FeedPosition) -> Duration {

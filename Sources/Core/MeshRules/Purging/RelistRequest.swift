@@ -8,19 +8,19 @@ package import MeshReplication
 /// Purge lists name the records that all replicas remove. Revoking a central server can void its
 /// lists, and a stale replica could then bring those records back. The stored format calls this
 /// request a "purge claim".
-package struct PurgeClaim: Sendable {
-    package struct Evidence {
+package struct RelistRequest: Sendable {
+    package struct CentreKnowledge {
         /// The records that the central server has seen in a purge list.
         package var onceListed = DotSet()
         /// The records that it knows were written, because its logs reach that far.
-        package var known = DotSet()
+        package var written = DotSet()
         /// The records for which it has rows, live or not.
         package var stored = DotSet()
         /// The requester and the nodes that left or are revoked. Other authors must ask themselves.
-        package var represented: Set<NodeID> = []
-        package var age: Duration = .zero
+        package var eligibleAuthors: Set<NodeID> = []
+        package var requestAge: Duration = .zero
         /// Whether a central server was revoked within `PurgeLedger.relistPeriod`.
-        package var hasLostCentre: Bool = false
+        package var wasCentreRevoked: Bool = false
 
         package init() {}
     }
@@ -33,11 +33,11 @@ package struct PurgeClaim: Sendable {
     private static let timeout: Duration = .seconds(86_400)
 
     package let scope: Scope
-    package let entries: DotSet
+    package let dots: DotSet
 
     /// Requests as many of the dots as fit in a record.
-    package init(firstOf entries: DotSet, in scope: Scope) {
-        (self.scope, self.entries) = (scope, entries.prefix(rangeCount: Self.rangesMax))
+    package init(firstOf dots: DotSet, in scope: Scope) {
+        (self.scope, self.dots) = (scope, dots.prefix(rangeCount: Self.rangesMax))
     }
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
@@ -45,8 +45,8 @@ package struct PurgeClaim: Sendable {
         guard try reader.u8() == 1 else { throw .invalid("purge claim version") }
         scope = try reader.scope()
         guard !scope.isBuiltIn else { throw .invalid("scope") }
-        entries = try DotSet(from: &reader)
-        guard entries.prefix(rangeCount: Self.rangesMax) == entries else {
+        dots = try DotSet(from: &reader)
+        guard dots.prefix(rangeCount: Self.rangesMax) == dots else {
             throw .invalid("ranges")
         }
         try reader.finish()
@@ -56,7 +56,7 @@ package struct PurgeClaim: Sendable {
         var writer = WireWriter()
         writer.u8(1)
         writer.scope(scope)
-        entries.encode(to: &writer)
+        dots.encode(to: &writer)
         return writer.bytes
     }
 
@@ -71,18 +71,21 @@ package struct PurgeClaim: Sendable {
     /// Checks the request against what the centre knows, since the requester may be compromised.
     ///
     /// - Returns: The records to list again. `isFinal` is false if waiting may confirm more.
-    package func validate(_ evidence: Evidence) -> (confirmed: DotSet, isFinal: Bool) {
-        let seen: DotSet = entries.intersection(evidence.onceListed)
+    package func validate(_ centre: CentreKnowledge) -> (confirmed: DotSet, isFinal: Bool) {
+        let listedBefore: DotSet = dots.intersection(centre.onceListed)
         // The successor of a revoked central server may never have seen the lists. But peers send
         // it a log without the purged records, so a record that is missing from a received range
         // was presumably purged. A relay could also have lost it, so its author must be the
         // requester or have left the mesh.
-        let absent: DotSet = entries.subtracting(seen).subtracting(evidence.stored)
-        let gaps: DotSet = absent.intersection(evidence.known)
-        let certain = DotSet(
-            gaps.logs.filter {
-                evidence.hasLostCentre && evidence.represented.contains($0.key.node)
+        let notStored: DotSet = dots.subtracting(listedBefore).subtracting(centre.stored)
+        let writtenButNotStored: DotSet = notStored.intersection(centre.written)
+        let presumedPurged = DotSet(
+            writtenButNotStored.logs.filter {
+                centre.wasCentreRevoked && centre.eligibleAuthors.contains($0.key.node)
             })
-        return (seen.union(certain), certain == absent || evidence.age >= Self.timeout)
+        return (
+            listedBefore.union(presumedPurged),
+            presumedPurged == notStored || centre.requestAge >= Self.timeout
+        )
     }
 }

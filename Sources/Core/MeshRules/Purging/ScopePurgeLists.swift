@@ -8,87 +8,91 @@ package import MeshReplication
 ///
 /// Each updated list gets a `frontierSum`: how many records had been written to the scope, as far
 /// as its author knew. A server with a lower count knows that it should catch up before it purges.
-package struct ScopeLists: Sendable {
+package struct ScopePurgeLists: Sendable {
     /// A list would not fit in a record.
     package struct Overflow: Error {}
 
     private let scope: Scope
     private var lists: [RecordKey: PurgeList] = [:]
     /// The records to remove.
-    package let listed: DotSet
+    package let dots: DotSet
     /// Each log's last entry that expired while its timestamp was in the future. An operator's
     /// order to erase keys up to some time would miss backups of them, so it names these dots too.
-    package let misdated: DotSet
+    package let futureDated: DotSet
     /// The list that arrived last, with its position; nil if there is none.
     package private(set) var newest: (list: PurgeList, position: FeedPosition)?
 
     /// - Parameter states: The records of the lists.
     package init(of scope: Scope, _ states: [KeyState]) {
         self.scope = scope
-        var (listed, misdated): ([Author: SequenceSet], [Author: SequenceSet]) = ([:], [:])
+        var (dots, futureDated): ([Author: SequenceSet], [Author: SequenceSet]) = ([:], [:])
         for state in states {
             guard let node = PurgeList.node(of: state.key) else { continue }
             let list = PurgeList(merging: state.versions.map(\.record))
             lists[state.key] = list
             for (generation, set) in list.logs {
                 let author = Author(node: node, generation: generation)
-                if PurgeList.isMisdated(state.key) {
-                    misdated[author] = set
+                if PurgeList.isFutureDated(state.key) {
+                    futureDated[author] = set
                 } else {
-                    listed[author] = listed[author]?.union(set) ?? set
+                    dots[author] = dots[author]?.union(set) ?? set
                 }
             }
             let position = state.versions.map(\.position).max() ?? .beginning
             if position >= newest?.position ?? .beginning { newest = (list, position) }
         }
-        (self.listed, self.misdated) = (DotSet(listed), DotSet(misdated))
+        (self.dots, self.futureDated) = (DotSet(dots), DotSet(futureDated))
     }
 
     /// The requests that add sequence numbers to the lists. Unchanged lists are not written.
-    package func requests(
-        adding additions: [Author: SequenceSet], misdated: DotSet = DotSet(), knownCount: UInt64
+    package func writes(
+        adding additions: [Author: SequenceSet], futureDated: DotSet = DotSet(), frontierSum: UInt64
     ) throws(Overflow) -> [WriteRequest] {
         var grown: [RecordKey: PurgeList] = [:]
         for (author, set) in additions {
-            if let known = listed.logs[author], known.union(set) == known { continue }
+            if let alreadyListed = dots.logs[author], alreadyListed.union(set) == alreadyListed {
+                continue
+            }
             for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
                 grown[key, default: lists[key] ?? PurgeList()].add(part, of: author.generation)
             }
         }
-        for (author, set) in misdated.logs {
-            let key: RecordKey = PurgeList.misdatedKey(of: LogName(scope: scope, author: author))
+        for (author, set) in futureDated.logs {
+            let key: RecordKey = PurgeList.futureDatedKey(of: LogName(scope: scope, author: author))
             grown[key, default: lists[key] ?? PurgeList()].add(set, of: author.generation)
         }
-        return try requests(writing: grown, knownCount: knownCount)
+        return try writes(writing: grown, frontierSum: frontierSum)
     }
 
     /// The requests that remove all sequence numbers except `kept` from the lists.
-    package func requests(
-        keeping kept: DotSet, knownCount: UInt64
+    package func writes(
+        keeping kept: DotSet, frontierSum: UInt64
     ) throws(Overflow) -> [WriteRequest] {
-        var shrunk: [RecordKey: PurgeList] = lists.filter { !PurgeList.isMisdated($0.key) }
+        var shrunk: [RecordKey: PurgeList] = lists.filter { !PurgeList.isFutureDated($0.key) }
             .mapValues { _ in PurgeList() }
-        for (author, set) in listed.intersection(kept).logs {
+        for (author, set) in dots.intersection(kept).logs {
             for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
                 shrunk[key, default: PurgeList()].add(part, of: author.generation)
             }
         }
-        return try requests(writing: shrunk, knownCount: knownCount)
+        return try writes(writing: shrunk, frontierSum: frontierSum)
     }
 
     /// Packs the changed lists into requests that each fit in one commit.
-    private func requests(
-        writing changed: [RecordKey: PurgeList], knownCount: UInt64
+    private func writes(
+        writing changed: [RecordKey: PurgeList], frontierSum: UInt64
     ) throws(Overflow) -> [WriteRequest] {
         var batches: [(writes: [Write], byteCount: Int)] = []
         for key in changed.keys.sorted(by: { $0.utf8.lexicographicallyPrecedes($1.utf8) }) {
             guard var list = changed[key], list.logs != lists[key]?.logs else { continue }
-            list.knownCount = knownCount
+            list.frontierSum = frontierSum
             let body = list.encoded
             guard body.count <= Record.bodyBytesMax else { throw Overflow() }
             // The allowance covers the key and a version vector.
             let byteCount = body.count + 2048
-            if batches.last.map({ $0.byteCount + byteCount > RuleLimits.draftBytes }) ?? true {
+            if batches.last.map({ $0.byteCount + byteCount > RuleLimits.sharedCommitBytesMax })
+                ?? true
+            {
                 batches.append(([], 0))
             }
             batches[batches.count - 1].writes.append(
@@ -105,8 +109,9 @@ package struct ScopeLists: Sendable {
             var first = range.lowerBound
             while first <= range.upperBound {
                 let last = min(
-                    range.upperBound, ((first - 1) / PurgeList.span + 1) * PurgeList.span)
-                parts[PurgeList.key(of: log, holding: first), default: SequenceSet()]
+                    range.upperBound,
+                    ((first - 1) / PurgeList.sequencesPerList + 1) * PurgeList.sequencesPerList)
+                parts[PurgeList.key(of: log, containing: first), default: SequenceSet()]
                     .append(first...last)
                 first = last + 1
             }

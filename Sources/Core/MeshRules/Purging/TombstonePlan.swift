@@ -13,115 +13,118 @@ package struct TombstonePlan: PurgePlan {
     /// The maximum number of deleted keys in one round.
     package static let keysMax = 100_000
 
-    private struct Log {
+    private struct LogScan {
         /// Sequence numbers without a row, or with one that was superseded long ago.
         var obsolete = SequenceSet()
-        var scanned: UInt64 = 0
-        var old: UInt64 = 0
+        var scannedThrough: UInt64 = 0
+        var lastOldSequence: UInt64 = 0
     }
 
     private let rule: PurgeRule
     private let period: Duration
     private let generations: ScopeGenerations
-    private let isSettled: (Author) -> Bool
-    private var logs: [Author: Log] = [:]
+    private let isUpToDate: (Author) -> Bool
+    private var logs: [Author: LogScan] = [:]
     /// For each deleted key: its tombstones, and their merged version vector (`ends`), which gives
     /// the last record of each log that they may have superseded.
-    private var deleted: [RecordKey: (tombstones: [Dot], ends: [Dot])] = [:]
+    private var deletedKeys: [RecordKey: (tombstones: [Dot], ends: [Dot])] = [:]
     /// The store's quota for superseded rows limits the size of this array.
-    private var recent: [(key: RecordKey, dot: Dot)] = []
+    private var recentlySuperseded: [(key: RecordKey, dot: Dot)] = []
 
     /// - Parameter isUpToDate: Whether this server has received all of an author's log, so that any
     ///   missing record must have been superseded.
     package init(
         _ rule: PurgeRule, period: Duration, generations: ScopeGenerations,
-        isSettled: @escaping (Author) -> Bool
+        isUpToDate: @escaping (Author) -> Bool
     ) {
-        (self.rule, self.period, self.generations, self.isSettled) = (
-            rule, period, generations, isSettled
+        (self.rule, self.period, self.generations, self.isUpToDate) = (
+            rule, period, generations, isUpToDate
         )
     }
 
     /// Whether deleted keys were left for another round.
-    package var isFull: Bool { deleted.count >= Self.keysMax }
+    package var isFull: Bool { deletedKeys.count >= Self.keysMax }
 
     /// Takes the next row of a log. Returns false at a young live row, which ends that log's scan.
     package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) rethrows -> Bool {
-        let (dot, record) = (row.held.dot, row.held.record)
+        let (dot, record) = (row.version.dot, row.version.record)
         let isOld = rule.age(of: row) >= period
-        finish(dot.author, frontier: dot.sequence - 1)
+        advance(dot.author, frontier: dot.sequence - 1)
         if row.isLive, !isOld { return false }
-        logs[dot.author, default: Log()].scanned = dot.sequence
-        if isOld { logs[dot.author]?.old = dot.sequence }
+        logs[dot.author, default: LogScan()].scannedThrough = dot.sequence
+        if isOld { logs[dot.author]?.lastOldSequence = dot.sequence }
         if !row.isLive, isOld {
             logs[dot.author]?.obsolete.append(dot.sequence...dot.sequence)
         } else if !row.isLive {
-            recent.append((record.key, dot))
-        } else if record.kind == .delete, !isFull, deleted[record.key] == nil,
+            recentlySuperseded.append((record.key, dot))
+        } else if record.kind == .delete, !isFull, deletedKeys[record.key] == nil,
             let state = try versions()
         {
-            consider(state)
+            addIfLongDeleted(state)
         }
         return true
     }
 
-    private mutating func consider(_ state: KeyState) {
+    private mutating func addIfLongDeleted(_ state: KeyState) {
         let isDeleted = state.stored.allSatisfy {
             $0.record.kind == .delete && rule.age(of: $0.record, at: $0.position) >= period
         }
         guard isDeleted else { return }
-        let named = state.stored.flatMap { $0.record.context.dots + [$0.dot] }
-        deleted[state.key] = (state.stored.map(\.dot), Context(named).dots)
+        let coveredDots = state.stored.flatMap { $0.record.context.dots + [$0.dot] }
+        deletedKeys[state.key] = (state.stored.map(\.dot), Context(coveredDots).dots)
     }
 
     /// Marks the sequence numbers from the last row up to `frontier` as obsolete: they have no row.
-    package mutating func finish(_ author: Author, frontier: UInt64) {
-        let scanned = logs[author]?.scanned ?? 0
-        guard frontier > scanned else { return }
-        logs[author, default: Log()].obsolete.append((scanned + 1)...frontier)
-        logs[author]?.scanned = frontier
+    package mutating func advance(_ author: Author, frontier: UInt64) {
+        let scannedThrough = logs[author]?.scannedThrough ?? 0
+        guard frontier > scannedThrough else { return }
+        logs[author, default: LogScan()].obsolete.append((scannedThrough + 1)...frontier)
+        logs[author]?.scannedThrough = frontier
     }
 
     /// The sequence numbers to list. A deleted key is included only if the scan has covered all
     /// that its tombstones may have superseded.
     package var additions: [Author: SequenceSet] {
-        var bounds = logs.mapValues(\.old)
-        var extra: [Author: [ClosedRange<UInt64>]] = [:]
-        var collected: Set<RecordKey> = []
+        var purgeThrough = logs.mapValues(\.lastOldSequence)
+        var rowsOfPurgedKeys: [Author: [ClosedRange<UInt64>]] = [:]
+        var purgedKeys: Set<RecordKey> = []
         // A node's log can continue its earlier logs, the ancestors. A version vector that names
         // the log covers those too, so they must be fully scanned as well.
-        var isLineageKnown: [Author: Bool] = [:]
-        for (key, (tombstones, ends)) in deleted {
-            for end in ends where isLineageKnown[end.author] == nil {
-                isLineageKnown[end.author] = generations.ancestors(of: end.author).allSatisfy(
-                    isKnown)
+        var areAncestorsScanned: [Author: Bool] = [:]
+        for (key, (tombstones, ends)) in deletedKeys {
+            for end in ends where areAncestorsScanned[end.author] == nil {
+                areAncestorsScanned[end.author] = generations.ancestors(of: end.author).allSatisfy(
+                    isFullyScanned)
             }
-            guard ends.allSatisfy({ isKnown($0) && isLineageKnown[$0.author] == true }) else {
+            guard ends.allSatisfy({ isFullyScanned($0) && areAncestorsScanned[$0.author] == true })
+            else {
                 continue
             }
-            collected.insert(key)
-            for end in ends { bounds[end.author] = max(bounds[end.author] ?? 0, end.sequence) }
+            purgedKeys.insert(key)
+            for end in ends {
+                purgeThrough[end.author] = max(purgeThrough[end.author] ?? 0, end.sequence)
+            }
             for dot in tombstones {
-                extra[dot.author, default: []].append(dot.sequence...dot.sequence)
+                rowsOfPurgedKeys[dot.author, default: []].append(dot.sequence...dot.sequence)
             }
         }
-        for end in isLineageKnown.filter(\.value).keys.flatMap(generations.ancestors) {
-            bounds[end.author] = max(bounds[end.author] ?? 0, end.sequence)
+        for end in areAncestorsScanned.filter(\.value).keys.flatMap(generations.ancestors) {
+            purgeThrough[end.author] = max(purgeThrough[end.author] ?? 0, end.sequence)
         }
-        for (key, dot) in recent where collected.contains(key) {
-            extra[dot.author, default: []].append(dot.sequence...dot.sequence)
+        for (key, dot) in recentlySuperseded where purgedKeys.contains(key) {
+            rowsOfPurgedKeys[dot.author, default: []].append(dot.sequence...dot.sequence)
         }
         var additions: [Author: SequenceSet] = [:]
-        for (author, log) in logs where isSettled(author) {
-            additions[author] = log.obsolete.prefix(through: bounds[author] ?? 0)
-                .union(SequenceSet(extra[author] ?? []))
+        for (author, log) in logs where isUpToDate(author) {
+            additions[author] = log.obsolete.prefix(through: purgeThrough[author] ?? 0)
+                .union(SequenceSet(rowsOfPurgedKeys[author] ?? []))
         }
         return additions
     }
 
     /// Whether every record of a log up to `end` was either scanned or is known to be superseded.
-    private func isKnown(_ end: Dot) -> Bool {
-        end.sequence <= min(logs[end.author]?.scanned ?? 0, RuleLimits.purgedSequenceMax)
-            && isSettled(end.author)
+    private func isFullyScanned(_ end: Dot) -> Bool {
+        end.sequence <= min(logs[end.author]?.scannedThrough ?? 0, RuleLimits.purgedSequenceMax)
+            && isUpToDate(end.author)
     }
 }

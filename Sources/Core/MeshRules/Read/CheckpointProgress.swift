@@ -8,7 +8,7 @@ extension LogHead {
     /// That is normally all up to the log's end (`frontier`). It stops before a corrupt record or a
     /// fork, because the consumer has not received the lost record or the other branch.
     package var delivered: Checkpoint.DeliveredPrefix? {
-        let first = min(firstHole ?? .max, forksAt ?? .max)
+        let first = min(firstCorrupt ?? .max, forkStart ?? .max)
         if first <= frontier {
             return first > 1 ? Checkpoint.DeliveredPrefix(through: first - 1, commit: nil) : nil
         }

@@ -22,12 +22,13 @@ package struct StoredVersion: Sendable {
 }
 
 extension StoredVersion {
-    package init(_ held: HeldVersion, at position: FeedPosition) {
-        self.init(dot: held.dot, record: held.record, position: position, merge: held.merge)
+    package init(_ version: RecordVersion, at position: FeedPosition) {
+        self.init(
+            dot: version.dot, record: version.record, position: position, merge: version.merge)
     }
 
     /// Returns a version with the same dot and timestamp, and with merged content.
-    fileprivate func showing(
+    fileprivate func withContent(
         _ kind: MeshReplication.Record.Kind, _ type: String, body: [UInt8],
         position: FeedPosition
     ) -> StoredVersion {
@@ -99,7 +100,9 @@ package struct KeyState: Sendable {
                 CounterCell(version.record).map { (version.dot.author.node, $0) }
             })
         let body = Array("{\"value\":\(sum.value)}".utf8)
-        return [latest.showing(.put, "application/json", body: body, position: newest(of: cells))]
+        return [
+            latest.withContent(.put, "application/json", body: body, position: newest(of: cells))
+        ]
     }
 
     /// The merged object under the dot of its latest field, followed by the fields' siblings.
@@ -118,8 +121,8 @@ package struct KeyState: Sendable {
         let position = newest(of: parts)
         let object =
             set.holdsValue
-            ? latest.showing(.put, "application/json", body: set.object, position: position)
-            : latest.showing(.delete, "", body: [], position: position)
+            ? latest.withContent(.put, "application/json", body: set.object, position: position)
+            : latest.withContent(.delete, "", body: [], position: position)
         return [object] + siblings
     }
 
@@ -135,7 +138,7 @@ package struct KeyState: Sendable {
         for (write, version) in zip(writes, versions) {
             guard let write else { continue }
             // Entries of a log are shown oldest first, and everything else newest first.
-            if let known = first[write], version.precedes(known) != (version.merge == .log) {
+            if let earliest = first[write], version.precedes(earliest) != (version.merge == .log) {
                 continue
             }
             first[write] = version
@@ -158,11 +161,11 @@ package struct KeyState: Sendable {
 
     /// The receipt numbers of all attempts of a log entry, in the same order on every server.
     package func numbers(of entry: StoredVersion) -> [SerialNumber] {
-        guard entry.merge == .log, let own = SerialNumber(entry.record.extensions) else {
+        guard entry.merge == .log, let number = SerialNumber(entry.record.extensions) else {
             return []
         }
         guard stored.count > 1, let write = IdempotentWrite(entry.record, .log) else {
-            return [own]
+            return [number]
         }
         let attempts: [StoredVersion] = stored.filter {
             IdempotentWrite($0.record, $0.merge) == write
@@ -177,8 +180,10 @@ package struct KeyState: Sendable {
         version.merge == .log ? shown(for: version) : versions.first ?? version
     }
 
-    package init(_ key: RecordKey, held versions: [(held: HeldVersion, position: FeedPosition)]) {
-        self.init(key, versions.map { StoredVersion($0.held, at: $0.position) })
+    package init(
+        _ key: RecordKey, positioned versions: [(version: RecordVersion, position: FeedPosition)]
+    ) {
+        self.init(key, versions.map { StoredVersion($0.version, at: $0.position) })
     }
 
     /// The entity tag, which is equal on nodes that hold the same versions.

@@ -10,21 +10,21 @@ package enum StaleVersions {
         var changes: [StoreChange] = []
         for (name, versions) in loaded.keys {
             var generations = ScopeGenerations()
-            for (owner, family) in loaded.families where owner.scope == name.scope {
-                generations[node: owner.node] = family.generations
+            for (owner, nodeLogs) in loaded.logsByNode where owner.scope == name.scope {
+                generations[node: owner.node] = nodeLogs.generations
             }
             var live = versions
             for old in versions {
                 let winner = live.first {
                     $0.dot != old.dot
-                        && $0.version.supersedes(old.version, generations: generations)
+                        && $0.mergeInput.supersedes(old.mergeInput, generations: generations)
                 }
                 guard let winner else { continue }
                 live.removeAll { $0.dot == old.dot }
                 changes.append(
                     .supersede(
                         LogName(scope: name.scope, author: old.dot.author), old.dot.sequence,
-                        by: winner.dot, UndoShare(name.scope, of: old, by: winner.dot)))
+                        by: winner.dot, UndoBucket(name.scope, of: old, by: winner.dot)))
             }
         }
         return changes

@@ -10,7 +10,7 @@ internal import MeshReplication
 /// commit holds the hash of its predecessor, so headers that are rebuilt from the records are used
 /// only if they lead to the hash in the next commit. Ed25519 is deterministic, so the signatures
 /// match too.
-struct CommitResigning {
+struct CommitRebuilder {
     private enum Phase {
         /// Waits for the commits on both sides of the lost ones.
         case findingGaps
@@ -18,21 +18,21 @@ struct CommitResigning {
         case signing([LogName: [Gap]])
     }
 
-    private let lost: [LogName: Set<UInt64>]
+    private let corruptCommits: [LogName: Set<UInt64>]
     private let context: RuleContext
     private var phase = Phase.findingGaps
 
     /// - Parameter corruptCommits: The first sequence number of each commit to rebuild.
-    init(_ lost: [LogName: Set<UInt64>], _ context: RuleContext) {
-        self.lost = lost
+    init(_ corruptCommits: [LogName: Set<UInt64>], _ context: RuleContext) {
+        self.corruptCommits = corruptCommits
         self.context = context
     }
 
-    var reads: ReadSet {
+    var initialReads: ReadSet {
         var reads = ReadSet()
-        for (log, sequences) in lost {
-            reads.gaps[log] = sequences
-            reads.families.insert(LogFamilyID(scope: log.scope, node: log.author.node))
+        for (log, sequences) in corruptCommits {
+            reads.commitGaps[log] = sequences
+            reads.logsByNode.insert(NodeLogsID(scope: log.scope, node: log.author.node))
         }
         return reads
     }
@@ -50,15 +50,15 @@ struct CommitResigning {
     private mutating func findGaps(in work: Workspace) -> ReadSet? {
         var reads = ReadSet()
         var gaps: [LogName: [Gap]] = [:]
-        for (log, found) in work.gaps {
-            for adjacent in found {
+        for (log, commitGaps) in work.commitGaps {
+            for adjacent in commitGaps {
                 guard let gap = Gap(adjacent),
                     gaps[log]?.contains(where: { $0.range == gap.range }) != true
                 else { continue }
                 gaps[log, default: []].append(gap)
                 reads.records[log, default: []].append(gap.range)
             }
-            reads.families.insert(LogFamilyID(scope: log.scope, node: log.author.node))
+            reads.logsByNode.insert(NodeLogsID(scope: log.scope, node: log.author.node))
             if let name = SystemNamespaces.policyKey(of: log.scope.namespace) {
                 reads.keys.insert(name)
             }
@@ -74,12 +74,12 @@ struct CommitResigning {
                     let signature = context.key.sign(
                         header.encoded, for: .commit, in: context.mesh)
                     let proof = CommitProof(allPresent: header.count)
-                    let ids = work.records(of: log, in: header.range).map(\.held.id)
-                    let parity = LeafParity(of: ids, count: header.count)
-                    work.change(.commit(header, signature, proof, parity))
-                    work.change(.filled(log, header.range))
+                    let recordHashes = work.records(of: log, in: header.range).map(\.version.id)
+                    let parity = LeafParity(of: recordHashes, count: header.count)
+                    work.change(.storeCommit(header, signature, proof, parity))
+                    work.change(.markRepaired(log, header.range))
                     work.counts.signatures += 1
-                    work.counts.resigned += 1
+                    work.counts.commitsRebuilt += 1
                 }
             }
         }
@@ -90,20 +90,21 @@ struct CommitResigning {
     /// The records do not reveal a header's policy, its lineage or where each commit ended. So this
     /// tries the plausible combinations until the hash matches.
     private func headers(of log: LogName, in gap: Gap, _ work: inout Workspace) -> [CommitHeader] {
-        let ids = work.records(of: log, in: gap.range).map(\.held.id)
-        guard ids.count == gap.range.count else { return [] }
-        let known = work.policies(of: log.scope.namespace, root: context.root).map(\.id)
+        let recordHashes = work.records(of: log, in: gap.range).map(\.version.id)
+        guard recordHashes.count == gap.range.count else { return [] }
+        let knownPolicies = work.policies(of: log.scope.namespace, root: context.root).map(\.id)
         let candidateLineages = gap.before == nil ? candidateLineages(of: log, in: work) : [[]]
-        for policy in [gap.after.policy] + known {
-            for inherits in candidateLineages {
+        for policy in [gap.after.policy] + knownPolicies {
+            for lineage in candidateLineages {
                 var search = HeaderSearch(
-                    log: log, policy: policy, inherits: inherits, target: gap.after.previous,
+                    log: log, policy: policy, lineage: lineage, targetHash: gap.after.previous,
                     mesh: context.mesh)
                 let previous = gap.before?.id(in: context.mesh) ?? .zero
-                if let found = search.singles(of: ids, from: gap.range.lowerBound, previous)
-                    ?? search.headers(of: ids[...], from: gap.range.lowerBound, previous)
+                if let rebuilt = search.oneCommitPerRecord(
+                    of: recordHashes, from: gap.range.lowerBound, previous)
+                    ?? search.headers(of: recordHashes[...], from: gap.range.lowerBound, previous)
                 {
-                    return found
+                    return rebuilt
                 }
             }
         }
@@ -117,15 +118,15 @@ struct CommitResigning {
     /// 2. The start of a later log's list. If D lists `[A, B, C]`, then C listed `[A, B]`.
     /// 3. The empty list.
     /// 4. A limited number of chains of logs that nothing else continues, since C may have done so.
-    private func candidateLineages(of log: LogName, in work: Workspace) -> [[Inheritance]] {
-        let family = work.family(LogFamilyID(scope: log.scope, node: log.author.node))
+    private func candidateLineages(of log: LogName, in work: Workspace) -> [[LineageEntry]] {
+        let nodeLogs = work.nodeLogs(NodeLogsID(scope: log.scope, node: log.author.node))
         let generation = log.author.generation
-        let repeated = family.heads.all.sorted { $0.key < $1.key }.lazy.map(\.value.inherits)
+        let fromDescendant = nodeLogs.heads.all.sorted { $0.key < $1.key }.lazy.map(\.value.lineage)
             .first { $0.contains { $0.generation == generation } }?.prefix {
                 $0.generation != generation
             }
-        return [work.head(log).inherits, Array(repeated ?? []), []]
-            + family.openLineages(except: generation).prefix(RuleLimits.summariesMax)
+        return [work.head(log).lineage, Array(fromDescendant ?? []), []]
+            + nodeLogs.openLineages(except: generation).prefix(RuleLimits.summariesPerGenerationMax)
     }
 }
 
@@ -133,49 +134,53 @@ struct CommitResigning {
 private struct HeaderSearch {
     let log: LogName
     let policy: PolicyID
-    let inherits: [Inheritance]
-    let target: Digest
+    let lineage: [LineageEntry]
+    let targetHash: Digest
     let mesh: MeshID
     /// Bounds the search, because the number of divisions is exponential.
     private var attemptsLeft = 256
 
     init(
-        log: LogName, policy: PolicyID, inherits: [Inheritance], target: Digest, mesh: MeshID
+        log: LogName, policy: PolicyID, lineage: [LineageEntry], targetHash: Digest, mesh: MeshID
     ) {
-        (self.log, self.policy, self.inherits) = (log, policy, inherits)
-        (self.target, self.mesh) = (target, mesh)
+        (self.log, self.policy, self.lineage) = (log, policy, lineage)
+        (self.targetHash, self.mesh) = (targetHash, mesh)
     }
 
     /// Tries one commit per record, the usual case, which `headers` would reach last.
-    func singles(of ids: [Digest], from first: UInt64, _ previous: Digest) -> [CommitHeader]? {
+    func oneCommitPerRecord(of recordHashes: [Digest], from first: UInt64, _ previous: Digest)
+        -> [CommitHeader]?
+    {
         var previous = previous
-        let headers = zip(first..., ids).map { sequence, id in
+        let headers = zip(first..., recordHashes).map { sequence, id in
             let header = header(of: [id], from: sequence, previous)
             previous = header.id(in: mesh)
             return header
         }
-        return previous == target ? headers : nil
+        return previous == targetHash ? headers : nil
     }
 
-    private func header(of ids: [Digest], from first: UInt64, _ previous: Digest) -> CommitHeader {
+    private func header(of recordHashes: [Digest], from first: UInt64, _ previous: Digest)
+        -> CommitHeader
+    {
         CommitHeader(
-            scope: log.scope, author: log.author, first: first, count: ids.count,
-            previous: previous, root: CommitProof.root(of: ids), policy: policy,
-            inherits: first == 1 ? inherits : [])
+            scope: log.scope, author: log.author, first: first, count: recordHashes.count,
+            previous: previous, root: CommitProof.root(of: recordHashes), policy: policy,
+            inherits: first == 1 ? lineage : [])
     }
 
     /// Tries one commit of all the records, then a shorter first one.
     mutating func headers(
-        of ids: ArraySlice<Digest>, from first: UInt64, _ previous: Digest
+        of recordHashes: ArraySlice<Digest>, from first: UInt64, _ previous: Digest
     ) -> [CommitHeader]? {
-        for count in stride(from: ids.count, to: 0, by: -1) where attemptsLeft > 0 {
+        for count in stride(from: recordHashes.count, to: 0, by: -1) where attemptsLeft > 0 {
             attemptsLeft -= 1
-            let header = header(of: Array(ids.prefix(count)), from: first, previous)
+            let header = header(of: Array(recordHashes.prefix(count)), from: first, previous)
             let id = header.id(in: mesh)
-            if count == ids.count {
-                if id == target { return [header] }
+            if count == recordHashes.count {
+                if id == targetHash { return [header] }
             } else if let rest = headers(
-                of: ids.dropFirst(count), from: first + UInt64(count), id)
+                of: recordHashes.dropFirst(count), from: first + UInt64(count), id)
             {
                 return [header] + rest
             }
@@ -192,13 +197,13 @@ private struct Gap {
     let range: ClosedRange<UInt64>
 
     /// Returns nil if no commit follows, or if more records are missing than fit in one commit.
-    init?(_ found: CommitGap) {
-        guard let after = found.after, after.first > 1 else { return nil }
-        let first = (found.before?.last ?? 0) + 1
+    init?(_ adjacent: CommitGap) {
+        guard let after = adjacent.after, after.first > 1 else { return nil }
+        let first = (adjacent.before?.last ?? 0) + 1
         // Bounded: `first < after.first` is checked first, so the subtraction cannot underflow.
         guard first < after.first, after.first - first <= UInt64(CommitHeader.recordsMax) else {
             return nil
         }
-        (before, self.after, range) = (found.before, after, first...after.first - 1)
+        (before, self.after, range) = (adjacent.before, after, first...after.first - 1)
     }
 }

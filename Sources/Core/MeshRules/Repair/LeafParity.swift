@@ -26,7 +26,7 @@ package struct LeafParity: Hashable, Sendable {
     }
 
     /// Covers the records of a commit that are stored here.
-    init(of rows: [UInt64: HeldCommit.Row], _ proof: CommitProof, from first: UInt64) {
+    init(of rows: [UInt64: StoredCommit.Row], _ proof: CommitProof, from first: UInt64) {
         self.init(count: proof.present.count)
         for offset in proof.presentOffsets {
             if let row = rows[first + UInt64(offset)] { toggle(row.id, at: offset) }

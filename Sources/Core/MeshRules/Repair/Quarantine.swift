@@ -30,13 +30,13 @@ struct Quarantine {
             case .head(let log):
                 reads.lastCommits.insert(log)
                 reads.commits[log, default: []].append(1...1)
-                reads.families.insert(LogFamilyID(scope: log.scope, node: log.author.node))
+                reads.logsByNode.insert(NodeLogsID(scope: log.scope, node: log.author.node))
             case .row: break
             }
         }
     }
 
-    func hitsLogHead(of author: Author) -> Bool {
+    func includesLogHead(of author: Author) -> Bool {
         corruption.contains {
             if case .head(let log) = $0 { return log.author == author }
             return false
@@ -54,20 +54,22 @@ struct Quarantine {
             // Rebuild the head from the last commit. Peers will report if the log went further.
             var head = work.head(log).ending(with: last.header, in: context.mesh)
             let first = work.commits(of: log, overlapping: 1...1).first?.header
-            (head.inherits, head.hasFirstCommit) = (first?.inherits ?? [], first != nil)
-            work.set(log, head, header: last.header, signature: last.signature)
+            (head.lineage, head.hasFirstCommit) = (first?.inherits ?? [], first != nil)
+            work.setHead(log, head, header: last.header, signature: last.signature)
         }
-        for case .row(let number) in corruption { work.change(.discard(row: number)) }
+        for case .row(let number) in corruption { work.change(.removeCorrupt(row: number)) }
         for case .commit(let log, let range) in corruption {
             // The commit may have been reported twice, and repaired in between.
-            let held = work.commits(of: log, overlapping: range).first {
+            let stored = work.commits(of: log, overlapping: range).first {
                 $0.header.first == range.lowerBound
             }
-            if let held, held.isProven, held.header.isSigned(held.signature, in: context.mesh) {
+            if let stored, stored.matchesSignedRoot,
+                stored.header.isSigned(stored.signature, in: context.mesh)
+            {
                 continue
             }
             work.change(.removeCommit(log, first: range.lowerBound))
-            work.change(.unproven(log, range))
+            work.change(.markUnsigned(log, range))
             if log.author.node == context.node {
                 outcome.ownLostCommits[log, default: []].insert(range.lowerBound)
             }
@@ -83,22 +85,23 @@ struct Quarantine {
     private func removeRecords(
         _ log: LogName, _ sequences: Set<UInt64>, in work: inout Workspace, outcome: inout Outcome
     ) {
-        var orphaned = sequences
+        var withoutCommit = sequences
         for commit in work.commits(of: log, overlapping: 1...Dot.sequenceMax) {
             let lost = sequences.filter(commit.header.range.contains)
             if !lost.isEmpty { removeRecords(lost, of: commit, in: &work, outcome: &outcome) }
-            orphaned.subtract(lost)
+            withoutCommit.subtract(lost)
         }
-        for sequence in orphaned {
+        for sequence in withoutCommit {
             work.remove(log, sequence)
-            work.change(.hole(log, sequence))
+            work.change(.markMissing(log, sequence))
         }
-        if !orphaned.isEmpty { outcome.invalidatesCursors = true }
+        if !withoutCommit.isEmpty { outcome.invalidatesCursors = true }
     }
 
     /// Removes corrupt records and keeps the rest of the commit provable. Live ones are refetched.
     private func removeRecords(
-        _ lost: Set<UInt64>, of commit: HeldCommit, in work: inout Workspace, outcome: inout Outcome
+        _ lost: Set<UInt64>, of commit: StoredCommit, in work: inout Workspace,
+        outcome: inout Outcome
     ) {
         let (log, ids) = (commit.header.log, commit.ids)
         var (rows, dropped, isProofLost) = (commit.rows, [Int: Digest](), false)
@@ -107,7 +110,7 @@ struct Quarantine {
             let id = ids?[offset] ?? row.flatMap { $0.isHashTrusted ? $0.id : nil }
             // The record's bytes are intact. Only the key or hash stored with them is corrupt.
             if let row, row.isIntact, row.id == id {
-                work.change(.repair(log, sequence, row.id))
+                work.change(.repairHash(log, sequence, row.id))
                 continue
             }
             if row != nil {
@@ -116,7 +119,7 @@ struct Quarantine {
                 // The record's key is unknown, so the feed cannot report its removal.
                 outcome.invalidatesCursors = true
             }
-            if row?.isLive ?? true { work.change(.hole(log, sequence)) }
+            if row?.isLive ?? true { work.change(.markMissing(log, sequence)) }
             rows[sequence] = nil
             guard commit.proof.present[offset] else { continue }
             if let id { dropped[offset] = id } else { isProofLost = true }
@@ -124,7 +127,7 @@ struct Quarantine {
         if isProofLost {
             // The other records stay readable until a peer sends their proof again.
             work.removeCommit(commit.header)
-            work.change(.unproven(log, commit.header.range))
+            work.change(.markUnsigned(log, commit.header.range))
         } else if !dropped.isEmpty {
             work.storeCommit(
                 commit.header, commit.signature, proof: commit.proof.dropping(dropped),
@@ -133,11 +136,11 @@ struct Quarantine {
     }
 }
 
-extension HeldCommit {
+extension StoredCommit {
     /// Whether all rows that the proof lists are present, and their hashes give the signed root.
-    fileprivate var isProven: Bool {
-        let known = ids { _ in true }
-        return known.count == proof.presentCount && leadsToRoot(known)
+    fileprivate var matchesSignedRoot: Bool {
+        let hashes = ids { _ in true }
+        return hashes.count == proof.presentCount && leadsToRoot(hashes)
     }
 
     /// The hashes of the records that the proof lists, by offset, including those recovered from

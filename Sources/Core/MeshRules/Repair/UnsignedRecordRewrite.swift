@@ -7,7 +7,7 @@ internal import MeshReplication
 ///
 /// Peers accept no record without its commit. Normally a peer resends the commit or the author
 /// signs it again. If neither can, this server writes the records again as its own.
-struct UnprovenRewrite {
+struct UnsignedRecordRewrite {
     /// The most records that one transaction rewrites.
     static let batchSize = CommitHeader.recordsMax
 
@@ -15,16 +15,16 @@ struct UnprovenRewrite {
     private let absentSites: Set<String>
 
     /// Returns nil if there are no unsigned records.
-    init?(_ found: [ScopedVersion], absentSites: Set<String>) {
-        if found.isEmpty { return nil }
-        scopes = Set(found.map(\.scope))
+    init?(_ records: [ScopedVersion], absentSites: Set<String>) {
+        if records.isEmpty { return nil }
+        scopes = Set(records.map(\.scope))
         self.absentSites = absentSites
     }
 
     /// Reads the policies, and rereads the records, which other jobs may have superseded.
     var reads: ReadSet {
         var reads = ReadSet()
-        reads.unproven = Self.batchSize
+        reads.unsignedRecordsMax = Self.batchSize
         reads.keys = Set(scopes.compactMap { SystemNamespaces.policyKey(of: $0.namespace) })
         return reads
     }
@@ -32,28 +32,28 @@ struct UnprovenRewrite {
     /// Removes the records that this node may write, and returns them to be written again.
     func finish(in work: inout Workspace, _ context: RuleContext) -> [Rewrite] {
         var rewrites: [Rewrite] = []
-        for version in work.unproven
-        where scopes.contains(version.scope) && !isAwaited(version.scope) {
-            let (dot, merge) = (version.held.dot, version.held.merge)
-            let policy = work.policies(of: version.scope.namespace, root: context.root).first {
-                $0.policy.merge == merge && $0.policy.has(version.scope)
-                    && $0.policy.admits(context.certificates, to: version.scope)
+        for scoped in work.unsignedRecords
+        where scopes.contains(scoped.scope) && !awaitsAbsentServer(scoped.scope) {
+            let (dot, merge) = (scoped.version.dot, scoped.version.merge)
+            let policy = work.policies(of: scoped.scope.namespace, root: context.root).first {
+                $0.policy.merge == merge && $0.policy.has(scoped.scope)
+                    && $0.policy.admits(context.certificates, to: scoped.scope)
             }
             guard let policy else { continue }
-            let log = LogName(scope: version.scope, author: dot.author)
+            let log = LogName(scope: scoped.scope, author: dot.author)
             work.remove(log, dot.sequence)
-            work.change(.filled(log, dot.sequence...dot.sequence))
+            work.change(.markRepaired(log, dot.sequence...dot.sequence))
             rewrites.append(
                 Rewrite(
-                    scope: version.scope, policy: policy.id, origin: dot,
-                    record: version.held.record,
-                    merge: merge, isUnproven: true))
+                    scope: scoped.scope, policy: policy.id, originalDot: dot,
+                    record: scoped.version.record,
+                    merge: merge, hasCorruptCommit: true))
         }
         return rewrites
     }
 
     /// Whether an unreachable server may have the commit, or may have superseded the record.
-    private func isAwaited(_ scope: Scope) -> Bool {
+    private func awaitsAbsentServer(_ scope: Scope) -> Bool {
         if case .site(let site) = scope.audience { return absentSites.contains(site) }
         return !absentSites.isEmpty
     }

@@ -15,7 +15,7 @@ struct EmptyLogRemoval {
     var reads: ReadSet {
         var reads = ReadSet()
         reads.emptyLogs = candidates
-        reads.families = Set(candidates.map { LogFamilyID(scope: $0.scope, node: $0.author.node) })
+        reads.logsByNode = Set(candidates.map { NodeLogsID(scope: $0.scope, node: $0.author.node) })
         return reads
     }
 
@@ -27,11 +27,11 @@ struct EmptyLogRemoval {
             // Keep a log that is forked or corrupt. Also keep one that proves the summary wrong:
             // its author has signed records past the stated end, or its first commit lists other
             // earlier logs. A log with a frontier of 0 has no first commit to compare.
-            guard head.isIntact, generations.isSummarised(log.author, through: head.provenTo),
+            guard head.isIntact, generations.isSummarised(log.author, through: head.signedThrough),
                 head.frontier == 0
                     || generations[node: log.author.node].hasMatchingSummary(log.author.generation)
             else { continue }
-            work.change(.removePast(log, from: 1))
+            work.change(.truncateLog(log, from: 1))
             work.change(.removeLog(log))
             work.counts.logsRemoved += 1
         }

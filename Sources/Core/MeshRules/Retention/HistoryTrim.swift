@@ -9,39 +9,40 @@ internal import MeshCore
 struct HistoryTrim {
     private enum Phase {
         /// Waits for the oldest records of the buckets. The payload is each bucket's excess.
-        case selecting([UndoShare: UndoUsage])
+        case selecting([UndoBucket: UndoUsage])
         /// Waits for the commits of the selected records.
         case dropping([SupersededRow])
     }
 
     private var phase: Phase
-    let reads: ReadSet
+    let initialReads: ReadSet
     private(set) var trimmedLogs: Set<LogName> = []
 
     /// Whether enough has accumulated to make a trim worthwhile.
     static func isDue(in work: Workspace) -> Bool {
-        work.undoUsage.contains { undo, usage in
-            usage.rows > undo.capacity.rows + Trim.slack
-                || usage.bytes > undo.capacity.bytes + undo.capacity.bytes / 64
+        work.undoClassUsage.contains { undoClass, usage in
+            usage.rows > undoClass.capacity.rows + Trim.slack
+                || usage.bytes > undoClass.capacity.bytes + undoClass.capacity.bytes / 64
         }
     }
 
     /// Returns nil if every bucket is within its quota.
-    init?(_ shares: [UndoShare: UndoUsage]) {
-        var excess: [UndoShare: UndoUsage] = [:]
+    init?(_ buckets: [UndoBucket: UndoUsage]) {
+        var excess: [UndoBucket: UndoUsage] = [:]
         var reads = ReadSet()
-        for undo in UndoClass.allCases {
+        for undoClass in UndoClass.allCases {
             let over = Trim.excess(
-                of: shares.filter { $0.key.undo == undo }, capacity: undo.capacity)
+                of: buckets.filter { $0.key.undoClass == undoClass }, capacity: undoClass.capacity)
             excess.merge(over) { first, _ in first }
-            for (share, rows) in Trim.rows(of: over) {
-                guard let usage = shares[share], let surplus = over[share] else { continue }
-                reads.oldest[share] = min(rows, Trim.rowEstimate(for: surplus, of: usage))
+            for (bucket, rows) in Trim.rows(of: over) {
+                guard let usage = buckets[bucket], let surplus = over[bucket] else { continue }
+                reads.oldestSuperseded[bucket] = min(
+                    rows, Trim.rowEstimate(for: surplus, of: usage))
             }
         }
-        if reads.oldest.isEmpty { return nil }
+        if reads.oldestSuperseded.isEmpty { return nil }
         phase = .selecting(excess)
-        self.reads = reads
+        self.initialReads = reads
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
@@ -50,21 +51,21 @@ struct HistoryTrim {
         case .selecting(let excess): return select(excess, in: work)
         case .dropping(let selected):
             remove(selected, in: &work)
-            work.counts.undoDropped += selected.count
+            work.counts.supersededTrimmed += selected.count
             return nil
         }
     }
 
-    private mutating func select(_ excess: [UndoShare: UndoUsage], in work: Workspace) -> ReadSet {
+    private mutating func select(_ excess: [UndoBucket: UndoUsage], in work: Workspace) -> ReadSet {
         var excess = excess
         var reads = ReadSet()
         var selected: [SupersededRow] = []
-        for row in work.oldest {
-            guard let over = excess[row.share], over.rows > 0 || over.bytes > 0 else { continue }
-            excess[row.share] = UndoUsage(
+        for row in work.oldestSuperseded {
+            guard let over = excess[row.bucket], over.rows > 0 || over.bytes > 0 else { continue }
+            excess[row.bucket] = UndoUsage(
                 rows: over.rows - 1, bytes: over.bytes - row.byteCount)
             selected.append(row)
-            reads.proofs[row.log, default: []].append(row.sequence...row.sequence)
+            reads.commitsWithoutRows[row.log, default: []].append(row.sequence...row.sequence)
         }
         phase = .dropping(selected)
         return reads

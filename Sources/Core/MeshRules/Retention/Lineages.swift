@@ -12,7 +12,7 @@ internal import MeshReplication
 // A version vector that names C thus covers A and B too. So that old logs can be deleted without
 // losing this order, the node later signs a *summary* of the chain: [A: 12, B: 7, C: 21]. A summary
 // is stored as a log without records, under a reserved generation number.
-extension LogFamily {
+extension NodeLogs {
     /// Whether a log without records must stay valid when its node is revoked.
     ///
     /// Its lineage may still matter. If another node's tombstone names only B above, then dropping
@@ -22,33 +22,33 @@ extension LogFamily {
     /// - Parameter hasTimeLimit: Whether the revocation removes the writes after some time, such as
     ///   that of a theft. Only summaries are kept then. An ordinary log may be empty here and have
     ///   a thief's records elsewhere, and without records this server cannot date it.
-    func isReliedOn(_ generation: WriterGeneration, hasTimeLimit: Bool) -> Bool {
-        let lineage = heads[generation]?.inherits ?? []
+    func mustSurviveRevocation(_ generation: WriterGeneration, hasTimeLimit: Bool) -> Bool {
+        let lineage = heads[generation]?.lineage ?? []
         guard generation.isSummary else { return !hasTimeLimit && !lineage.isEmpty }
         return lineage.enumerated().allSatisfy { index, entry in
             guard let head = heads[entry.generation], head.frontier > 0, head.hasFirstCommit else {
                 return true
             }
-            return head.inherits[...] == lineage[..<index]
+            return head.lineage[...] == lineage[..<index]
         }
     }
 
     /// The chains of logs that no later log continues and no summary lists, the longest first.
-    func openLineages(except current: WriterGeneration) -> [[Inheritance]] {
+    func openLineages(except current: WriterGeneration) -> [[LineageEntry]] {
         // Start with the logs that reach beyond what any summary lists of them.
-        var open = heads.all.filter { generation, head in
+        var tips = heads.all.filter { generation, head in
             generation != current && !generation.isSummary
                 && head.frontier > generations.summarisedEnd(of: generation)
         }
         // Drop each log that another one follows up to its end. The rest are the tips of chains.
-        for entry in open.values.flatMap(\.inherits)
-        where entry.through >= open[entry.generation]?.frontier ?? .max {
-            open[entry.generation] = nil
+        for entry in tips.values.flatMap(\.lineage)
+        where entry.through >= tips[entry.generation]?.frontier ?? .max {
+            tips[entry.generation] = nil
         }
-        return open.filter(\.value.hasFirstCommit)
-            .sorted { ($0.value.inherits.count, $0.key) > ($1.value.inherits.count, $1.key) }
+        return tips.filter(\.value.hasFirstCommit)
+            .sorted { ($0.value.lineage.count, $0.key) > ($1.value.lineage.count, $1.key) }
             .map { generation, head in
-                head.inherits + [Inheritance(generation: generation, through: head.frontier)]
+                head.lineage + [LineageEntry(generation: generation, through: head.frontier)]
             }
     }
 }

@@ -13,29 +13,29 @@ package enum Trim {
 
     /// How much each bucket has to lose for the total to fit. The largest buckets lose first.
     static func excess(
-        of shares: [UndoShare: UndoUsage], capacity: UndoUsage
-    ) -> [UndoShare: UndoUsage] {
-        var excess: [UndoShare: UndoUsage] = [:]
-        for (share, rows) in excessOverFairShare(shares.mapValues(\.rows), capacity.rows) {
-            excess[share, default: UndoUsage()].rows = rows
+        of buckets: [UndoBucket: UndoUsage], capacity: UndoUsage
+    ) -> [UndoBucket: UndoUsage] {
+        var excess: [UndoBucket: UndoUsage] = [:]
+        for (bucket, rows) in excessOverFairShare(buckets.mapValues(\.rows), capacity.rows) {
+            excess[bucket, default: UndoUsage()].rows = rows
         }
-        for (share, bytes) in excessOverFairShare(shares.mapValues(\.bytes), capacity.bytes) {
-            excess[share, default: UndoUsage()].bytes = bytes
+        for (bucket, bytes) in excessOverFairShare(buckets.mapValues(\.bytes), capacity.bytes) {
+            excess[bucket, default: UndoUsage()].bytes = bytes
         }
         return excess
     }
 
     /// How many of each bucket's oldest records to read, up to `rowsMax` in total.
-    static func rows(of excess: [UndoShare: UndoUsage]) -> [UndoShare: Int] {
-        var (left, rows) = (rowsMax, [UndoShare: Int]())
+    static func rows(of excess: [UndoBucket: UndoUsage]) -> [UndoBucket: Int] {
+        var (left, rows) = (rowsMax, [UndoBucket: Int]())
         let order = excess.sorted { lhs, rhs in
             (lhs.value.bytes, lhs.value.rows, lhs.key.number)
                 > (rhs.value.bytes, rhs.value.rows, rhs.key.number)
         }
-        for (share, over) in order where left > 0 {
+        for (bucket, surplus) in order where left > 0 {
             // It is not yet known how many records make up an excess of bytes.
-            let wanted = over.bytes > 0 ? left : min(over.rows, left)
-            rows[share] = wanted
+            let wanted = surplus.bytes > 0 ? left : min(surplus.rows, left)
+            rows[bucket] = wanted
             left -= wanted
         }
         return rows
@@ -50,8 +50,8 @@ package enum Trim {
     }
 
     /// Finds the highest cap under which the total fits, and returns each bucket's excess over it.
-    private static func excessOverFairShare(_ amounts: [UndoShare: Int], _ capacity: Int)
-        -> [UndoShare: Int]
+    private static func excessOverFairShare(_ amounts: [UndoBucket: Int], _ capacity: Int)
+        -> [UndoBucket: Int]
     {
         guard amounts.values.reduce(0, +) > capacity else { return [:] }
         var (low, high) = (0, amounts.values.max() ?? 0)

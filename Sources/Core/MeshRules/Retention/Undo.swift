@@ -29,51 +29,51 @@ package enum UndoClass: UInt8, CaseIterable, Sendable {
 /// When a class is full, its largest buckets are trimmed. Two compromised servers that keep
 /// overwriting each other thus evict their own history, and not that of pairs that use less space.
 /// Writer generations are ignored, because a node can begin any number of them.
-package struct UndoShare: Hashable, Sendable {
-    package let undo: UndoClass
+package struct UndoBucket: Hashable, Sendable {
+    package let undoClass: UndoClass
     /// A 60-bit hash of the two nodes, which is too long for an attacker to craft a collision.
-    private let pair: UInt64
+    private let pairHash: UInt64
 
     /// File chunks get buckets of their own, because one file would otherwise evict all history.
-    init(_ scope: Scope, of old: HeldVersion, by new: Dot) {
+    init(_ scope: Scope, of old: RecordVersion, by new: Dot) {
         var finder = Finder()
-        self = finder.share(scope, of: old, by: new)
+        self = finder.bucket(scope, of: old, by: new)
     }
 
     /// Finds a record's bucket, and hashes only once for consecutive records of the same bucket.
     struct Finder {
-        private var last: (inputs: (UndoClass, NodeID, NodeID, Bool), share: UndoShare)?
+        private var last: (inputs: (UndoClass, NodeID, NodeID, Bool), bucket: UndoBucket)?
 
         init() {}
 
-        mutating func share(_ scope: Scope, of old: HeldVersion, by new: Dot) -> UndoShare {
+        mutating func bucket(_ scope: Scope, of old: RecordVersion, by new: Dot) -> UndoBucket {
             let (author, by) = (old.dot.author.node, new.author.node)
-            let undo: UndoClass = scope.isBuiltIn ? .mesh : author == by ? .own : .others
+            let undoClass: UndoClass = scope.isBuiltIn ? .mesh : author == by ? .own : .others
             let isFilePart: Bool = FilePart.isPart(old.record.key)
-            if let last, last.inputs == (undo, author, by, isFilePart) { return last.share }
-            let share = UndoShare(undo, author: author, by: by, isFilePart: isFilePart)
-            last = ((undo, author, by, isFilePart), share)
-            return share
+            if let last, last.inputs == (undoClass, author, by, isFilePart) { return last.bucket }
+            let bucket = UndoBucket(undoClass, author: author, by: by, isFilePart: isFilePart)
+            last = ((undoClass, author, by, isFilePart), bucket)
+            return bucket
         }
     }
 
     /// The bucket of the application records that a node has superseded itself.
     init(ownOf node: NodeID) { self.init(.own, author: node, by: node) }
 
-    private init(_ undo: UndoClass, author: NodeID, by: NodeID, isFilePart: Bool = false) {
-        self.undo = undo
+    private init(_ undoClass: UndoClass, author: NodeID, by: NodeID, isFilePart: Bool = false) {
+        self.undoClass = undoClass
         let hash = Blake2b.hash(author.array + by.array + (isFilePart ? [1] : [])).array
-        pair = hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } & Self.pairMask
+        pairHash = hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } & Self.pairMask
     }
 
     /// The stored form, with the class in the bits above `pairHash`.
-    package var number: Int64 { Int64(UInt64(undo.rawValue) << Self.pairBits | pair) }
+    package var number: Int64 { Int64(UInt64(undoClass.rawValue) << Self.pairBits | pairHash) }
 
     /// Decodes the stored form. A corrupt class is read as `own`.
     package init(number: Int64) {
         let bits = UInt64(bitPattern: number)
-        undo = UndoClass(rawValue: UInt8(truncatingIfNeeded: bits >> Self.pairBits)) ?? .own
-        pair = bits & Self.pairMask
+        undoClass = UndoClass(rawValue: UInt8(truncatingIfNeeded: bits >> Self.pairBits)) ?? .own
+        pairHash = bits & Self.pairMask
     }
 
     private static let pairBits: UInt64 = 60
@@ -83,14 +83,14 @@ package struct UndoShare: Hashable, Sendable {
 /// A stored record together with its scope, usually a superseded one that may be restored.
 package struct ScopedVersion: Sendable {
     package let scope: Scope
-    package let held: HeldVersion
+    package let version: RecordVersion
 
-    package init(scope: Scope, held: HeldVersion) {
+    package init(scope: Scope, version: RecordVersion) {
         self.scope = scope
-        self.held = held
+        self.version = version
     }
 
-    var log: LogName { LogName(scope: scope, author: held.dot.author) }
+    var log: LogName { LogName(scope: scope, author: version.dot.author) }
 }
 
 /// The attributes of a superseded record that trimming needs.
@@ -98,19 +98,19 @@ package struct SupersededRow: Sendable {
     package let log: LogName
     package let sequence: UInt64
     package let id: Digest
-    package let share: UndoShare
+    package let bucket: UndoBucket
     package let byteCount: Int
     package let stamp: HybridTime
 
     package init(
-        log: LogName, sequence: UInt64, id: Digest, share: UndoShare, byteCount: Int,
+        log: LogName, sequence: UInt64, id: Digest, bucket: UndoBucket, byteCount: Int,
         stamp: HybridTime
     ) {
         self.stamp = stamp
         self.log = log
         self.sequence = sequence
         self.id = id
-        self.share = share
+        self.bucket = bucket
         self.byteCount = byteCount
     }
 }

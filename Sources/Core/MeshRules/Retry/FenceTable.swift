@@ -10,14 +10,14 @@ package import MeshReplication
 /// entries for other servers' requests. Fences and writes run in the same serial transactions, so a
 /// server either applies a request or confirms its fence, whichever comes first.
 enum FenceTable {
-    static func entryName(_ request: [UInt8], _ fingerprint: RequestFingerprint) -> String {
+    static func entryKey(_ request: [UInt8], _ fingerprint: RequestFingerprint) -> String {
         IdempotencyEntry.neighbourPrefix + "!" + Hex.encode(request + fingerprint.field.bytes)
     }
 
     /// Adds the entries that must be loaded before `store(_:missing:in:)` runs.
     static func addReads(of fence: RequestFence, to reads: inout ReadSet) {
-        reads.idempotency.formUnion(attemptNames(of: fence))
-        reads.idempotency.insert(entryName(fence.requestID, fence.fingerprint))
+        reads.idempotencyEntries.formUnion(appliedEntryKeys(of: fence))
+        reads.idempotencyEntries.insert(entryKey(fence.requestID, fence.fingerprint))
     }
 
     /// - Returns: false if this server knows of an applied attempt, or may have forgotten one.
@@ -25,35 +25,36 @@ enum FenceTable {
         -> Bool
     {
         if fence.scopes.contains(where: missing.mayAffect) { return false }
-        for name in attemptNames(of: fence) {
-            guard let attempt = work.idempotencyEntry(name) else { continue }
+        for key in appliedEntryKeys(of: fence) {
+            guard let entry = work.idempotencyEntry(key) else { continue }
             // An entry of release 0.1.0 has no fingerprint, so it may be of this request.
-            if attempt.trace == nil || attempt.trace?.fingerprint == fence.fingerprint {
+            if entry.attempts == nil || entry.attempts?.fingerprint == fence.fingerprint {
                 return false
             }
         }
-        let name: String = entryName(fence.requestID, fence.fingerprint)
-        if work.idempotencyEntry(name) == nil {
+        let key: String = entryKey(fence.requestID, fence.fingerprint)
+        if work.idempotencyEntry(key) == nil {
             let reason = Receipt(
                 dot: nil, live: [], isNew: false, value: Int64(fence.reason.rawValue))
-            work.storeEntry(name, IdempotencyEntry(request: .zero, receipts: [reason]))
+            work.storeIdempotencyEntry(
+                key, IdempotencyEntry(requestHash: .zero, receipts: [reason]))
         }
         return true
     }
 
     static func reason(against request: RequestIdentity, in work: Workspace) -> RequestFence.Reason?
     {
-        guard let value = work.idempotencyEntry(request.fenceName)?.receipts.first?.value else {
+        guard let value = work.idempotencyEntry(request.fenceKey)?.receipts.first?.value else {
             return nil
         }
         return RequestFence.Reason(rawValue: UInt8(clamping: value))
     }
 
-    private static func attemptNames(of fence: RequestFence) -> [String] {
+    private static func appliedEntryKeys(of fence: RequestFence) -> [String] {
         fence.scopes.flatMap {
             [
-                RequestIdentity.ownEntry(fence.requestID, in: $0),
-                RequestIdentity.neighbourEntry(fence.requestID, in: $0),
+                RequestIdentity.localKey(fence.requestID, in: $0),
+                RequestIdentity.neighbourKey(fence.requestID, in: $0),
             ]
         }
     }

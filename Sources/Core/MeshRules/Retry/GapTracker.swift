@@ -12,11 +12,11 @@ internal import MeshTrust
 /// the neighbour's cell, even superseded ones. The log's author sends those, but a server that
 /// relays the log may not. That leaves a *gap*, which stays stored until the author resends it.
 struct GapTracker {
-    private(set) var current: HistoryGaps
+    private(set) var gaps: HistoryGaps
     private let isNewOrRestored: Bool
 
-    init(_ gaps: HistoryGaps, isNewOrRestored: Bool) {
-        current = gaps
+    init(_ storedGaps: HistoryGaps, isNewOrRestored: Bool) {
+        gaps = storedGaps
         self.isNewOrRestored = isNewOrRestored
     }
 
@@ -24,73 +24,76 @@ struct GapTracker {
     ///
     /// - Parameter after: The log's last sequence number before the message.
     /// - Returns: Whether the author has to send the omitted records.
-    mutating func noteSkippedCells(
-        in run: [AdmittedCommit], of received: ReceivedCommits, after: UInt64, work: inout Workspace
+    mutating func openGapIfCellsSkipped(
+        in commits: [AdmittedCommit], of received: ReceivedCommits, after: UInt64,
+        work: inout Workspace
     ) -> Bool {
         // A restored server opens no gap. It may have cancelled these duplicates after its backup
         // was made, and would cancel them twice. The neighbour still checks for duplicates.
         guard received.sender != .author, !isNewOrRestored,
-            run.contains(where: { $0.merge == .counter })
+            commits.contains(where: { $0.merge == .counter })
         else { return false }
         let log: LogName = received.message.log
         let through: UInt64 = work.head(log).frontier
         // There is a gap unless every new sequence number is accounted for. A relaying `.neighbour`
         // forwards superseded records too, so its non-empty commits count in full: they omit only
         // records replaced within the same commit, which even the author does not send.
-        let seen: [UInt64] = run.filter { !$0.records.isEmpty }.flatMap {
+        let accountedFor: [UInt64] = commits.filter { !$0.records.isEmpty }.flatMap {
             received.sender == .neighbour ? Array($0.commit.header.range) : $0.commit.sequences
         }
-        guard after + UInt64(seen.count { $0 > after && $0 <= through }) < through else {
+        guard after + UInt64(accountedFor.count { $0 > after && $0 <= through }) < through else {
             return false
         }
-        if current.open(log, after: after, through: through) { work.counts.retriesUnverified += 1 }
-        work.change(.metadata(HistoryGaps.metadataKey, current.encoded))
+        if gaps.open(log, after: after, through: through) { work.counts.retriesUnverified += 1 }
+        work.change(.setMetadata(HistoryGaps.metadataKey, gaps.encoded))
         return true
     }
 
     /// Looks for duplicate increments in the commits resent for a gap, without storing the commits.
     ///
     /// - Returns: Whether the message covers the start of a gap.
-    mutating func backfill(
+    mutating func checkResentCommits(
         from received: ReceivedCommits, records: [[Record]], certificates: [Certificate],
-        validator: CommitValidator, author: LocalAuthor, in work: inout Workspace,
+        validator: CommitValidator, localAuthor: LocalAuthor, in work: inout Workspace,
         retries: inout RetryRepair
     ) throws(Refusal) -> Bool {
-        let run: CommitsMessage = received.message
-        var remaining: HistoryGaps = current
-        guard received.sender == .author, run.isRun, let range = remaining.close(with: run) else {
+        let message: CommitsMessage = received.message
+        var remaining: HistoryGaps = gaps
+        guard received.sender == .author, message.advancesLog,
+            let range = remaining.close(with: message)
+        else {
             return false
         }
-        var permit: CommitValidator.Permit?
+        var policyCheck: CommitValidator.PolicyCheck?
         var admitted: [AdmittedCommit] = []
         var unverified: Int = 0
-        for (index, list) in records.enumerated()
-        where run.commits[index].header.range.overlaps(range) {
+        for (index, commitRecords) in records.enumerated()
+        where message.commits[index].header.range.overlaps(range) {
             do throws(CommitValidator.Obstacle) {
                 admitted.append(
                     try validator.admit(
-                        at: index, of: received, records: list, certificates: certificates,
-                        permit: &permit, in: &work))
+                        at: index, of: received, records: commitRecords, certificates: certificates,
+                        policyCheck: &policyCheck, in: &work))
             } catch {
                 // If the commit depends on data that has not arrived, keep the gap for the next
                 // anti-entropy round. If no peer could get it accepted, count it as unchecked.
                 guard case .refused(let refusal) = error else { return true }
                 guard refusal.blocksLog else { throw refusal }
-                unverified += list.count
+                unverified += commitRecords.count
             }
         }
         // No idempotency entries are stored for these increments, since they would evict newer
         // ones. The author has its own entries, with which it detects a later retry.
         var cells: RetryDetection.LastCells = [:]
-        let next: Dot = author.dotAfterHead(of: run.scope, in: work)
+        let nextLocalDot: Dot = localAuthor.dotAfterHead(of: message.scope, in: work)
         for commit in admitted where commit.merge == .counter {
             unverified +=
-                RetryDetection(admitted: commit, work: work, next: next)
+                RetryDetection(admitted: commit, work: work, nextLocalDot: nextLocalDot)
                 .findIncrements(after: &cells, for: &retries).unverified
         }
         work.counts.retriesUnverified += unverified
-        current = remaining
-        work.change(.metadata(HistoryGaps.metadataKey, remaining.encoded))
+        gaps = remaining
+        work.change(.setMetadata(HistoryGaps.metadataKey, remaining.encoded))
         return true
     }
 }

@@ -19,34 +19,35 @@ struct NeighbourRequest {
     private static let scopesMax: Int = 16
 
     private let writeCount: Int
-    private let trace: RequestTrace?
-    private let hasFields: Bool
+    private let attempts: RequestAttempts?
+    private let mergesByField: Bool
     /// Both dictionaries are keyed by the write's index in the request.
     private var receipts: [Int: Receipt] = [:]
     private var contentHashes: [Int: Digest] = [:]
 
     /// Stores an idempotency entry for each request in a commit. An existing entry is kept.
     static func storeAll(
-        of admitted: AdmittedCommit, traces: [[UInt8]: RequestTrace], in work: inout Workspace
+        of admitted: AdmittedCommit, attemptsByID: [[UInt8]: RequestAttempts],
+        in work: inout Workspace
     ) {
         let header: CommitHeader = admitted.commit.header
-        let hasFields: Bool = admitted.merge == .fields
+        let mergesByField: Bool = admitted.merge == .fields
         var requests: [String: NeighbourRequest] = [:]
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
-            guard let carried = RequestInfo(record.extensions) else { continue }
-            let name: String = RequestIdentity.neighbourEntry(carried.id, in: header.scope)
-            if work.idempotencyEntry(name) != nil { continue }
+            guard let requestInfo = RequestInfo(record.extensions) else { continue }
+            let entryKey: String = RequestIdentity.neighbourKey(requestInfo.id, in: header.scope)
+            if work.idempotencyEntry(entryKey) != nil { continue }
             // Without a content hash, only the fingerprint in `attempts` identifies the request.
-            let trace: RequestTrace? = traces[carried.id]
-            if hasFields, trace == nil { continue }
+            let attempts: RequestAttempts? = attemptsByID[requestInfo.id]
+            if mergesByField, attempts == nil { continue }
             requests[
-                name,
+                entryKey,
                 default: NeighbourRequest(
-                    writeCount: carried.count, trace: trace, hasFields: hasFields)
-            ].add(record, carried, at: Dot(author: header.author, sequence: sequence))
+                    writeCount: requestInfo.count, attempts: attempts, mergesByField: mergesByField)
+            ].add(record, requestInfo, at: Dot(author: header.author, sequence: sequence))
         }
-        for (name, request) in requests.sorted(by: { $0.key < $1.key }) {
-            if let entry = request.entry { work.storeEntry(name, entry) }
+        for (entryKey, request) in requests.sorted(by: { $0.key < $1.key }) {
+            if let entry = request.entry { work.storeIdempotencyEntry(entryKey, entry) }
         }
     }
 
@@ -62,24 +63,24 @@ struct NeighbourRequest {
                 write.kind, write.key, type: write.contentType, body: write.body,
                 ttl: write.ttlSeconds)
         }
-        return entry.request == unknownContent
-            ? entry.trace?.fingerprint == fingerprint : entry.request == hash(contentHashes)
+        return entry.requestHash == unknownContent
+            ? entry.attempts?.fingerprint == fingerprint : entry.requestHash == hash(contentHashes)
     }
 
-    private init(writeCount: Int, trace: RequestTrace?, hasFields: Bool) {
+    private init(writeCount: Int, attempts: RequestAttempts?, mergesByField: Bool) {
         self.writeCount = writeCount
-        self.trace = trace
-        self.hasFields = hasFields
+        self.attempts = attempts
+        self.mergesByField = mergesByField
     }
 
-    private mutating func add(_ record: Record, _ carried: RequestInfo, at dot: Dot) {
-        let earlier: Receipt? = receipts[carried.index]
-        guard carried.count == writeCount, earlier == nil || hasFields else { return }
-        receipts[carried.index] = Receipt(
-            dot: dot, live: (earlier?.live ?? []) + [dot], isNew: carried.isNew,
+    private mutating func add(_ record: Record, _ requestInfo: RequestInfo, at dot: Dot) {
+        let earlier: Receipt? = receipts[requestInfo.index]
+        guard requestInfo.count == writeCount, earlier == nil || mergesByField else { return }
+        receipts[requestInfo.index] = Receipt(
+            dot: dot, live: (earlier?.live ?? []) + [dot], isNew: requestInfo.isNew,
             number: SerialNumber(record.extensions))
-        if hasFields { return }
-        contentHashes[carried.index] = Self.hash(
+        if mergesByField { return }
+        contentHashes[requestInfo.index] = Self.hash(
             record.kind, record.key, type: record.contentType, body: record.body,
             ttl: record.lifetime?.seconds)
     }
@@ -88,10 +89,11 @@ struct NeighbourRequest {
     private var entry: IdempotencyEntry? {
         guard writeCount <= Self.smallWriteCount || receipts.count * Self.scopesMax >= writeCount
         else { return nil }
-        let unknown = Receipt(dot: nil, live: [], isNew: false)
+        let placeholder = Receipt(dot: nil, live: [], isNew: false)
         return IdempotencyEntry(
-            request: hasFields ? Self.unknownContent : Self.hash(contentHashes),
-            receipts: (0..<writeCount).map { receipts[$0]?.compacted ?? unknown }, trace: trace)
+            requestHash: mergesByField ? Self.unknownContent : Self.hash(contentHashes),
+            receipts: (0..<writeCount).map { receipts[$0]?.compacted ?? placeholder },
+            attempts: attempts)
     }
 
     private static func hash(

@@ -17,24 +17,26 @@ struct ReplayLookup {
     /// A neighbour's record that proves when it applied a request.
     private typealias Attempt = (author: Author, stamp: HybridTime)
 
-    private let missing: MissingRecords
+    private let missingRecords: MissingRecords
 
-    init(missing: MissingRecords) { self.missing = missing }
+    init(missingRecords: MissingRecords) { self.missingRecords = missingRecords }
 
     // MARK: Requests
 
     /// The receipts that this server returned before, unless corruption has destroyed the writes.
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
-        guard let identity = part.identity, let stored = work.idempotencyEntry(part.entryKeys.own)
+        guard let identity = part.identity, let entry = work.idempotencyEntry(part.entryKeys.own)
         else {
             return nil
         }
-        guard stored.request == identity.hash else { throw .idempotencyMismatch }
-        let isLost: Bool = zip(part.writes, stored.receipts).contains { write, receipt in
-            guard let dot = receipt.dot, missing.includes(dot, in: part.scope) else { return false }
-            return !work.live(write.key, in: part.scope).contains { $0.dot == dot }
+        guard entry.requestHash == identity.contentHash else { throw .idempotencyMismatch }
+        let isLost: Bool = zip(part.writes, entry.receipts).contains { write, receipt in
+            guard let dot = receipt.dot, missingRecords.includes(dot, in: part.scope) else {
+                return false
+            }
+            return !work.liveVersions(write.key, in: part.scope).contains { $0.dot == dot }
         }
-        return isLost ? nil : stored.receipts
+        return isLost ? nil : entry.receipts
     }
 
     /// For each part of a request, its receipts if a neighbour's records show that it was applied.
@@ -65,17 +67,17 @@ struct ReplayLookup {
     /// `.floor` refuses a decrement of a counter that must not go below zero. The counter may only
     /// seem too low while this server catches up. Any condition may also fail merely because
     /// another server has applied this very request, and some of its records have arrived.
-    func qualify(
+    func downgradeIfUncertain(
         _ refusal: WriteRefusal, of parts: [RequestPart], rights: RightsDirectory,
         in work: Workspace
     )
         -> WriteRefusal
     {
         switch refusal {
-        case .floor(let shortage) where !shortage.isSoldOut: return refusal
-        case .floor(let shortage) where rights.isCatchingUp(on: shortage.lacking.scope):
+        case .floor(let shortage) where !shortage.isValueTooLow: return refusal
+        case .floor(let shortage) where rights.isCatchingUp(on: shortage.missingRights.scope):
             return .outcomeUnknown(.rightsUnconfirmed)
-        case .floor(let shortage) where missing.mayAffect(shortage.lacking.scope):
+        case .floor(let shortage) where missingRecords.mayAffect(shortage.missingRights.scope):
             return .outcomeUnknown(.catchingUp)
         case .floor, .preconditionFailed, .exists, .inBatch(_, .preconditionFailed),
             .inBatch(_, .exists):
@@ -88,7 +90,9 @@ struct ReplayLookup {
     private func wasApplied(_ parts: [RequestPart], in work: Workspace) -> Bool {
         for part in parts {
             guard let identity = part.identity else { return false }
-            if work.idempotencyEntry(part.entryKeys.own)?.request == identity.hash { return true }
+            if work.idempotencyEntry(part.entryKeys.own)?.requestHash == identity.contentHash {
+                return true
+            }
             if recordedReceipts(for: part, in: work) != nil { return true }
             for index in part.writes.indices {
                 guard let increment = part.increment(at: index) else { continue }
@@ -103,28 +107,28 @@ struct ReplayLookup {
     /// Whether a neighbour has applied a different request under the same idempotency key.
     func isKeyReusedAtNeighbour(by part: RequestPart, in work: Workspace) -> Bool {
         guard let identity = part.identity,
-            let stored = work.idempotencyEntry(part.entryKeys.neighbours),
-            let trace = stored.trace
+            let entry = work.idempotencyEntry(part.entryKeys.neighbours),
+            let attempts = entry.attempts
         else { return false }
-        return trace.fingerprint != identity.fingerprint
-            && !isRevoked(stored, of: part.scope, in: work)
+        return attempts.fingerprint != identity.fingerprint
+            && !isRevoked(entry, of: part.scope, in: work)
     }
 
     /// The receipt for a record that this same request wrote to an append-only namespace.
     /// Rebuilding a corrupt database can save the record but lose its idempotency entry. The retry
     /// must not then fail because the key exists.
-    func receiptForEntry(at index: Int, of part: RequestPart, in work: Workspace) -> Receipt? {
+    func receiptForLogRecord(at index: Int, of part: RequestPart, in work: Workspace) -> Receipt? {
         guard let identity = part.identity else { return nil }
         let write: Write = part.writes[index]
-        let live: [HeldVersion] = work.live(write.key, in: part.scope)
+        let live: [RecordVersion] = work.liveVersions(write.key, in: part.scope)
         for version in live {
             let record: Record = version.record
-            guard let carried = RequestInfo(record.extensions), carried.id == identity.id,
-                carried.index == part.start + index, record.kind == write.kind,
+            guard let requestInfo = RequestInfo(record.extensions), requestInfo.id == identity.id,
+                requestInfo.index == part.start + index, record.kind == write.kind,
                 record.contentType == write.contentType, record.body == write.body
             else { continue }
             return Receipt(
-                dot: version.dot, live: live.map(\.dot), isNew: carried.isNew,
+                dot: version.dot, live: live.map(\.dot), isNew: requestInfo.isNew,
                 number: SerialNumber(record.extensions))
         }
         return nil
@@ -132,18 +136,19 @@ struct ReplayLookup {
 
     private func recordedReceipts(for part: RequestPart, in work: Workspace) -> [Receipt]? {
         guard let identity = part.identity,
-            let stored = work.idempotencyEntry(part.entryKeys.neighbours),
-            stored.receipts.count == part.count, !isRevoked(stored, of: part.scope, in: work),
-            NeighbourRequest.matches(stored, part, fingerprint: identity.fingerprint)
+            let entry = work.idempotencyEntry(part.entryKeys.neighbours),
+            entry.receipts.count == part.requestWriteCount,
+            !isRevoked(entry, of: part.scope, in: work),
+            NeighbourRequest.matches(entry, part, fingerprint: identity.fingerprint)
         else { return nil }
-        return zip(part.writes, stored.receipts[part.start...]).map { write, receipt in
+        return zip(part.writes, entry.receipts[part.start...]).map { write, receipt in
             guard write.series != nil, receipt.number == nil else { return receipt }
             // Release 0.2.0 stored the entry without the number that the record carries.
-            let held: HeldVersion? = work.live(write.key, in: part.scope).first {
+            let version: RecordVersion? = work.liveVersions(write.key, in: part.scope).first {
                 $0.dot == receipt.dot
             }
             var numbered: Receipt = receipt
-            numbered.number = held.flatMap { SerialNumber($0.record.extensions) }
+            numbered.number = version.flatMap { SerialNumber($0.record.extensions) }
             return numbered
         }
     }
@@ -152,7 +157,7 @@ struct ReplayLookup {
         of part: RequestPart, receipts: [Receipt], in work: Workspace
     ) -> [Attempt] {
         zip(part.writes, receipts).compactMap { write, receipt in
-            work.live(write.key, in: part.scope).first { $0.dot == receipt.dot }
+            work.liveVersions(write.key, in: part.scope).first { $0.dot == receipt.dot }
                 .map { ($0.dot.author, $0.record.stamp) }
         }
     }
@@ -174,15 +179,15 @@ struct ReplayLookup {
                 receipts.append(receipt)
                 continue
             }
-            let live: [HeldVersion] = work.live(write.key, in: part.scope)
-            let later: HeldVersion? = live.first { version in
+            let live: [RecordVersion] = work.liveVersions(write.key, in: part.scope)
+            let laterCell: RecordVersion? = live.first { version in
                 version.cell != nil
                     && attempts.contains {
                         $0.author == version.dot.author && $0.stamp <= version.record.stamp
                     }
             }
-            guard let later else { return nil }
-            receipts.append(Self.receipt(forCellAt: later.dot, among: live))
+            guard let laterCell else { return nil }
+            receipts.append(Self.receipt(forCellAt: laterCell.dot, among: live))
         }
         return receipts
     }
@@ -205,7 +210,7 @@ struct ReplayLookup {
     ///
     /// - Returns: Nil if the increment is new, or a revocation has removed it.
     func receipt(for increment: KeyedIncrement, in work: Workspace) -> Receipt? {
-        let live: [HeldVersion] = work.live(increment.counter)
+        let live: [RecordVersion] = work.liveVersions(increment.counter)
         let entries: [IdempotencyEntry] = entries(for: increment, in: work)
         return Self.dot(counting: increment.value, among: live, entries: entries).map {
             Self.receipt(forCellAt: $0, among: live)
@@ -213,24 +218,25 @@ struct ReplayLookup {
     }
 
     private static func dot(
-        counting increment: Increment, among live: [HeldVersion], entries: [IdempotencyEntry]
+        counting increment: Increment, among live: [RecordVersion], entries: [IdempotencyEntry]
     ) -> Dot? {
         live.first { $0.cell?.lists(increment) ?? false }?.dot
-            ?? entries.first { $0.request == IncrementEntries.hash(increment) }?.receipts.first?.dot
+            ?? entries.first { $0.requestHash == IncrementEntries.hash(increment) }?.receipts.first?
+            .dot
     }
 
-    private static func receipt(forCellAt dot: Dot, among live: [HeldVersion]) -> Receipt {
+    private static func receipt(forCellAt dot: Dot, among live: [RecordVersion]) -> Receipt {
         Receipt(dot: dot, live: live.map(\.dot), isNew: false, value: live.counterValue)
     }
 
     /// The idempotency entries of an increment, except those whose records are revoked or lost.
     private func entries(for increment: KeyedIncrement, in work: Workspace) -> [IdempotencyEntry] {
         let (scope, key) = (increment.counter.scope, increment.counter.key)
-        let names: [String] = [increment.entryKeys.own, increment.entryKeys.neighbours]
-        return names.compactMap { work.idempotencyEntry($0) }.filter { entry in
+        let keys: [String] = [increment.entryKeys.own, increment.entryKeys.neighbours]
+        return keys.compactMap { work.idempotencyEntry($0) }.filter { entry in
             !isRevoked(entry, of: scope, in: work)
                 && (!mayBeLost(entry, of: scope)
-                    || IncrementEntries.isCounted(entry, among: work.live(key, in: scope)))
+                    || IncrementEntries.isCounted(entry, among: work.liveVersions(key, in: scope)))
         }
     }
 
@@ -239,11 +245,11 @@ struct ReplayLookup {
     private func isRevoked(_ entry: IdempotencyEntry, of scope: Scope, in work: Workspace) -> Bool {
         entry.receipts.contains { receipt in
             guard let dot = receipt.dot else { return false }
-            return dot.sequence > work.revoked.end(of: dot.author, in: scope) ?? .max
+            return dot.sequence > work.revokedLogs.end(of: dot.author, in: scope) ?? .max
         }
     }
 
     private func mayBeLost(_ entry: IdempotencyEntry, of scope: Scope) -> Bool {
-        entry.receipts.lazy.compactMap(\.dot).contains { missing.includes($0, in: scope) }
+        entry.receipts.lazy.compactMap(\.dot).contains { missingRecords.includes($0, in: scope) }
     }
 }

@@ -5,31 +5,31 @@ package import MeshReplication
 
 /// What a server stores about a request to recognise and order its attempts. An *attempt* is one
 /// server's application of the request, of which there can be several if the client fails over.
-package struct RequestTrace: Hashable, Sendable {
-    package static let anchorsMax = 16
+package struct RequestAttempts: Hashable, Sendable {
+    package static let startDotsMax = 16
 
     package let fingerprint: RequestFingerprint
     /// The timestamp of the earliest known attempt.
-    package let origin: HybridTime
+    package let firstStamp: HybridTime
     /// Log positions at or just after the start of each attempt, the earliest attempt first. A
     /// write whose author had seen any of them is later than the request. The list is empty for
     /// append-only namespaces and counters, where order does not matter.
-    package let anchors: [Dot]
+    package let startDots: [Dot]
 
-    package init(fingerprint: RequestFingerprint, origin: HybridTime, anchors: [Dot]) {
+    package init(fingerprint: RequestFingerprint, firstStamp: HybridTime, startDots: [Dot]) {
         self.fingerprint = fingerprint
-        self.origin = origin
-        self.anchors = anchors
+        self.firstStamp = firstStamp
+        self.startDots = startDots
     }
 
-    var author: Author? { anchors.first?.author }
+    var firstAuthor: Author? { startDots.first?.author }
 
     /// Combines what two sources know about the same request.
-    func merging(_ other: RequestTrace) -> RequestTrace {
-        let (earlier, later) = other.origin < origin ? (other, self) : (self, other)
-        let all = earlier.anchors + later.anchors.filter { !earlier.anchors.contains($0) }
-        return RequestTrace(
-            fingerprint: fingerprint, origin: earlier.origin,
-            anchors: Array(all.prefix(Self.anchorsMax)))
+    func merging(_ other: RequestAttempts) -> RequestAttempts {
+        let (earlier, later) = other.firstStamp < firstStamp ? (other, self) : (self, other)
+        let all = earlier.startDots + later.startDots.filter { !earlier.startDots.contains($0) }
+        return RequestAttempts(
+            fingerprint: fingerprint, firstStamp: earlier.firstStamp,
+            startDots: Array(all.prefix(Self.startDotsMax)))
     }
 }

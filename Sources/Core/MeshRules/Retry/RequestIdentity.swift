@@ -9,35 +9,35 @@ internal import MeshReplication
 final class RequestIdentity: Sendable {
     /// A hash of the client's idempotency key.
     let id: [UInt8]
-    let hash: Digest
+    let contentHash: Digest
     /// A short form of `contentHash`, which the request's records carry.
     let fingerprint: RequestFingerprint
     /// Encoded once for all records of the request.
     let fingerprintField: Extensions.Field
     /// The key of the entry that exists if this server has promised never to apply the request.
-    let fenceName: String
+    let fenceKey: String
 
     init(_ idempotency: (name: String, request: Digest)) {
         id = RequestInfo.id(of: idempotency.name)
-        hash = idempotency.request
-        fingerprint = RequestFingerprint(of: hash)
+        contentHash = idempotency.request
+        fingerprint = RequestFingerprint(of: contentHash)
         fingerprintField = fingerprint.field
-        fenceName = FenceTable.entryName(id, fingerprint)
+        fenceKey = FenceTable.entryKey(id, fingerprint)
     }
 
     /// The key for a request that this server applied.
-    static func ownEntry(_ id: [UInt8], in scope: Scope) -> String {
+    static func localKey(_ id: [UInt8], in scope: Scope) -> String {
         Hex.encode(id) + " " + scope.description
     }
 
     /// The key for a request that a neighbour (a server with the same clients) has applied.
-    static func neighbourEntry(_ id: [UInt8], in scope: Scope) -> String {
-        IdempotencyEntry.neighbourPrefix + ownEntry(id, in: scope)
+    static func neighbourKey(_ id: [UInt8], in scope: Scope) -> String {
+        IdempotencyEntry.neighbourPrefix + localKey(id, in: scope)
     }
 
     /// The key for a request that several servers have applied.
-    static func attemptsEntry(_ id: [UInt8], in scope: Scope) -> String {
-        IdempotencyEntry.neighbourPrefix + "=" + ownEntry(id, in: scope)
+    static func duplicateKey(_ id: [UInt8], in scope: Scope) -> String {
+        IdempotencyEntry.neighbourPrefix + "=" + localKey(id, in: scope)
     }
 }
 
@@ -53,15 +53,15 @@ extension IdempotencyEntry {
 /// A *cell* is one node's record of a counter. It has a count and a total for each writer
 /// generation; a node begins a new generation whenever it may have lost writes.
 enum IncrementEntries {
-    static func neighbourEntry(_ id: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        names(id, of: key, in: scope).neighbours
+    static func neighbourKey(_ id: UInt64, of key: RecordKey, in scope: Scope) -> String {
+        keys(id, of: key, in: scope).neighbours
     }
 
-    static func ownEntry(_ id: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        names(id, of: key, in: scope).own
+    static func localKey(_ id: UInt64, of key: RecordKey, in scope: Scope) -> String {
+        keys(id, of: key, in: scope).own
     }
 
-    static func names(_ id: UInt64, of key: RecordKey, in scope: Scope)
+    static func keys(_ id: UInt64, of key: RecordKey, in scope: Scope)
         -> (own: String, neighbours: String)
     {
         var stem = String(id, radix: 16)
@@ -84,17 +84,19 @@ enum IncrementEntries {
     ///
     /// - Parameter ordinal: n for the nth increment of a local generation; nil if that is unknown.
     static func entry(
-        _ increment: Increment, at dot: Dot, count: UInt64? = nil, trace: RequestTrace? = nil
+        _ increment: Increment, at dot: Dot, ordinal: UInt64? = nil,
+        attempts: RequestAttempts? = nil
     ) -> IdempotencyEntry {
         let receipt = Receipt(
-            dot: dot, live: count == nil ? [dot] : [], isNew: false,
-            value: count.map { Int64(clamping: $0) })
-        return IdempotencyEntry(request: hash(increment), receipts: [receipt], trace: trace)
+            dot: dot, live: ordinal == nil ? [dot] : [], isNew: false,
+            value: ordinal.map { Int64(clamping: $0) })
+        return IdempotencyEntry(
+            requestHash: hash(increment), receipts: [receipt], attempts: attempts)
     }
 
     /// Whether a live cell includes an entry's increment. A database rebuild can recover the entry
     /// but lose the cell. Without an ordinal, any increment of the entry's generation suffices.
-    static func isCounted(_ entry: IdempotencyEntry, among versions: [HeldVersion]) -> Bool {
+    static func isCounted(_ entry: IdempotencyEntry, among versions: [RecordVersion]) -> Bool {
         guard let receipt = entry.receipts.first, let author = receipt.dot?.author else {
             return false
         }
@@ -102,7 +104,7 @@ enum IncrementEntries {
     }
 
     /// How many increments of a writer generation the cells count.
-    static func count(of author: Author, among versions: [HeldVersion]) -> UInt64 {
+    static func count(of author: Author, among versions: [RecordVersion]) -> UInt64 {
         var count: UInt64 = 0
         for version in versions where version.dot.author.node == author.node {
             count = max(
@@ -112,7 +114,9 @@ enum IncrementEntries {
         return count
     }
 
-    static func states(of node: NodeID, among versions: [HeldVersion]) -> [CounterCell.Entry] {
+    static func generationTotals(of node: NodeID, among versions: [RecordVersion]) -> [CounterCell
+        .Entry]
+    {
         versions.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
     }
 
@@ -120,10 +124,10 @@ enum IncrementEntries {
     /// request. The mark is an extra receipt without a dot (record ID).
     static func cancelled(_ entry: IdempotencyEntry, at stamp: HybridTime) -> IdempotencyEntry {
         IdempotencyEntry(
-            request: entry.request,
+            requestHash: entry.requestHash,
             receipts: entry.receipts + [Receipt(dot: nil, live: [], isNew: false)],
-            trace: entry.trace.map {
-                RequestTrace(fingerprint: $0.fingerprint, origin: stamp, anchors: [])
+            attempts: entry.attempts.map {
+                RequestAttempts(fingerprint: $0.fingerprint, firstStamp: stamp, startDots: [])
             })
     }
 

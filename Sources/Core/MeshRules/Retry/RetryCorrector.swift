@@ -10,50 +10,53 @@ internal import MeshReplication
 /// value that the duplicate has overwritten or conflicts with.
 struct RetryCorrector {
     private let context: RuleContext
-    private let missing: MissingRecords
+    private let missingRecords: MissingRecords
     private let wallMilliseconds: UInt64
 
     init(_ context: RuleContext, input: RuleInput) {
         self.context = context
-        missing = input.missing
-        wallMilliseconds = input.wall
+        missingRecords = input.missingRecords
+        wallMilliseconds = input.wallMilliseconds
     }
 
     /// - Parameters:
     ///   - repair: Must have loaded all that it needs.
     ///   - deferred: Receives the duplicate increments that cannot be cancelled yet.
     func correct(
-        _ repair: RetryRepair, deferred: inout DeferredClaims, with writer: inout LogWriter,
+        _ repair: RetryRepair, deferred: inout DeferredDuplicates, with writer: inout LogWriter,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
         let unverified: Int = repair.unverifiedCount(work)
         work.counts.retriesUnverified += unverified
         // Store the attempts of each duplicated request, to compare later versions with them. These
         // entries are never replayed to a client, so they have no content hash or receipts.
-        for name in repair.attempts.keys.sorted() {
-            let trace: RequestTrace? = repair.trace(name, work)
-            work.storeEntry(name, IdempotencyEntry(request: .zero, receipts: [], trace: trace))
+        for key in repair.attempts.keys.sorted() {
+            let attempts: RequestAttempts? = repair.mergedAttempts(key, work)
+            work.storeIdempotencyEntry(
+                key, IdempotencyEntry(requestHash: .zero, receipts: [], attempts: attempts))
         }
         let admission = WriteAdmission(context)
-        let names: Set<KeyName> = repair.keys.union(repair.counters)
-        for name in names.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
+        let affectedKeys: Set<KeyName> = repair.keys.union(repair.counters)
+        for key in affectedKeys.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
             // If this node may no longer write, correction is left to the other server.
-            guard let policy = admission.policy(for: name.scope, in: &work) else { continue }
+            guard let policy = admission.policy(for: key.scope, in: &work) else { continue }
             if policy.policy.merge == .counter {
                 let pending: Set<Increment> = cancel(
-                    repair.duplicates(of: name, work, context), of: name, under: policy.id,
+                    repair.duplicates(of: key, work, context), of: key, under: policy.id,
                     with: &writer, in: &work, followUps: &followUps)
-                let claims = (repair.claims[name] ?? []).filter { pending.contains($0.increment) }
-                work.counts.retriesUnverified += deferred.add(claims, to: name)
+                let postponed = (repair.remoteIncrements[key] ?? []).filter {
+                    pending.contains($0.increment)
+                }
+                work.counts.retriesUnverified += deferred.add(postponed, to: key)
                 continue
             }
             let plan = VersionRepair(
-                versions: repair.versions(of: name, work),
-                generations: work.generations(in: name.scope),
-                node: context.node, wall: wallMilliseconds)
+                versions: repair.versions(of: key, work),
+                generations: work.generations(in: key.scope),
+                node: context.node, nowMilliseconds: wallMilliseconds)
             for correction in plan.corrections where correction.merge == policy.policy.merge {
                 reassert(
-                    correction, of: name.scope, under: policy.id, with: &writer, in: &work,
+                    correction, of: key.scope, under: policy.id, with: &writer, in: &work,
                     followUps: &followUps)
             }
         }
@@ -81,14 +84,14 @@ struct RetryCorrector {
         let version = Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge)
         let generations: ScopeGenerations = writer.generations(of: scope, in: work)
-        let isSafe: Bool = work.live(record.key, in: scope).allSatisfy {
+        let isSafe: Bool = work.liveVersions(record.key, in: scope).allSatisfy {
             correction.supersedes.contains($0.dot)
-                || !version.supersedes($0.version, generations: generations)
+                || !version.supersedes($0.mergeInput, generations: generations)
                 || ($0.record.part != record.part && $0.dot.author.node == context.node)
         }
         guard isSafe else { return }
         writer.append(record, at: dot, merge: merge, to: scope, in: &work, followUps: &followUps)
-        work.counts.retriesReconciled += correction.overruledCount
+        work.counts.retriesReconciled += correction.staleCount
     }
 
     /// Cancels duplicates by adding the opposite amounts. Returns those that must await catch-up.
@@ -100,9 +103,10 @@ struct RetryCorrector {
         let scope: Scope = counter.scope
         writer.avoidSupersedingLostRecords(of: scope, in: &work)
         let plan = DuplicateIncrements(
-            duplicates, of: writer.author.current, among: work.live(counter).writtenCells,
-            isComplete: !missing.mayAffect(scope))
-        for cell in plan.corrections {
+            duplicates, of: writer.author.current,
+            among: work.liveVersions(counter).cellsWithAuthors,
+            hasAllCells: !missingRecords.mayAffect(scope))
+        for cell in plan.cellsToWrite {
             // A cell is this node's subtotal of the counter. Each gets its own commit, because a
             // commit may omit a record that a later record of the same commit supersedes.
             writer.signDrafts(in: &work)
@@ -113,12 +117,14 @@ struct RetryCorrector {
                 record, at: dot, merge: .counter, to: scope, in: &work, followUps: &followUps)
         }
         for increment in plan.cancelled {
-            let name: String = IncrementEntries.ownEntry(increment.id, of: counter.key, in: scope)
-            guard let entry = work.idempotencyEntry(name) else { continue }
-            work.storeEntry(name, IncrementEntries.cancelled(entry, at: writer.author.stamp))
+            let entryKey: String = IncrementEntries.localKey(
+                increment.id, of: counter.key, in: scope)
+            guard let entry = work.idempotencyEntry(entryKey) else { continue }
+            work.storeIdempotencyEntry(
+                entryKey, IncrementEntries.cancelled(entry, at: writer.author.stamp))
         }
         work.counts.retriesReconciled += plan.cancelled.count
-        work.counts.retriesUnverified += plan.failures
+        work.counts.retriesUnverified += plan.failureCount
         return plan.deferred
     }
 }

@@ -15,65 +15,69 @@ internal import MeshReplication
 /// duplicate if this node has applied it too.
 struct RetryDetection {
     /// For each counter, the latest examined cells of the commit's author.
-    typealias LastCells = [RecordKey: [HeldVersion]]
+    typealias LastCells = [RecordKey: [RecordVersion]]
 
     let admitted: AdmittedCommit
     let work: Workspace
     /// The author and sequence number of this node's next record in the scope.
-    let next: Dot
+    let nextLocalDot: Dot
 
     private var header: CommitHeader { admitted.commit.header }
 
     /// When and where the commit's author began to apply each request, by request ID.
-    var traces: [[UInt8]: RequestTrace] {
-        var traces: [[UInt8]: RequestTrace] = [:]
+    var attemptsByID: [[UInt8]: RequestAttempts] {
+        var attemptsByID: [[UInt8]: RequestAttempts] = [:]
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
             guard let fingerprint = RequestFingerprint(record.extensions),
-                let request = RequestInfo(record.extensions), traces[request.id] == nil
+                let request = RequestInfo(record.extensions), attemptsByID[request.id] == nil
             else { continue }
             // A reassertion is a copy of an earlier record, so the request began at the original.
-            let first =
+            let firstDot =
                 Reassertion(record.extensions)?.original.dot
                 ?? Dot(author: header.author, sequence: sequence)
             // A write counts as later than the request if it has seen one of these dots. Fields
             // have separate version vectors, so a write to a field that the request left alone
             // never mentions `firstDot`. `nextLocalDot` puts this node's future writes after it.
-            let anchors =
+            let startDots =
                 switch admitted.merge {
-                case .register: [first]
-                case .fields: [first, next]
+                case .register: [firstDot]
+                case .fields: [firstDot, nextLocalDot]
                 case .log, .counter: [Dot]()
                 }
-            traces[request.id] = RequestTrace(
-                fingerprint: fingerprint, origin: record.stamp, anchors: anchors)
+            attemptsByID[request.id] = RequestAttempts(
+                fingerprint: fingerprint, firstStamp: record.stamp, startDots: startDots)
         }
-        return traces
+        return attemptsByID
     }
 
     /// Adds to `repair` the commit's requests that another author has applied too.
     ///
     /// - Returns: How many requests are too old to check.
-    func findAttempts(_ traces: [[UInt8]: RequestTrace], for repair: inout RetryRepair) -> Int {
+    func findDuplicateRequests(
+        _ attemptsByID: [[UInt8]: RequestAttempts], for repair: inout RetryRepair
+    ) -> Int {
         guard admitted.merge == .register || admitted.merge == .fields else { return 0 }
         var unverified = 0
-        var repeated: Set<[UInt8]> = []
-        for (request, trace) in traces {
-            let known = [
-                RequestIdentity.ownEntry(request, in: header.scope),
-                RequestIdentity.neighbourEntry(request, in: header.scope),
-            ].compactMap { work.idempotencyEntry($0)?.trace }
-            if known.isEmpty, isForgotten(trace.origin) { unverified += 1 }
-            let others = known.filter {
-                $0.fingerprint == trace.fingerprint && $0.author != trace.author
+        var duplicateIDs: Set<[UInt8]> = []
+        for (request, incoming) in attemptsByID {
+            let stored = [
+                RequestIdentity.localKey(request, in: header.scope),
+                RequestIdentity.neighbourKey(request, in: header.scope),
+            ].compactMap { work.idempotencyEntry($0)?.attempts }
+            if stored.isEmpty, isTooOldToCheck(incoming.firstStamp) { unverified += 1 }
+            let byOtherAuthors = stored.filter {
+                $0.fingerprint == incoming.fingerprint && $0.firstAuthor != incoming.firstAuthor
             }
-            if others.isEmpty { continue }
-            let name = RequestIdentity.attemptsEntry(request, in: header.scope)
-            let earlier = repair.attempts[name].map { [$0] } ?? []
-            repair.attempts[name] = (others + earlier).reduce(trace) { $1.merging($0) }
-            repeated.insert(request)
+            if byOtherAuthors.isEmpty { continue }
+            let entryKey = RequestIdentity.duplicateKey(request, in: header.scope)
+            let earlier = repair.attempts[entryKey].map { [$0] } ?? []
+            repair.attempts[entryKey] = (byOtherAuthors + earlier).reduce(incoming) {
+                $1.merging($0)
+            }
+            duplicateIDs.insert(request)
         }
-        for record in admitted.records where !repeated.isEmpty {
-            guard let request = RequestInfo(record.extensions), repeated.contains(request.id)
+        for record in admitted.records where !duplicateIDs.isEmpty {
+            guard let request = RequestInfo(record.extensions), duplicateIDs.contains(request.id)
             else { continue }
             repair.keys.insert(KeyName(scope: header.scope, key: record.key))
         }
@@ -87,48 +91,53 @@ struct RetryDetection {
     func findIncrements(
         after previous: inout LastCells, for repair: inout RetryRepair
     ) -> (new: [(key: RecordKey, increment: Increment, dot: Dot)], unverified: Int) {
-        let node = header.author.node
+        let commitNode = header.author.node
         var new: [(key: RecordKey, increment: Increment, dot: Dot)] = []
         var unverified = 0
         for (index, sequence) in admitted.commit.sequences.enumerated() {
-            let held = HeldVersion(
-                dot: Dot(author: header.author, sequence: sequence), id: admitted.ids[index],
+            let version = RecordVersion(
+                dot: Dot(author: header.author, sequence: sequence),
+                id: admitted.recordHashes[index],
                 record: admitted.records[index], merge: .counter)
-            guard let cell = held.cell else { continue }
-            let name = KeyName(scope: header.scope, key: held.record.key)
-            let live = work.live(name)
+            guard let cell = version.cell else { continue }
+            let counter = KeyName(scope: header.scope, key: version.record.key)
+            let live = work.liveVersions(counter)
             // Find the increments that the neighbour lists for the first time.
-            let before = previous[name.key] ?? live.filter { $0.dot.author.node == node }
-            let cells = before.compactMap(\.cell)
-            let known = Set(cells.flatMap(\.entries).flatMap(\.listed))
-            let claims = RetryRepair.Claim.all(of: cell, by: node) { !known.contains($0) }
-            new += claims.map { (name.key, $0.increment, held.dot) }
-            previous[name.key] =
-                before.filter { $0.cell.map { !cell.includes($0) } ?? false } + [held]
+            let previousVersions =
+                previous[counter.key] ?? live.filter { $0.dot.author.node == commitNode }
+            let previousCells = previousVersions.compactMap(\.cell)
+            let listedBefore = Set(previousCells.flatMap(\.entries).flatMap(\.listed))
+            let added = RetryRepair.RemoteIncrement.all(of: cell, by: commitNode) {
+                !listedBefore.contains($0)
+            }
+            new += added.map { (counter.key, $0.increment, version.dot) }
+            previous[counter.key] =
+                previousVersions.filter { $0.cell.map { !cell.includes($0) } ?? false } + [version]
             // A duplicate is possible only if this node has written the counter too.
-            let own = live.filter { $0.dot.author.node == next.author.node }
-            guard node != next.author.node, !own.isEmpty else { continue }
-            if isForgotten(held.record.stamp) { unverified += claims.count }
+            let localVersions = live.filter { $0.dot.author.node == nextLocalDot.author.node }
+            guard commitNode != nextLocalDot.author.node, !localVersions.isEmpty else { continue }
+            if isTooOldToCheck(version.record.stamp) { unverified += added.count }
             // An increment counts once while both cells list it. If the neighbour has dropped it
             // from its list and this node has not, it may now count twice.
-            let listed = Set(cell.entries.flatMap(\.listed))
-            let dropped = cells.filter(cell.includes).flatMap { old in
-                RetryRepair.Claim.all(of: old, by: node) { increment in
-                    !listed.contains(increment)
-                        && own.contains { $0.cell?.lists(increment) ?? false }
+            let listedNow = Set(cell.entries.flatMap(\.listed))
+            let dropped = previousCells.filter(cell.includes).flatMap { old in
+                RetryRepair.RemoteIncrement.all(of: old, by: commitNode) { increment in
+                    !listedNow.contains(increment)
+                        && localVersions.contains { $0.cell?.lists(increment) ?? false }
                 }
             }
-            repair.claims[name, default: []] += claims + dropped
+            repair.remoteIncrements[counter, default: []] += added + dropped
             // Check this node's cells too, as a database rebuild can lose idempotency entries.
-            let isShared = claims.contains { claim in
-                own.contains { $0.cell?.lists(claim.increment) ?? false }
+            let isListedLocally = added.contains { remote in
+                localVersions.contains { $0.cell?.lists(remote.increment) ?? false }
             }
-            if isShared || !dropped.isEmpty { repair.counters.insert(name) }
+            if isListedLocally || !dropped.isEmpty { repair.counters.insert(counter) }
             // If versions were skipped, some increments appear in no list and cannot be checked.
-            let since = before.map(\.record.stamp).max() ?? HybridTime(0)
-            let missed = cell.unlistedCount(since: cells)
-            if missed > 0, own.contains(where: { $0.record.stamp > since }) {
-                repair.gaps.append(RetryRepair.Gap(since: since, count: missed))
+            let since = previousVersions.map(\.record.stamp).max() ?? HybridTime(0)
+            let missedCount = cell.unlistedCount(since: previousCells)
+            if missedCount > 0, localVersions.contains(where: { $0.record.stamp > since }) {
+                repair.missedIncrements.append(
+                    RetryRepair.MissedIncrements(since: since, count: missedCount))
             }
         }
         return (new, unverified)
@@ -139,27 +148,27 @@ struct RetryDetection {
     /// After a restore, peers send back this node's own newer cells. If such a cell has different
     /// cancellations, any increment that it no longer lists may be among them. The restored
     /// idempotency entry does not show that, and would cause a second cancellation.
-    var settledIncrements: [(key: RecordKey, increment: Increment, dot: Dot)] {
-        let node = next.author.node
+    var possiblyCancelledIncrements: [(key: RecordKey, increment: Increment, dot: Dot)] {
+        let node = nextLocalDot.author.node
         guard header.author.node == node else { return [] }
-        var settled: [(key: RecordKey, increment: Increment, dot: Dot)] = []
+        var increments: [(key: RecordKey, increment: Increment, dot: Dot)] = []
         for record in admitted.records {
             guard let cell = CounterCell(record) else { continue }
-            for held in work.live(KeyName(scope: header.scope, key: record.key)) {
-                guard held.dot.author.node == node, let old = held.cell, cell.includes(old),
+            for version in work.liveVersions(KeyName(scope: header.scope, key: record.key)) {
+                guard version.dot.author.node == node, let old = version.cell, cell.includes(old),
                     old.cancellations != cell.cancellations
                 else { continue }
                 for increment in old.entries.flatMap(\.listed) where !cell.lists(increment) {
-                    settled.append((record.key, increment, held.dot))
+                    increments.append((record.key, increment, version.dot))
                 }
             }
         }
-        return settled
+        return increments
     }
 
     /// Whether a peer's request is too old to check, as this node has evicted entries of that age.
-    private func isForgotten(_ stamp: HybridTime) -> Bool {
-        header.author.node != next.author.node
+    private func isTooOldToCheck(_ stamp: HybridTime) -> Bool {
+        header.author.node != nextLocalDot.author.node
             && work.entriesEvictedBefore.map { stamp < $0 } ?? false
     }
 }

@@ -39,40 +39,47 @@ struct RetryInspector {
         else { return }
         // Each `RetryDetection` is a temporary, because it holds a copy of `work`. If it stayed
         // alive in a variable, the next change of `work` would trigger a copy-on-write.
-        let next: Dot = author.dotAfterHead(of: scope, in: work)
+        let nextLocalDot: Dot = author.dotAfterHead(of: scope, in: work)
         if admitted.merge == .counter {
-            inspectCells(of: admitted, next: next, in: &work, retries: &retries)
+            inspectCounters(of: admitted, nextLocalDot: nextLocalDot, in: &work, retries: &retries)
         } else {
-            let traces = RetryDetection(admitted: admitted, work: work, next: next).traces
-            let unverified: Int = RetryDetection(admitted: admitted, work: work, next: next)
-                .findAttempts(traces, for: &retries)
+            let attemptsByID = RetryDetection(
+                admitted: admitted, work: work, nextLocalDot: nextLocalDot
+            ).attemptsByID
+            let unverified: Int = RetryDetection(
+                admitted: admitted, work: work, nextLocalDot: nextLocalDot
+            )
+            .findDuplicateRequests(attemptsByID, for: &retries)
             work.counts.retriesUnverified += unverified
-            NeighbourRequest.storeAll(of: admitted, traces: traces, in: &work)
+            NeighbourRequest.storeAll(of: admitted, attemptsByID: attemptsByID, in: &work)
         }
     }
 
     /// Examines *cells*: one server's records of counters, which list its recent increments.
-    private func inspectCells(
-        of admitted: AdmittedCommit, next: Dot, in work: inout Workspace, retries: inout RetryRepair
+    private func inspectCounters(
+        of admitted: AdmittedCommit, nextLocalDot: Dot, in work: inout Workspace,
+        retries: inout RetryRepair
     ) {
         let scope: Scope = admitted.commit.header.scope
-        var cells: RetryDetection.LastCells = [:]
-        let found = RetryDetection(admitted: admitted, work: work, next: next)
-            .findIncrements(after: &cells, for: &retries)
+        var previousCells: RetryDetection.LastCells = [:]
+        let increments = RetryDetection(admitted: admitted, work: work, nextLocalDot: nextLocalDot)
+            .findIncrements(after: &previousCells, for: &retries)
         // After a restore, the commit may be this node's own, and show that it has already undone
         // some duplicates. Mark those as cancelled, so that they are not undone twice.
-        let settled = RetryDetection(admitted: admitted, work: work, next: next).settledIncrements
-        for (key, increment, dot) in settled {
-            work.storeEntry(
-                IncrementEntries.ownEntry(increment.id, of: key, in: scope),
+        let possiblyCancelled = RetryDetection(
+            admitted: admitted, work: work, nextLocalDot: nextLocalDot
+        ).possiblyCancelledIncrements
+        for (key, increment, dot) in possiblyCancelled {
+            work.storeIdempotencyEntry(
+                IncrementEntries.localKey(increment.id, of: key, in: scope),
                 IncrementEntries.cancelled(
                     IncrementEntries.entry(increment, at: dot), at: author.stamp))
         }
-        work.counts.retriesUnverified += found.unverified
+        work.counts.retriesUnverified += increments.unverified
         // A cell lists an increment only for a while, and a retry can come later.
-        for (key, increment, dot) in found.new {
-            work.storeEntry(
-                IncrementEntries.neighbourEntry(increment.id, of: key, in: scope),
+        for (key, increment, dot) in increments.new {
+            work.storeIdempotencyEntry(
+                IncrementEntries.neighbourKey(increment.id, of: key, in: scope),
                 IncrementEntries.entry(increment, at: dot))
         }
     }

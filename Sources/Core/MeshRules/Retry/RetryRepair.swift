@@ -14,25 +14,25 @@ internal import MeshReplication
 /// repeats that until it returns nil.
 struct RetryRepair {
     /// An increment that another node has counted, according to a version of its cell.
-    struct Claim {
+    struct RemoteIncrement {
         let increment: Increment
         let node: NodeID
         /// Where that node counts the increment. A cancellation refers to it.
-        let witness: Cancellation.Witness
+        let otherCopy: Cancellation.KeptCopy
 
         static func all(
             of cell: CounterCell, by node: NodeID, where isWanted: (Increment) -> Bool
-        ) -> [Claim] {
+        ) -> [RemoteIncrement] {
             cell.entries.flatMap { entry in
-                (entry.shared + entry.recent).filter { $0.amount != 0 && isWanted($0) }.map {
-                    Claim(increment: $0, node: node, witness: .init(entry, of: node))
+                (entry.pinned + entry.recent).filter { $0.amount != 0 && isWanted($0) }.map {
+                    RemoteIncrement(increment: $0, node: node, otherCopy: .init(entry, of: node))
                 }
             }
         }
     }
 
     /// Increments of a neighbour that cannot be identified, as versions of its cell were skipped.
-    struct Gap {
+    struct MissedIncrements {
         /// The timestamp of the neighbour's last cell before them.
         let since: HybridTime
         let count: Int
@@ -44,119 +44,133 @@ struct RetryRepair {
     private static let supersededMax = 256
 
     /// The duplicated requests found in this transaction, by the key of their idempotency entry.
-    var attempts: [String: RequestTrace] = [:]
+    var attempts: [String: RequestAttempts] = [:]
     /// Registers and objects for which a duplicate of a write has arrived.
     var keys: Set<KeyName> = []
-    var claims: [KeyName: [Claim]] = [:]
+    var remoteIncrements: [KeyName: [RemoteIncrement]] = [:]
     /// The counters that may contain a duplicate increment.
     var counters: Set<KeyName> = []
-    var gaps: [Gap] = []
+    var missedIncrements: [MissedIncrements] = []
 
     private var reads = ReadSet()
     private var rounds = 0
 
-    var isIdle: Bool { keys.isEmpty && claims.isEmpty && counters.isEmpty && gaps.isEmpty }
+    var isEmpty: Bool {
+        keys.isEmpty && remoteIncrements.isEmpty && counters.isEmpty && missedIncrements.isEmpty
+    }
 
     mutating func nextQuery(_ work: Workspace, _ context: RuleContext) -> ReadSet? {
-        let before = size
+        let before = readsExtent
         if rounds == 0 {
-            reads.idempotency = Set(attempts.keys)
+            reads.idempotencyEntries = Set(attempts.keys)
             // `unverifiedCount` needs the oldest superseded record that this node retains.
-            if !gaps.isEmpty { reads.oldest[UndoShare(ownOf: context.node)] = 1 }
+            if !missedIncrements.isEmpty {
+                reads.oldestSuperseded[UndoBucket(ownOf: context.node)] = 1
+            }
         }
-        for (name, list) in claims {
-            let names = list.map {
-                IncrementEntries.ownEntry($0.increment.id, of: name.key, in: name.scope)
+        for (name, increments) in remoteIncrements {
+            let entryKeys = increments.map {
+                IncrementEntries.localKey($0.increment.id, of: name.key, in: name.scope)
             }
             // This node never applied most of these increments, and those need no more reads.
-            if names.contains(where: { work.idempotencyEntry($0) != nil }) { counters.insert(name) }
-            reads.idempotency.formUnion(names)
+            if entryKeys.contains(where: { work.idempotencyEntry($0) != nil }) {
+                counters.insert(name)
+            }
+            reads.idempotencyEntries.formUnion(entryKeys)
         }
         // For the keys that the previous query loaded, read what their versions refer to.
-        for name in keys where reads.keys.contains(name) { follow(name, work) }
+        for name in keys where reads.keys.contains(name) { addVersionReads(name, work) }
         for name in counters where reads.keys.contains(name) {
-            for claim in currentClaims(to: name, work, context.node) {
-                reads.certificates.insert(claim.node)
-                reads.idempotency.insert(
-                    IncrementEntries.ownEntry(claim.increment.id, of: name.key, in: name.scope))
+            for remote in duplicatesAtLowerNodes(of: name, work, context.node) {
+                reads.certificates.insert(remote.node)
+                reads.idempotencyEntries.insert(
+                    IncrementEntries.localKey(remote.increment.id, of: name.key, in: name.scope))
             }
         }
         // Writing a correction needs the key's versions, this node's logs and the policy.
         for name in keys.union(counters) {
             reads.keys.insert(name)
-            reads.families.insert(LogFamilyID(scope: name.scope, node: context.node))
+            reads.logsByNode.insert(NodeLogsID(scope: name.scope, node: context.node))
             if let policy = SystemNamespaces.policyKey(of: name.scope.namespace) {
                 reads.keys.insert(policy)
             }
         }
         rounds += 1
-        return rounds == 1 || (size != before && rounds <= Self.roundsMax) ? reads : nil
+        return rounds == 1 || (readsExtent != before && rounds <= Self.roundsMax) ? reads : nil
     }
 
     /// The counts and range bounds of `reads`, which are compared to detect that it has grown.
-    private var size: [UInt64] {
+    private var readsExtent: [UInt64] {
         let sets = [
-            reads.keys.count, reads.idempotency.count, reads.families.count,
+            reads.keys.count, reads.idempotencyEntries.count, reads.logsByNode.count,
             reads.certificates.count,
         ]
         return sets.map { UInt64($0) }
-            + reads.undo.values.flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
+            + reads.supersededByRange.values.flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
     }
 
     /// Extends the query with the attempts of the request that wrote each loaded version. For a
     /// write that was applied twice, it also reads what that write superseded.
-    private mutating func follow(_ name: KeyName, _ work: Workspace) {
+    private mutating func addVersionReads(_ name: KeyName, _ work: Workspace) {
         for version in versions(of: name, work) {
-            let (dot, record) = (version.held.dot, version.held.record)
+            let (dot, record) = (version.stored.dot, version.stored.record)
             if let request = RequestInfo(record.extensions) {
-                reads.idempotency.insert(RequestIdentity.attemptsEntry(request.id, in: name.scope))
+                reads.idempotencyEntries.insert(
+                    RequestIdentity.duplicateKey(request.id, in: name.scope))
             }
             for seen in record.context.dots + [dot] {
-                reads.families.insert(LogFamilyID(scope: name.scope, node: seen.author.node))
+                reads.logsByNode.insert(NodeLogsID(scope: name.scope, node: seen.author.node))
             }
-            guard version.isCopy else { continue }
+            guard version.isDuplicated else { continue }
             let log = LogName(scope: name.scope, author: dot.author)
-            let range = reads.undo[log] ?? dot.sequence...dot.sequence
-            reads.undo[log] =
+            let range = reads.supersededByRange[log] ?? dot.sequence...dot.sequence
+            reads.supersededByRange[log] =
                 min(range.lowerBound, dot.sequence)...max(range.upperBound, dot.sequence)
         }
     }
 
     /// The stored attempts of a request together with those found in this transaction.
-    func trace(_ name: String, _ work: Workspace) -> RequestTrace? {
-        guard let stored = work.idempotencyEntry(name)?.trace else { return attempts[name] }
-        guard let found = attempts[name], found.fingerprint == stored.fingerprint else {
+    func mergedAttempts(_ entryKey: String, _ work: Workspace) -> RequestAttempts? {
+        guard let stored = work.idempotencyEntry(entryKey)?.attempts else {
+            return attempts[entryKey]
+        }
+        guard let new = attempts[entryKey], new.fingerprint == stored.fingerprint else {
             return stored
         }
-        return stored.merging(found)
+        return stored.merging(new)
     }
 
-    func versions(of name: KeyName, _ work: Workspace) -> [TracedVersion] {
-        func traced(_ held: HeldVersion, isLive: Bool) -> TracedVersion {
-            let request = RequestInfo(held.record.extensions)
+    func versions(of name: KeyName, _ work: Workspace) -> [VersionWithAttempts] {
+        func withAttempts(_ stored: RecordVersion, isLive: Bool) -> VersionWithAttempts {
+            let request = RequestInfo(stored.record.extensions)
             let attempts = request.flatMap {
-                trace(RequestIdentity.attemptsEntry($0.id, in: name.scope), work)
+                mergedAttempts(RequestIdentity.duplicateKey($0.id, in: name.scope), work)
             }
-            return TracedVersion(held, isLive: isLive, attempts: attempts)
+            return VersionWithAttempts(stored, isLive: isLive, attempts: attempts)
         }
-        let superseded = work.undo.values.joined()
-            .filter { $0.held.record.key == name.key && $0.scope == name.scope }.map(\.held)
+        let superseded = work.supersededByRange.values.joined()
+            .filter { $0.version.record.key == name.key && $0.scope == name.scope }.map(\.version)
             .sorted { ($0.record.stamp, $0.dot) > ($1.record.stamp, $1.dot) }
         let all =
-            work.live(name).sorted { $0.dot < $1.dot }.map { traced($0, isLive: true) }
-            + superseded.prefix(Self.supersededMax).map { traced($0, isLive: false) }
-        return all.filter { $0.held.merge == .register || $0.held.merge == .fields }
+            work.liveVersions(name).sorted { $0.dot < $1.dot }.map {
+                withAttempts($0, isLive: true)
+            }
+            + superseded.prefix(Self.supersededMax).map { withAttempts($0, isLive: false) }
+        return all.filter { $0.stored.merge == .register || $0.stored.merge == .fields }
     }
 
     /// The increments listed both by this node and by one with a lower ID, which keeps its copy.
-    private func currentClaims(to name: KeyName, _ work: Workspace, _ node: NodeID) -> [Claim] {
-        let live = work.live(name).sorted { $0.dot < $1.dot }
-        let own = Set(
+    private func duplicatesAtLowerNodes(of name: KeyName, _ work: Workspace, _ node: NodeID)
+        -> [RemoteIncrement]
+    {
+        let live = work.liveVersions(name).sorted { $0.dot < $1.dot }
+        let listedLocally = Set(
             live.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
                 .flatMap(\.listed))
         return live.filter { $0.dot.author.node < node }.flatMap { version in
             version.cell.map {
-                Claim.all(of: $0, by: version.dot.author.node, where: own.contains)
+                RemoteIncrement.all(
+                    of: $0, by: version.dot.author.node, where: listedLocally.contains)
             } ?? []
         }
     }
@@ -165,13 +179,13 @@ struct RetryRepair {
     func duplicates(
         of name: KeyName, _ work: Workspace, _ context: RuleContext
     ) -> [DuplicateIncrements.Duplicate] {
-        let current = currentClaims(to: name, work, context.node).filter {
+        let stillListed = duplicatesAtLowerNodes(of: name, work, context.node).filter {
             context.isNeighbour($0.node, in: work)
         }
-        return ((claims[name] ?? []) + current).compactMap { claim in
-            generation(counting: claim.increment, of: name, work, context.node).map {
+        return ((remoteIncrements[name] ?? []) + stillListed).compactMap { remote in
+            generation(counting: remote.increment, of: name, work, context.node).map {
                 DuplicateIncrements.Duplicate(
-                    claim.increment, in: $0, rival: claim.node, witness: claim.witness)
+                    remote.increment, in: $0, otherNode: remote.node, otherCopy: remote.otherCopy)
             }
         }
     }
@@ -180,15 +194,15 @@ struct RetryRepair {
     private func generation(
         counting increment: Increment, of name: KeyName, _ work: Workspace, _ node: NodeID
     ) -> WriterGeneration? {
-        let live = work.live(name)
-        let entry = IncrementEntries.ownEntry(increment.id, of: name.key, in: name.scope)
-        guard let stored = work.idempotencyEntry(entry) else {
+        let live = work.liveVersions(name)
+        let entryKey = IncrementEntries.localKey(increment.id, of: name.key, in: name.scope)
+        guard let stored = work.idempotencyEntry(entryKey) else {
             // Idempotency entries are not replicated and can be lost, so fall back on this node's
             // cells. A cell no longer lists an increment that was cancelled.
-            return IncrementEntries.states(of: node, among: live)
+            return IncrementEntries.generationTotals(of: node, among: live)
                 .first { $0.listed.contains(increment) }?.generation
         }
-        guard stored.request == IncrementEntries.hash(increment),
+        guard stored.requestHash == IncrementEntries.hash(increment),
             !IncrementEntries.isCancelled(stored), IncrementEntries.isCounted(stored, among: live)
         else { return nil }
         return stored.receipts.first?.dot?.author.generation
@@ -198,11 +212,13 @@ struct RetryRepair {
     /// normally checks them against this node's superseded cells. But the space for superseded
     /// records is limited, and once it is 90% full, older cells may have been evicted.
     func unverifiedCount(_ work: Workspace) -> Int {
-        guard let oldest = work.oldest.first, let usage = work.undoUsage[.own] else { return 0 }
+        guard let oldest = work.oldestSuperseded.first, let usage = work.undoClassUsage[.own] else {
+            return 0
+        }
         let capacity = UndoClass.own.capacity
         guard usage.rows >= capacity.rows * 9 / 10 || usage.bytes >= capacity.bytes * 9 / 10 else {
             return 0
         }
-        return gaps.filter { $0.since < oldest.stamp }.reduce(0) { $0 + $1.count }
+        return missedIncrements.filter { $0.since < oldest.stamp }.reduce(0) { $0 + $1.count }
     }
 }

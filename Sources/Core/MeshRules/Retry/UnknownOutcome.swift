@@ -41,8 +41,8 @@ extension UnknownOutcome: CustomStringConvertible {
 
 extension FloorShortage {
     /// Whether the counter itself is too low, and not just this server's rights.
-    package var isSoldOut: Bool {
+    package var isValueTooLow: Bool {
         // Bounded: each term is below 2^53, so the sum fits in 64 bits.
-        value < own + lacking.amount
+        value < ownRights + missingRights.amount
     }
 }

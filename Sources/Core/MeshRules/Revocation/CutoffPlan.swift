@@ -13,7 +13,7 @@ package struct CutoffPlan {
     private let log: LogName
     /// The last sequence number of the log.
     private let frontier: UInt64
-    private let family: LogFamily
+    private let nodeLogs: NodeLogs
     private let since: UInt64?
     private var lastValid: UInt64
     private var hasRecords = false
@@ -22,9 +22,9 @@ package struct CutoffPlan {
     ///
     /// - Parameter since: Milliseconds since 1970. The first commit with a record from this time or
     ///   later is revoked, with all that follow it.
-    package init?(of log: LogName, frontier: UInt64, family: LogFamily, since: UInt64?) {
-        if DocumentAdmission.appliesTo(log.scope) { return nil }
-        (self.log, self.frontier, self.family, self.since) = (log, frontier, family, since)
+    package init?(of log: LogName, frontier: UInt64, nodeLogs: NodeLogs, since: UInt64?) {
+        if DocumentAdmission.holdsSignedDocuments(log.scope) { return nil }
+        (self.log, self.frontier, self.nodeLogs, self.since) = (log, frontier, nodeLogs, since)
         lastValid = frontier
     }
 
@@ -49,10 +49,11 @@ package struct CutoffPlan {
     /// Returns the cutoff and the encoded lists of its inventory, which is empty if it could be
     /// incomplete. Returns nil if the log has no records and no other log depends on it.
     package func cutoff(
-        of headers: HeldHeaders, corruption: Set<CorruptItem>, in mesh: MeshID
+        of headers: StoredHeaders, corruption: Set<CorruptItem>, in mesh: MeshID
     ) -> (cutoff: Revocation.Cutoff, lists: [[UInt8]])? {
         let generation = log.author.generation
-        guard hasRecords || family.isReliedOn(generation, hasTimeLimit: since != nil) else {
+        guard hasRecords || nodeLogs.mustSurviveRevocation(generation, hasTimeLimit: since != nil)
+        else {
             return nil
         }
         let lists =
@@ -69,7 +70,7 @@ package struct CutoffPlan {
     /// and for a log that the cutoff shortens if commits are missing before the cutoff. Peers may
     /// omit superseded commits, but the revocation may make those live again.
     private func knowsAllCommits(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
-        guard let head = family.heads[log.author.generation], head.firstHole == nil,
+        guard let head = nodeLogs.heads[log.author.generation], head.firstCorrupt == nil,
             chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })
         else { return false }
         // A gap of one record is harmless: it is one commit, whose hash is `next.previous`.
@@ -81,7 +82,7 @@ package struct CutoffPlan {
 
     /// Encodes the inventory. It includes the headers that prove forks, and the commits known only
     /// by the hash in their successor, since another server may store those.
-    private func inventoryLists(of headers: HeldHeaders, in mesh: MeshID) -> [[UInt8]] {
+    private func inventoryLists(of headers: StoredHeaders, in mesh: MeshID) -> [[UInt8]] {
         var valid: [Digest] = []
         for header in headers.chain + headers.evidence.map(\.header) {
             if header.first <= lastValid + 1, header.first > 1 { valid.append(header.previous) }
@@ -93,27 +94,31 @@ package struct CutoffPlan {
 }
 
 /// The headers that a server stores of one log: its commits, its last header and proofs of forks.
-package struct HeldHeaders {
+package struct StoredHeaders {
     /// In sequence order.
     package let commits: [CommitHeader]
-    private let end: CommitHeader?
+    private let lastHeader: CommitHeader?
     fileprivate let evidence: [SignedHeader]
 
-    package init(commits: [CommitHeader], end: CommitHeader?, evidence: [SignedHeader]) {
-        (self.commits, self.end, self.evidence) = (commits, end, evidence)
+    package init(commits: [CommitHeader], lastHeader: CommitHeader?, evidence: [SignedHeader]) {
+        (self.commits, self.lastHeader, self.evidence) = (commits, lastHeader, evidence)
     }
 
-    fileprivate var chain: [CommitHeader] { commits + [end].compactMap(\.self) }
+    fileprivate var chain: [CommitHeader] { commits + [lastHeader].compactMap(\.self) }
 
     /// The headers that a revocation's inventory omits; nil if there are none.
-    package func unlisted(by inventory: Inventory, in mesh: MeshID) -> UnlistedCommits? {
-        func isUnlisted(_ header: CommitHeader) -> Bool {
-            !DocumentAdmission.appliesTo(header.scope) && !inventory.lists(header.id(in: mesh))
+    package func revokedCommits(by inventory: Inventory, in mesh: MeshID) -> RevokedCommits? {
+        func isRevoked(_ header: CommitHeader) -> Bool {
+            !DocumentAdmission.holdsSignedDocuments(header.scope)
+                && !inventory.lists(header.id(in: mesh))
         }
-        let listed = evidence.filter { !isUnlisted($0.header) }
-        guard chain.contains(where: isUnlisted) || listed.count < evidence.count else { return nil }
-        return UnlistedCommits(
-            commits: commits.filter(isUnlisted), end: end.flatMap { isUnlisted($0) ? $0 : nil },
-            evidence: listed.count == evidence.count ? nil : listed)
+        let validEvidence = evidence.filter { !isRevoked($0.header) }
+        guard chain.contains(where: isRevoked) || validEvidence.count < evidence.count else {
+            return nil
+        }
+        return RevokedCommits(
+            commits: commits.filter(isRevoked),
+            lastHeader: lastHeader.flatMap { isRevoked($0) ? $0 : nil },
+            validEvidence: validEvidence.count == evidence.count ? nil : validEvidence)
     }
 }

@@ -22,11 +22,11 @@ struct Restoration {
         let dot: Dot
     }
 
-    private let truncated: Set<LogName>
+    private let truncatedLogs: Set<LogName>
     private let rewrites: [Rewrite]
     private let context: RuleContext
     private var phase = Phase.collecting
-    let reads: ReadSet
+    let initialReads: ReadSet
 
     /// - Parameters:
     ///   - removed: The sequence numbers whose overwrites are to be undone.
@@ -36,16 +36,17 @@ struct Restoration {
     ///   - rewrites: Records that the transaction writes again next. The last phase also reads
     ///     their keys, which saves a round trip.
     init(
-        removed: [LogName: ClosedRange<UInt64>], changedLineages: Set<LogFamilyID>,
-        truncated: Set<LogName>, rewrites: [Rewrite], context: RuleContext
+        removed: [LogName: ClosedRange<UInt64>], changedLineages: Set<NodeLogsID>,
+        truncatedLogs: Set<LogName>, rewrites: [Rewrite], context: RuleContext
     ) {
         var reads = ReadSet()
-        reads.undo = removed
-        reads.superseded = changedLineages
-        reads.lastCommits = truncated
-        reads.families = Set(truncated.map { LogFamilyID(scope: $0.scope, node: $0.author.node) })
-        self.reads = reads
-        self.truncated = truncated
+        reads.supersededByRange = removed
+        reads.supersededOfNode = changedLineages
+        reads.lastCommits = truncatedLogs
+        reads.logsByNode = Set(
+            truncatedLogs.map { NodeLogsID(scope: $0.scope, node: $0.author.node) })
+        self.initialReads = reads
+        self.truncatedLogs = truncatedLogs
         self.rewrites = rewrites
         self.context = context
     }
@@ -62,24 +63,25 @@ struct Restoration {
 
     /// Moves the heads of the truncated logs back, and requests the keys of the records to restore.
     private mutating func collect(in work: inout Workspace) -> ReadSet? {
-        for log in truncated.sorted() {
+        for log in truncatedLogs.sorted() {
             if let last = work.lastCommit(of: log) {
                 let head = work.head(log).ending(with: last.header, in: context.mesh)
-                work.change(.head(log, head, last.header, last.signature))
+                work.change(.setHead(log, head, last.header, last.signature))
             } else {
                 work.change(.removeLog(log))
             }
         }
         var seen: Set<ScopedDot> = []
-        let candidates = (Array(work.undo.values) + work.superseded.values).flatMap(\.self).filter {
-            seen.insert(ScopedDot(scope: $0.scope, dot: $0.held.dot)).inserted
-        }
+        let candidates = (Array(work.supersededByRange.values) + work.supersededOfNode.values)
+            .flatMap(\.self).filter {
+                seen.insert(ScopedDot(scope: $0.scope, dot: $0.version.dot)).inserted
+            }
         var reads = ReadSet()
         for item in candidates { reads.add(keyOf: item) }
         for item in rewrites {
             reads.keys.insert(KeyName(scope: item.scope, key: item.record.key))
-            for node in [context.node, item.origin.author.node] {
-                reads.families.insert(LogFamilyID(scope: item.scope, node: node))
+            for node in [context.node, item.originalDot.author.node] {
+                reads.logsByNode.insert(NodeLogsID(scope: item.scope, node: node))
             }
         }
         phase = .merging(candidates)
@@ -88,7 +90,9 @@ struct Restoration {
 
     /// Each record becomes live again, or is found to be superseded by another one too.
     private func merge(_ candidates: [ScopedVersion], in work: inout Workspace) {
-        for item in candidates.sorted(by: { ($0.scope, $0.held.dot) < ($1.scope, $1.held.dot) }) {
+        for item in candidates.sorted(by: {
+            ($0.scope, $0.version.dot) < ($1.scope, $1.version.dot)
+        }) {
             if work.restore(item) { work.counts.recordsRestored += 1 }
         }
     }
@@ -96,10 +100,10 @@ struct Restoration {
 
 extension ReadSet {
     /// Asks for what `Workspace.restore` reads.
-    mutating func add(keyOf version: ScopedVersion) {
-        keys.insert(KeyName(scope: version.scope, key: version.held.record.key))
-        for dot in version.held.record.context.dots + [version.held.dot] {
-            families.insert(LogFamilyID(scope: version.scope, node: dot.author.node))
+    mutating func add(keyOf scoped: ScopedVersion) {
+        keys.insert(KeyName(scope: scoped.scope, key: scoped.version.record.key))
+        for dot in scoped.version.record.context.dots + [scoped.version.dot] {
+            logsByNode.insert(NodeLogsID(scope: scoped.scope, node: dot.author.node))
         }
     }
 }
@@ -107,19 +111,19 @@ extension ReadSet {
 extension Workspace {
     /// Makes a superseded record live again. Returns false if another one supersedes it too.
     mutating func restore(_ candidate: ScopedVersion) -> Bool {
-        let live = live(KeyName(scope: candidate.scope, key: candidate.held.record.key))
+        let live = liveVersions(KeyName(scope: candidate.scope, key: candidate.version.record.key))
         let generations = generations(in: candidate.scope)
         switch Merge.integrate(
-            candidate.held.version, into: live.map(\.version), generations: generations)
+            candidate.version.mergeInput, into: live.map(\.mergeInput), generations: generations)
         {
         case .superseded(let winner):
             // Retained records count against a quota for their author and their successor's author.
-            let undo = UndoShare(candidate.scope, of: candidate.held, by: winner)
-            change(.setSuccessor(candidate.log, candidate.held.dot.sequence, by: winner, undo))
+            let bucket = UndoBucket(candidate.scope, of: candidate.version, by: winner)
+            change(.setSuccessor(candidate.log, candidate.version.dot.sequence, by: winner, bucket))
             return false
         case .live(let superseded):
             for old in live where superseded.contains(old.dot) {
-                supersede(old, in: candidate.scope, by: candidate.held.dot)
+                supersede(old, in: candidate.scope, by: candidate.version.dot)
             }
             revive(candidate)
             return true

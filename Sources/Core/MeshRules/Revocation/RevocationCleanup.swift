@@ -21,30 +21,30 @@ struct RevocationCleanup {
     private var phase = Phase.findingCutoffs
     /// The deletions, which are applied only after their records have been archived.
     private var removals: [StoreChange] = []
-    let reads: ReadSet
+    let initialReads: ReadSet
     private(set) var removed: [(log: LogName, range: ClosedRange<UInt64>)] = []
     private(set) var truncatedLogs: Set<LogName> = []
     /// The nodes and scopes in which a log lost its first commit. That commit holds the *lineage*:
     /// the list of the node's earlier logs whose records this log may supersede.
-    private(set) var changedLineages: Set<LogFamilyID> = []
+    private(set) var changedLineages: Set<NodeLogsID> = []
 
     /// Returns nil if there is nothing to do.
     ///
     /// - Parameters:
     ///   - retired: Nodes whose enrolment keys were retired.
     ///   - withNewInventory: Logs of revoked nodes whose inventories have just arrived.
-    init?(_ revocations: [Revocation], retired: Set<NodeID>, inventoried: Set<LogName>) {
-        if revocations.isEmpty, retired.isEmpty, inventoried.isEmpty { return nil }
+    init?(_ revocations: [Revocation], retired: Set<NodeID>, withNewInventory: Set<LogName>) {
+        if revocations.isEmpty, retired.isEmpty, withNewInventory.isEmpty { return nil }
         var reads = ReadSet()
-        reads.logsOf = retired.union(revocations.map(\.node))
-        reads.unlisted = inventoried
+        reads.allLogsOfNodes = retired.union(revocations.map(\.node))
+        reads.revokedCommits = withNewInventory
         for revocation in revocations {
             for cutoff in revocation.cutoffs where !cutoff.lists.isEmpty {
                 let author = Author(node: revocation.node, generation: cutoff.generation)
-                reads.unlisted.insert(LogName(scope: cutoff.scope, author: author))
+                reads.revokedCommits.insert(LogName(scope: cutoff.scope, author: author))
             }
         }
-        self.reads = reads
+        self.initialReads = reads
         self.retired = retired
     }
 
@@ -53,8 +53,8 @@ struct RevocationCleanup {
         var scan: DiscardScan
         switch phase {
         case .findingCutoffs: return findCutoffs(in: &work)
-        case .truncating(let ends):
-            truncate(ends, in: &work)
+        case .truncating(let newEnds):
+            truncate(newEnds, in: &work)
             scan = DiscardScan(removed)
         case .archiving(let running):
             scan = running
@@ -67,38 +67,40 @@ struct RevocationCleanup {
     }
 
     private mutating func findCutoffs(in work: inout Workspace) -> ReadSet {
-        var ends: [LogName: UInt64] = [:]
-        for logs in work.logsOf.values {
+        var newEnds: [LogName: UInt64] = [:]
+        for logs in work.allLogsOfNodes.values {
             // Signed documents survive a revocation. A retired node's log is removed even so,
             // because peers no longer accept its certificate. Its documents are republished.
             for (log, frontier) in logs
-            where !DocumentAdmission.appliesTo(log.scope) || retired.contains(log.author.node) {
-                if let end = work.revoked.end(of: log.author, in: log.scope), frontier > end {
-                    ends[log] = end
+            where !DocumentAdmission.holdsSignedDocuments(log.scope)
+                || retired.contains(log.author.node)
+            {
+                if let end = work.revokedLogs.end(of: log.author, in: log.scope), frontier > end {
+                    newEnds[log] = end
                 }
             }
         }
-        for (log, unlisted) in work.unlisted { remove(unlisted, of: log, &ends, in: &work) }
+        for (log, revoked) in work.revokedCommits { remove(revoked, of: log, &newEnds, in: &work) }
         var reads = ReadSet()
-        for (log, end) in ends { reads.commits[log] = [(end + 1)...(end + 1)] }
-        phase = .truncating(ends)
+        for (log, end) in newEnds { reads.commits[log] = [(end + 1)...(end + 1)] }
+        phase = .truncating(newEnds)
         return reads
     }
 
     /// Removes commits that the inventory omits, since they may be signed with a stolen key.
     private mutating func remove(
-        _ unlisted: UnlistedCommits, of log: LogName, _ ends: inout [LogName: UInt64],
+        _ revoked: RevokedCommits, of log: LogName, _ newEnds: inout [LogName: UInt64],
         in work: inout Workspace
     ) {
-        if let evidence = unlisted.evidence {
-            work.change(.forgetEvidence(log))
-            if !evidence.isEmpty { work.change(.evidence(log, evidence)) }
+        if let evidence = revoked.validEvidence {
+            work.change(.removeEvidence(log))
+            if !evidence.isEmpty { work.change(.storeEvidence(log, evidence)) }
         }
         // The log must end with a valid commit.
-        if let end = unlisted.end { ends[log] = min(end.first - 1, ends[log] ?? .max) }
-        for header in unlisted.commits where header.last <= ends[log] ?? .max {
+        if let end = revoked.lastHeader { newEnds[log] = min(end.first - 1, newEnds[log] ?? .max) }
+        for header in revoked.commits where header.last <= newEnds[log] ?? .max {
             // Peers accept no log without its first commit, so the entire log is refetched.
-            if header.first == 1 { return ends[log] = 0 }
+            if header.first == 1 { return newEnds[log] = 0 }
             removals += header.range.map { .remove(log, $0) }
             removals.append(.removeCommit(log, first: header.first))
             removed.append((log, header.range))
@@ -106,16 +108,16 @@ struct RevocationCleanup {
     }
 
     /// Truncates the logs. A commit that straddles a cutoff is removed entirely.
-    private mutating func truncate(_ ends: [LogName: UInt64], in work: inout Workspace) {
-        for (log, end) in ends.sorted(by: { $0.key < $1.key }) {
+    private mutating func truncate(_ newEnds: [LogName: UInt64], in work: inout Workspace) {
+        for (log, end) in newEnds.sorted(by: { $0.key < $1.key }) {
             let straddling = work.commits(of: log, overlapping: (end + 1)...(end + 1)).first
             let first = min(end + 1, straddling?.header.first ?? .max)
-            removals.append(.removePast(log, from: first))
+            removals.append(.truncateLog(log, from: first))
             if first == 1 {
-                changedLineages.insert(LogFamilyID(scope: log.scope, node: log.author.node))
+                changedLineages.insert(NodeLogsID(scope: log.scope, node: log.author.node))
             }
             removed.append((log, first...Dot.sequenceMax))
         }
-        truncatedLogs = Set(ends.keys)
+        truncatedLogs = Set(newEnds.keys)
     }
 }

@@ -12,7 +12,7 @@ package struct CatchUp: Sendable {
     package static let gracePeriod = Duration.seconds(10)
 
     /// What is known about a scope since the start.
-    package enum Evidence: Sendable {
+    package enum Finding: Sendable {
         case unknown
         /// A peer stores different records.
         case differs
@@ -24,33 +24,34 @@ package struct CatchUp: Sendable {
     package var isNewOrRestored = false
     /// Whether the database began without replicated data, so that it holds nothing outdated.
     package var startedEmpty = false
-    private var evidence: [Scope: Evidence] = [:]
+    private var findings: [Scope: Finding] = [:]
 
     package init() {}
 
     /// A confirmation is final, so later findings are ignored.
-    package mutating func note(_ finding: Evidence, of scope: Scope) {
-        if evidence[scope] != .confirmed { evidence[scope] = finding }
+    package mutating func record(_ finding: Finding, of scope: Scope) {
+        if findings[scope] != .confirmed { findings[scope] = finding }
     }
 
     /// Adds what a new or restored database may lack to what rebuilds have lost.
-    package func missing(after rebuilds: MissingRecords) -> MissingRecords {
-        var missing = rebuilds
+    package func missing(given rebuildLosses: MissingRecords) -> MissingRecords {
+        var missing = rebuildLosses
         if isNewOrRestored { missing.isExtentUnknown = true }
         return missing
     }
 
     /// Whether a record that is absent from a scope can be reported as not existing.
-    package func isComplete(_ scope: Scope, after rebuilds: MissingRecords) -> Bool {
-        !missing(after: rebuilds).mayAffect(scope) || evidence[scope] == .confirmed
+    package func isComplete(_ scope: Scope, given rebuildLosses: MissingRecords) -> Bool {
+        !missing(given: rebuildLosses).mayAffect(scope) || findings[scope] == .confirmed
     }
 
     /// Whether a scope may be used to grant access. Merely stale data is accepted after the grace
     /// period, because servers must work offline. Data that is known to lack records is not.
-    package func isUsable(_ scope: Scope, after rebuilds: MissingRecords, uptime: Duration) -> Bool
+    package func isUsable(_ scope: Scope, given rebuildLosses: MissingRecords, uptime: Duration)
+        -> Bool
     {
-        if isComplete(scope, after: rebuilds) { return true }
-        if evidence[scope] == .differs || rebuilds.scopes.contains(scope) { return false }
+        if isComplete(scope, given: rebuildLosses) { return true }
+        if findings[scope] == .differs || rebuildLosses.scopes.contains(scope) { return false }
         return startedEmpty || uptime >= Self.gracePeriod
     }
 }

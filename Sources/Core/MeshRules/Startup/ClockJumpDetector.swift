@@ -19,8 +19,8 @@ package struct ClockJumpDetector: Sendable {
     }
 
     private var phase = Phase.steady
-    private var last: UInt64?
-    private var machineGeneration: UInt64?
+    private var lastTick: UInt64?
+    private var restoreCount: UInt64?
 
     package init() {}
 
@@ -30,8 +30,8 @@ package struct ClockJumpDetector: Sendable {
     /// Takes the time in milliseconds since 1970, and returns whether it jumped since the last
     /// tick.
     package mutating func tick(at wall: UInt64) -> Bool {
-        defer { last = wall }
-        guard let last, max(wall, last) - min(wall, last) > Self.millisecondsMax else {
+        defer { lastTick = wall }
+        guard let lastTick, max(wall, lastTick) - min(wall, lastTick) > Self.millisecondsMax else {
             return false
         }
         phase = .jumped
@@ -41,9 +41,9 @@ package struct ClockJumpDetector: Sendable {
     /// Takes the hypervisor's count of restores, which also reveals those that rewind the clock.
     ///
     /// - Returns: Whether it has changed, which counts as a jump.
-    package mutating func observe(machineGeneration next: UInt64?) -> Bool {
-        defer { machineGeneration = next ?? machineGeneration }
-        guard let next, let machineGeneration, next != machineGeneration else { return false }
+    package mutating func observe(restoreCount next: UInt64?) -> Bool {
+        defer { restoreCount = next ?? restoreCount }
+        guard let next, let restoreCount, next != restoreCount else { return false }
         phase = .jumped
         return true
     }
@@ -51,7 +51,7 @@ package struct ClockJumpDetector: Sendable {
     /// Returns whether the transaction has to end the generation. It checks the clock itself,
     /// because it may run before the first tick after a jump.
     package mutating func beginTransaction(at wall: UInt64) -> Bool {
-        if last != nil { _ = tick(at: wall) }
+        if lastTick != nil { _ = tick(at: wall) }
         if hasClockJumped { phase = .ending }
         return hasClockJumped
     }
@@ -59,7 +59,7 @@ package struct ClockJumpDetector: Sendable {
     /// Call this when a transaction has begun a new generation. A jump during it stays pending.
     ///
     /// - Returns: Whether the last generation ended because of a jump.
-    package mutating func endGeneration() -> Bool {
+    package mutating func acknowledgeJump() -> Bool {
         guard phase == .ending else { return false }
         phase = .steady
         return true

@@ -32,15 +32,15 @@ package struct CopyIdentity: Sendable {
     /// Whether this is the same database that the last process used.
     ///
     /// - Parameter stored: That process's `encoded` identity; nil if it ran 0.3.0 or earlier.
-    package func continues(_ stored: [UInt8]?) -> Bool {
+    package func isSameDatabase(_ stored: [UInt8]?) -> Bool {
         guard let stored else { return !isNewOrRestored }
-        let own: [UInt8] = encoded
+        let current: [UInt8] = encoded
         // The last byte is `isNewOrRestored`. If it is set only now, a restore came in between.
-        guard stored.count == own.count, !isNewOrRestored || stored.last == own.last else {
+        guard stored.count == current.count, !isNewOrRestored || stored.last == current.last else {
             return false
         }
         // The other bytes are the certificate's hash and the copy ID.
-        if stored.dropLast() == own.dropLast() { return true }
+        if stored.dropLast() == current.dropLast() { return true }
         // A copy ID may include the certificate file's change time, to detect copied files. So a
         // different ID is expected if an approval or enrolment has replaced the certificate.
         return !isNewOrRestored && !stored.starts(with: certificate)

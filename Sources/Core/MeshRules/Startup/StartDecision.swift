@@ -12,19 +12,19 @@ package struct StoredStart: Sendable {
     /// The last position of the change feed, within `epoch`.
     package let position: FeedPosition
     /// How many sequence numbers the writer generation has used, summed over all scopes.
-    package let written: UInt64
+    package let recordsWritten: UInt64
 
     package init(
         node: NodeID, generation: WriterGeneration, incarnation: Incarnation, epoch: [UInt8],
         position: FeedPosition,
-        written: UInt64
+        recordsWritten: UInt64
     ) {
         self.node = node
         self.generation = generation
         self.incarnation = incarnation
         self.epoch = epoch
         self.position = position
-        self.written = written
+        self.recordsWritten = recordsWritten
     }
 }
 
@@ -32,24 +32,24 @@ package struct StoredStart: Sendable {
 ///
 /// A power loss erases the watermark, and a restored disk is behind it. So a store that matches it
 /// has everything that the previous process wrote.
-package struct StartMark: Hashable, Sendable {
+package struct WriteWatermark: Hashable, Sendable {
     /// The feed epoch, which each start chooses at random.
     package let epoch: [UInt8]
     package let position: FeedPosition
-    package let written: UInt64
+    package let recordsWritten: UInt64
 
-    package init(epoch: [UInt8], position: FeedPosition, written: UInt64) {
+    package init(epoch: [UInt8], position: FeedPosition, recordsWritten: UInt64) {
         self.epoch = epoch
         self.position = position
-        self.written = written
+        self.recordsWritten = recordsWritten
     }
 
     /// Matches no store.
-    package static let none = StartMark(epoch: [], position: .beginning, written: 0)
+    package static let none = WriteWatermark(epoch: [], position: .beginning, recordsWritten: 0)
 
     fileprivate func matches(_ stored: StoredStart) -> Bool {
         !epoch.isEmpty && stored.epoch == epoch && stored.position >= position
-            && stored.written >= written
+            && stored.recordsWritten >= recordsWritten
     }
 }
 
@@ -57,7 +57,7 @@ package struct StartMark: Hashable, Sendable {
 package struct StartDecision: Hashable, Sendable {
     package let node: NodeID
     package let generation: WriterGeneration
-    package let written: UInt64
+    package let recordsWritten: UInt64
     package let incarnation: Incarnation
     package let epoch: [UInt8]
 
@@ -73,19 +73,19 @@ package struct StartDecision: Hashable, Sendable {
     ///   - wall: Milliseconds since 1970.
     ///   - resumedState: Simulates resuming from a memory snapshot; nil for a real start.
     package init(
-        _ stored: StoredStart?, mark: StartMark? = nil, node: NodeID, random: [UInt8],
-        wall: UInt64, memory: StoredStart? = nil
+        _ stored: StoredStart?, watermark: WriteWatermark? = nil, node: NodeID, random: [UInt8],
+        wall: UInt64, resumedState: StoredStart? = nil
     ) {
         self.node = node
-        if let memory {
-            (generation, written) = (memory.generation, memory.written)
-            (incarnation, epoch) = (memory.incarnation, memory.epoch)
+        if let resumedState {
+            (generation, recordsWritten) = (resumedState.generation, resumedState.recordsWritten)
+            (incarnation, epoch) = (resumedState.incarnation, resumedState.epoch)
             return
         }
         var reader = WireReader(random)
         let next = WriterGeneration(random: (try? reader.u64()) ?? 0)
-        let last = stored.flatMap { mark?.matches($0) == true ? $0 : nil }
-        (generation, written) = (last?.generation ?? next, last?.written ?? 0)
+        let last = stored.flatMap { watermark?.matches($0) == true ? $0 : nil }
+        (generation, recordsWritten) = (last?.generation ?? next, last?.recordsWritten ?? 0)
         epoch = (try? reader.take(8)) ?? []
         let nonce = (try? reader.u32()) ?? 0
         incarnation = Self.nextIncarnation(stored?.incarnation, wall: wall, nonce: nonce)

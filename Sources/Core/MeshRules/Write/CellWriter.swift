@@ -8,24 +8,24 @@ internal import MeshReplication
 /// A counter's value is the sum of all cells. A node never changes the cell of another. A decrement
 /// *with a floor* may subtract only the node's *rights*, which are its part of the value.
 struct CellWriter {
-    private let missing: MissingRecords
+    private let missingRecords: MissingRecords
     private let erasures: [Scope: ErasureSet]
 
-    init(missing: MissingRecords, erasures: [Scope: ErasureSet]) {
-        self.missing = missing
+    init(missingRecords: MissingRecords, erasures: [Scope: ErasureSet]) {
+        self.missingRecords = missingRecords
         self.erasures = erasures
     }
 
     /// Returns the author's cell with one more increment. A decrement or a transfer (amount 0) may
     /// spend rights inherited from absent servers, so the cell then records taking those over.
-    func next(
+    func nextCell(
         of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
         by author: Author, in work: Workspace
     ) -> CounterCell {
         let view: CounterView = work.counter(counter, writer: author.generation, adding: increment)
         var cell: CounterCell = .incremented(
-            by: increment, of: author, beside: view.active.writtenCells,
-            isComplete: !missing.mayAffect(counter.scope))
+            by: increment, of: author, liveCells: view.active.cellsWithAuthors,
+            hasAllCells: !missingRecords.mayAffect(counter.scope))
         if increment.amount <= 0, succession.count > 0 {
             let rights = CounterRights(view.cells, succession: succession)
             cell.claim(rights.inherited(by: author.node), in: author.generation)
@@ -44,28 +44,28 @@ struct CellWriter {
     ) {
         // A retry can make two nodes apply one increment. A cell *pins* the ID of such a duplicate
         // when it ages out of the recent list. One of the copies may then have to be cancelled.
-        if hasNewSharedIncrements(cell, of: dot.author.node, comparedTo: work.live(counter)) {
+        if pinsNewIncrements(cell, of: dot.author.node, comparedTo: work.liveVersions(counter)) {
             followUps.retries.counters.insert(counter)
         }
         let stamp: HybridTime = writer.author.nextStamp(
             for: counter.key, after: erasures[counter.scope])
-        let usesFloor: Bool =
-            hasFloor ?? FloorBreach.usesFloor(dot.author.node, among: work.live(counter))
+        let setsFlag: Bool =
+            hasFloor ?? FloorBreach.usesFloor(dot.author.node, among: work.liveVersions(counter))
         writer.append(
-            cell.record(counter.key, stamp: stamp, adding: usesFloor ? FloorBreach.field : nil),
+            cell.record(counter.key, stamp: stamp, adding: setsFlag ? FloorBreach.floorFlag : nil),
             at: dot, merge: .counter, to: counter.scope,
             in: &work, followUps: &followUps)
     }
 
-    private func hasNewSharedIncrements(
-        _ cell: CounterCell, of node: NodeID, comparedTo live: [HeldVersion]
+    private func pinsNewIncrements(
+        _ cell: CounterCell, of node: NodeID, comparedTo live: [RecordVersion]
     ) -> Bool {
         cell.entries.contains { entry in
-            !entry.shared.isEmpty
+            !entry.pinned.isEmpty
                 && !live.contains { version in
                     version.dot.author.node == node
                         && version.cell?.entries.contains {
-                            $0.generation == entry.generation && $0.shared == entry.shared
+                            $0.generation == entry.generation && $0.pinned == entry.pinned
                         } == true
                 }
         }
@@ -73,14 +73,15 @@ struct CellWriter {
 }
 
 /// The live versions of a counter.
-extension [HeldVersion] {
+extension [RecordVersion] {
     var counterValue: Int64 { CounterSum(cellsByNode).value }
 
     var cellsByNode: [(node: NodeID, cell: CounterCell)] {
         compactMap { version in version.cell.map { (version.dot.author.node, $0) } }
     }
 
-    var writtenCells: [CounterCell.Authored] {
-        compactMap { version in version.cell.map { CounterCell.Authored(version.dot.author, $0) } }
+    var cellsWithAuthors: [CounterCell.WithAuthor] {
+        compactMap { version in version.cell.map { CounterCell.WithAuthor(version.dot.author, $0) }
+        }
     }
 }

@@ -11,7 +11,7 @@ struct CommitDraft {
     /// The sequence number of the first record.
     let first: UInt64
     /// In a log's first commit, how much of this node's earlier logs was known; otherwise empty.
-    let inherits: [Inheritance]
+    let inherits: [LineageEntry]
 
     private var records: [[UInt8]] = []
     private var ids: [Digest] = []
@@ -19,7 +19,7 @@ struct CommitDraft {
     /// The hashes of the records that peers are not sent, by offset.
     private var omitted: [Int: Digest] = [:]
 
-    init(log: LogName, policy: PolicyID, first: UInt64, inherits: [Inheritance]) {
+    init(log: LogName, policy: PolicyID, first: UInt64, inherits: [LineageEntry]) {
         self.log = log
         self.policy = policy
         self.first = first
@@ -33,16 +33,16 @@ struct CommitDraft {
     var parity: LeafParity { LeafParity(of: ids, count: ids.count) }
 
     /// The records as a store holds them, by sequence number.
-    var rows: [UInt64: HeldCommit.Row] {
-        var rows: [UInt64: HeldCommit.Row] = [:]
+    var rows: [UInt64: StoredCommit.Row] {
+        var rows: [UInt64: StoredCommit.Row] = [:]
         for (offset, id) in ids.enumerated() {
-            rows[first + UInt64(offset)] = HeldCommit.Row(id: id, isLive: omitted[offset] == nil)
+            rows[first + UInt64(offset)] = StoredCommit.Row(id: id, isLive: omitted[offset] == nil)
         }
         return rows
     }
 
     func hasCapacity(records count: Int, bytes: Int) -> Bool {
-        byteCount + bytes <= RuleLimits.draftBytes
+        byteCount + bytes <= RuleLimits.sharedCommitBytesMax
             && records.count + count <= CommitHeader.recordsMax
     }
 
@@ -53,7 +53,7 @@ struct CommitDraft {
     }
 
     /// Leaves a superseded version out of the message to peers, if it belongs to this commit.
-    mutating func omit(_ version: HeldVersion) {
+    mutating func omit(_ version: RecordVersion) {
         guard version.dot.author == log.author, version.dot.sequence >= first else { return }
         // Bounded: the guard ensures `sequence >= first`, and the log ends within this draft.
         omitted[Int(version.dot.sequence - first)] = version.id

@@ -32,24 +32,25 @@ struct CounterLimits {
 
     /// Throws if a decrement, together with the request's earlier ones, exceeds this node's rights.
     func checkFloor(
-        for amount: Int64, of name: KeyName, view: CounterView, after planned: PlannedKey
+        for amount: Int64, of counter: KeyName, view: CounterView, after planned: PlannedKey
     ) throws(WriteRefusal) {
         if amount >= 0 { return }
         let value: Int64 = view.value
         let rights = CounterRights(view.cells, succession: succession)
-        let own: Int64 = spendable(rights, value: value)
+        let available: Int64 = spendable(rights, value: value)
         // Bounded: both amounts are below 2^53 in magnitude, so the result fits in 64 bits.
         let wanted: Int64 = -amount - planned.added.amount
-        guard own < wanted else { return }
+        guard available < wanted else { return }
         let ownID = CounterCell.Transfer.shortID(of: author.node)
-        let lacking: Int64 = min(wanted - own, CounterSpecification.amountMax)
+        let lacking: Int64 = min(wanted - available, CounterSpecification.amountMax)
         // If the whole counter is too low, the write fails anyway, so no peer is asked for rights.
         let holders: [CounterRights.Holder] =
             value < wanted ? [] : rights.holders.filter { $0.shortID != ownID }
         throw .floor(
             FloorShortage(
-                lacking: RightsMessage(name.scope, name.key, amount: lacking), value: value,
-                own: own, holders: holders))
+                missingRights: RightsMessage(counter.scope, counter.key, amount: lacking),
+                value: value,
+                ownRights: available, holders: holders))
     }
 
     /// Adds an amount to the planned state of a counter, unless the counter would overflow.
@@ -59,16 +60,18 @@ struct CounterLimits {
         let limit: Int64 = CounterSpecification.amountMax
         let range: ClosedRange<Int64> = -limit...limit
         let value: Int64 = view.value
-        let own: [CounterCell.Entry] = IncrementEntries.states(of: author.node, among: view.active)
-            .filter { $0.generation == author.generation }
+        let ownEntries: [CounterCell.Entry] = IncrementEntries.generationTotals(
+            of: author.node, among: view.active
+        )
+        .filter { $0.generation == author.generation }
         // Bounded: the value, each total, the amount and what was added are below 2^53.
         let added: Int64 = planned.added.amount + amount
-        let totals: [Int64] = own.map { $0.total + added } + [added]
+        let totals: [Int64] = ownEntries.map { $0.total + added } + [added]
         let (before, after) = (value + planned.added.amount, value + added)
         // Partitioned nodes can exceed the range together, so a step towards zero is allowed.
         guard totals.allSatisfy(range.contains),
             range.contains(after) || after.magnitude < before.magnitude,
-            own.allSatisfy({ $0.count < Dot.sequenceMax - UInt64(planned.added.count) })
+            ownEntries.allSatisfy({ $0.count < Dot.sequenceMax - UInt64(planned.added.count) })
         else { throw .counterFull("'\(key)' would exceed the counter limit of \(limit)") }
         // A retry is recognised only by the last `recentMax` increments, which the cell lists.
         guard planned.added.count < CounterSpecification.recentMax else {

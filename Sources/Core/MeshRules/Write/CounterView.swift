@@ -10,24 +10,24 @@ internal import MeshReplication
 /// cell mentions its entries or its increment IDs. The sum of the settled cells is cached.
 struct CounterView {
     /// The versions outside the cached sum. Only these can be updated, or have the increment's ID.
-    let active: [HeldVersion]
+    let active: [RecordVersion]
     /// The active cells and the cached sums. They yield the same value as all live cells, and the
     /// same rights (the amount that each node may subtract).
     let cells: [(node: NodeID, cell: CounterCell)]
 
     init(
-        _ live: [HeldVersion], summary: CounterSummary?, writer: WriterGeneration,
+        _ live: [RecordVersion], summary: CounterSummary?, writer: WriterGeneration,
         adding: Increment?
     ) {
         // Bypass the cache if the write touches a settled cell, as a very late retry can.
         guard let summary, !summary.settled.contains(writer),
             adding.map({ summary.settled.contains($0) }) != true,
-            let rest = summary.unsettled(of: live)
+            let remaining = summary.unsettled(of: live)
         else {
             (active, cells) = (live, live.cellsByNode)
             return
         }
-        (active, cells) = (rest, rest.cellsByNode + summary.settled.sums)
+        (active, cells) = (remaining, remaining.cellsByNode + summary.settled.sums)
     }
 
     var value: Int64 { CounterSum(cells).value }
@@ -36,13 +36,13 @@ struct CounterView {
 /// The cached sum of a counter's settled cells, with the hashes of their versions.
 final class CounterSummary: Sendable {
     let settled: SettledCells
-    private let sources: [Dot: Digest]
+    private let settledHashes: [Dot: Digest]
     private let versionCount: Int
 
-    init(of live: [HeldVersion], writer: WriterGeneration) {
-        let versions: [HeldVersion] = live.filter { $0.cell != nil }
-        settled = SettledCells(among: versions.cellsByNode, writer: writer)
-        sources = settled.indices.reduce(into: [:]) { $0[versions[$1].dot] = versions[$1].id }
+    init(of live: [RecordVersion], writer: WriterGeneration) {
+        let versions: [RecordVersion] = live.filter { $0.cell != nil }
+        settled = SettledCells(among: versions.cellsByNode, currentGeneration: writer)
+        settledHashes = settled.indices.reduce(into: [:]) { $0[versions[$1].dot] = versions[$1].id }
         versionCount = live.count
     }
 
@@ -50,16 +50,16 @@ final class CounterSummary: Sendable {
     var size: Int { 64 + settled.size }
 
     /// Whether the summary is valid and no version was added, which might let another cell settle.
-    func isCurrent(for live: [HeldVersion]) -> Bool {
+    func isCurrent(for live: [RecordVersion]) -> Bool {
         live.count == versionCount && unsettled(of: live) != nil
     }
 
     /// The versions that are not settled; nil if a settled cell is gone or another now mentions it.
-    func unsettled(of live: [HeldVersion]) -> [HeldVersion]? {
-        let rest: [HeldVersion] = live.filter { sources[$0.dot] != $0.id }
+    func unsettled(of live: [RecordVersion]) -> [RecordVersion]? {
+        let remaining: [RecordVersion] = live.filter { settledHashes[$0.dot] != $0.id }
         let isValid: Bool =
-            rest.count + sources.count == live.count
-            && rest.allSatisfy { $0.cell.map(settled.isIndependent(of:)) ?? true }
-        return isValid ? rest : nil
+            remaining.count + settledHashes.count == live.count
+            && remaining.allSatisfy { $0.cell.map(settled.isIndependent(of:)) ?? true }
+        return isValid ? remaining : nil
     }
 }

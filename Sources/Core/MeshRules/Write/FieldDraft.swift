@@ -15,38 +15,38 @@ struct FieldDraft {
     private var conflicting: Set<[UInt8]> = []
     /// For each part with live versions, the most entries that its next version vector can have.
     private var contextSizes: [[UInt8]: Int] = [:]
-    private var hasMarker = false
+    private var hasObjectMarker = false
     /// The object's time to live; nil if the object is permanent.
     private var lifetime: Lifetime?
     /// Can be true although `lifetime` is nil, if a concurrent write made the object permanent.
-    private var hasLifetimes = false
+    private var hasExpiringValues = false
 
-    init(_ versions: [HeldVersion]) {
-        let own = versions.filter { $0.merge == .fields }
-        let set = FieldSet(own.map { ($0.record, $0.dot) })
-        values.reserveCapacity(own.count)
-        contextSizes.reserveCapacity(own.count)
+    init(_ versions: [RecordVersion]) {
+        let fieldVersions = versions.filter { $0.merge == .fields }
+        let set = FieldSet(fieldVersions.map { ($0.record, $0.dot) })
+        values.reserveCapacity(fieldVersions.count)
+        contextSizes.reserveCapacity(fieldVersions.count)
         for (name, field) in set.fields {
             if !field.siblings.isEmpty { conflicting.insert(name) }
-            let shown: HeldVersion = own[field.winner]
-            if !name.isEmpty, shown.record.kind == .put { values[name] = shown.record.body }
-            if name.isEmpty { hasMarker = shown.record.kind == .put }
+            let winner: RecordVersion = fieldVersions[field.winner]
+            if !name.isEmpty, winner.record.kind == .put { values[name] = winner.record.body }
+            if name.isEmpty { hasObjectMarker = winner.record.kind == .put }
         }
-        if own.contains(where: { $0.record.lifetime != nil }) {
-            lifetime = KeyLifetime(own.map { StoredVersion($0, at: .beginning) })?.last
-            hasLifetimes =
+        if fieldVersions.contains(where: { $0.record.lifetime != nil }) {
+            lifetime = KeyLifetime(fieldVersions.map { StoredVersion($0, at: .beginning) })?.last
+            hasExpiringValues =
                 lifetime != nil
-                || own.contains { !$0.record.part.isEmpty && $0.record.lifetime != nil }
+                || fieldVersions.contains { !$0.record.part.isEmpty && $0.record.lifetime != nil }
             // The stored marker may have an outdated time to live. Ignore it, so that a write that
             // removes the last field creates a new one.
-            if !values.isEmpty { hasMarker = false }
+            if !values.isEmpty { hasObjectMarker = false }
         }
-        for version in own {
+        for version in fieldVersions {
             contextSizes[version.record.part, default: 0] += 1 + version.record.context.dots.count
         }
     }
 
-    var holdsValue: Bool { hasMarker || !values.isEmpty }
+    var hasValue: Bool { hasObjectMarker || !values.isEmpty }
 
     /// A record for the whole object supersedes all parts, so its bound is their sum.
     func contextSize(of part: [UInt8]) -> Int {
@@ -62,24 +62,24 @@ struct FieldDraft {
     /// Returns a write's records, with their time to live. If `requested` is nil, a patch keeps the
     /// current time to live and a put clears it.
     mutating func change(
-        _ key: RecordKey, to body: [UInt8], isPatch: Bool, lifetime wanted: Lifetime?
-    ) throws(WriteRefusal) -> [PartialWrite] {
-        let next: Lifetime? = wanted ?? (isPatch ? lifetime : nil)
-        guard next != nil || hasLifetimes else {
+        _ key: RecordKey, to body: [UInt8], isPatch: Bool, lifetime requested: Lifetime?
+    ) throws(WriteRefusal) -> [RecordContent] {
+        let next: Lifetime? = requested ?? (isPatch ? lifetime : nil)
+        guard next != nil || hasExpiringValues else {
             return try change(key, to: body, isPatch: isPatch)
         }
-        let keepsLifetime: Bool = wanted == nil && next != nil
-        if !keepsLifetime { hasMarker = false }
-        var writes: [PartialWrite] = try change(key, to: body, isPatch: isPatch).map {
+        let isLifetimeUnchanged: Bool = requested == nil && next != nil
+        if !isLifetimeUnchanged { hasObjectMarker = false }
+        var writes: [RecordContent] = try change(key, to: body, isPatch: isPatch).map {
             $0.with(next)
         }
-        (lifetime, hasLifetimes, hasMarker) = (next, next != nil, values.isEmpty)
-        if keepsLifetime { return writes }
+        (lifetime, hasExpiringValues, hasObjectMarker) = (next, next != nil, values.isEmpty)
+        if isLifetimeUnchanged { return writes }
         // Repeat the unchanged fields with the new time to live, so that the whole object survives
         // a concurrent expiry. `isAutomatic` makes these copies yield to concurrent writes.
-        let unchanged: Set<[UInt8]> = Set(values.keys).subtracting(writes.map(\.part))
+        let unchanged: Set<[UInt8]> = Set(values.keys).subtracting(writes.map(\.field))
         for name in unchanged.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
-            let copy = PartialWrite(.put, part: name, body: values[name] ?? [])
+            let copy = RecordContent(.put, field: name, body: values[name] ?? [])
             writes.append(copy.with(next, isAutomatic: true))
         }
         conflicting.subtract(unchanged)
@@ -90,7 +90,7 @@ struct FieldDraft {
     /// it does not override a concurrent change.
     private mutating func change(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool
-    ) throws(WriteRefusal) -> [PartialWrite] {
+    ) throws(WriteRefusal) -> [RecordContent] {
         let members = try Self.members(of: body, key)
         var next = isPatch ? values : [:]
         for (name, value) in members {
@@ -107,18 +107,18 @@ struct FieldDraft {
             : Set(next.keys).union(values.keys)
                 .union(conflicting.filter { !$0.isEmpty })
         let changed = touched.filter { next[$0] != values[$0] || conflicting.contains($0) }
-        try check(key, next, adding: changed.filter { next[$0] != nil })
-        if next.isEmpty, !hasMarker {
+        try checkLimits(key, next, adding: changed.filter { next[$0] != nil })
+        if next.isEmpty, !hasObjectMarker {
             // A new marker supersedes every field, so they need no tombstones.
-            (values, conflicting, contextSizes, hasMarker) = ([:], [], [[]: 0], true)
-            return [PartialWrite(.put)]
+            (values, conflicting, contextSizes, hasObjectMarker) = ([:], [], [[]: 0], true)
+            return [RecordContent(.put)]
         }
-        var writes: [PartialWrite] = holdsValue ? [] : [PartialWrite(.put)]
-        if !holdsValue { hasMarker = true }
+        var writes: [RecordContent] = hasValue ? [] : [RecordContent(.put)]
+        if !hasValue { hasObjectMarker = true }
         for name in changed.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             let value = next[name]
             writes.append(
-                PartialWrite(value == nil ? .delete : .put, part: name, body: value ?? []))
+                RecordContent(value == nil ? .delete : .put, field: name, body: value ?? []))
             contextSizes[name] = contextSizes[name] ?? 0
         }
         values = next
@@ -127,8 +127,8 @@ struct FieldDraft {
     }
 
     mutating func delete() {
-        (values, conflicting, contextSizes, hasMarker) = ([:], [], [[]: 0], false)
-        (lifetime, hasLifetimes) = (nil, false)
+        (values, conflicting, contextSizes, hasObjectMarker) = ([:], [], [[]: 0], false)
+        (lifetime, hasExpiringValues) = (nil, false)
     }
 
     private static func members(
@@ -160,7 +160,7 @@ struct FieldDraft {
         return current
     }
 
-    private func check(
+    private func checkLimits(
         _ key: RecordKey, _ next: [[UInt8]: [UInt8]], adding added: some Collection<[UInt8]>
     ) throws(WriteRefusal) {
         for name in added {

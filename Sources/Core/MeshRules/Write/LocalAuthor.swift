@@ -27,10 +27,10 @@ struct LocalAuthor {
     init(_ node: NodeID, input: RuleInput) {
         initial = Author(node: node, generation: input.generation)
         current = initial
-        stamp = input.stamp
+        stamp = input.lastTimestamp
         spareGeneration = input.spareGeneration
         spareEpoch = input.spareEpoch
-        wallMilliseconds = input.wall
+        wallMilliseconds = input.wallMilliseconds
     }
 
     var isInInitialGeneration: Bool { current.generation == initial.generation }
@@ -46,7 +46,7 @@ struct LocalAuthor {
     /// The timestamp for a client's write. It follows any erasure of the key, even on a slow clock.
     mutating func nextStamp(for key: RecordKey, after erasures: ErasureSet?) -> HybridTime {
         let next: HybridTime = nextStamp()
-        return max(next, erasures?.firstStamp(of: key) ?? next)
+        return max(next, erasures?.firstSurvivingStamp(of: key) ?? next)
     }
 
     /// The dot after the last signed commit of the current generation in a scope.
@@ -60,7 +60,7 @@ struct LocalAuthor {
     /// Either another machine has written in the initial generation, or this one was restored from
     /// a snapshot. Feed consumers may then have seen changes that this database never had, at
     /// positions that now belong to other changes, so by default the feed begins a new epoch.
-    mutating func leaveInitialGeneration(keepingEpoch: Bool = false, in work: inout Workspace) {
+    mutating func ensureNewGeneration(keepingEpoch: Bool = false, in work: inout Workspace) {
         guard isInInitialGeneration else { return }
         advanceGeneration(in: &work)
         if !keepingEpoch { beginEpoch(in: &work) }
@@ -75,7 +75,7 @@ struct LocalAuthor {
 
     /// Invalidates all feed cursors, so that every consumer resynchronises.
     mutating func beginEpoch(in work: inout Workspace) {
-        work.change(.epoch(spareEpoch))
+        work.change(.beginFeedEpoch(spareEpoch))
         newEpoch = spareEpoch
     }
 
@@ -83,7 +83,7 @@ struct LocalAuthor {
         let generation: WriterGeneration =
             isInInitialGeneration ? spareGeneration : Self.derive(from: current.generation)
         current = Author(node: current.node, generation: generation)
-        work.change(.generation(generation))
+        work.change(.beginGeneration(generation))
     }
 
     /// The input has only one random generation number. Further ones are hashed from it.

@@ -32,7 +32,7 @@ struct LogWriter {
         root = context.root
         mesh = context.mesh
         lineageLengthMax = context.lineageLengthMax
-        wallMilliseconds = input.wall
+        wallMilliseconds = input.wallMilliseconds
     }
 
     private func draftIndex(of scope: Scope) -> Int? {
@@ -49,7 +49,7 @@ struct LogWriter {
             OwnLogs(of: author.current, in: scope).coversLostRecord(in: work)
         else { return }
         signDrafts(in: &work)
-        author.leaveInitialGeneration(in: &work)
+        author.ensureNewGeneration(in: &work)
     }
 
     /// Begins a generation in which to write the records of forked or corrupt commits again. It has
@@ -85,7 +85,7 @@ struct LogWriter {
     }
 
     /// What `nextDot` will return. This opens no draft.
-    func upcomingDot(of scope: Scope, in work: Workspace) -> Dot {
+    func peekNextDot(of scope: Scope, in work: Workspace) -> Dot {
         draftIndex(of: scope).map { drafts[$0].nextDot } ?? author.dotAfterHead(of: scope, in: work)
     }
 
@@ -97,7 +97,7 @@ struct LogWriter {
         // A variable that held the draft would make each append copy all its records.
         if let index = draftIndex(of: scope) { return drafts[index].nextDot }
         let dot: Dot = author.dotAfterHead(of: scope, in: work)
-        var inherits: [Inheritance] = []
+        var inherits: [LineageEntry] = []
         if dot.sequence == 1, needsLineage(scope, merge: merge, in: &work) {
             let choice: OwnLogs.LineageChoice = OwnLogs(of: author.current, in: scope)
                 .chooseLineage(lengthMax: lineageLengthMax, in: work)
@@ -134,26 +134,26 @@ struct LogWriter {
         let id: Digest = Record.id(of: bytes, in: mesh)
         guard let index = draftIndex(of: scope) else { preconditionFailure("no draft is open") }
         drafts[index].append(bytes, id: id)
-        let held = HeldVersion(dot: dot, id: id, record: record, merge: merge)
-        let versions: [HeldVersion] = work.live(record.key, in: scope)
+        let appended = RecordVersion(dot: dot, id: id, record: record, merge: merge)
+        let versions: [RecordVersion] = work.liveVersions(record.key, in: scope)
         if !versions.isEmpty {
             let generations: ScopeGenerations = generations(of: scope, in: work)
-            let new: Version = held.version
-            for version in versions where new.supersedes(version.version, generations: generations)
-            {
+            let new: Version = appended.mergeInput
+            for version in versions
+            where new.supersedes(version.mergeInput, generations: generations) {
                 work.supersede(version, in: scope, by: dot)
                 if !Self.isNeededForRetries(version, supersededBy: record) {
                     drafts[index].omit(version)
                 }
             }
         }
-        work.insert(held, in: scope, bytes: bytes)
-        followUps.noteLive(record, of: scope, root: root, in: &work)
+        work.insert(appended, in: scope, bytes: bytes)
+        followUps.handleSystemRecord(record, of: scope, root: root, in: &work)
     }
 
     /// Whether a superseded version must still be sent, so that peers can detect a retry of it.
     private static func isNeededForRetries(
-        _ version: HeldVersion, supersededBy record: Record
+        _ version: RecordVersion, supersededBy record: Record
     ) -> Bool {
         if let entry = version.cell?.entries.last {
             // Each version of a counter lists its last 64 increments, so every 64th is enough.
@@ -180,7 +180,7 @@ struct LogWriter {
         work.storeCommit(
             commit.header, commit.signature, proof: commit.proof, parity: draft.parity,
             rows: draft.rows)
-        work.set(
+        work.setHead(
             draft.log, head.ending(with: commit.header, in: mesh), header: commit.header,
             signature: commit.signature)
         committed.append(draft.message(of: commit))
@@ -196,7 +196,7 @@ struct LogWriter {
             header, signature, proof: proof, parity: LeafParity(of: [], count: 1), rows: [:])
         work.moveHead(to: header, signature, in: mesh, followUps: &followUps)
         work.counts.signatures += 1
-        work.counts.summarised += 1
+        work.counts.lineageSummaries += 1
         committed.append(
             CommitsMessage(
                 scope: header.scope, author: header.author, after: 0, through: 1,

@@ -14,8 +14,8 @@ internal import MeshReplication
 /// logs can be deleted once they have no live record. See the article `Lineages`.
 struct OwnLogs {
     struct LineageChoice {
-        let inherited: [Inheritance]
-        let toSummarise: [[Inheritance]]
+        let inherited: [LineageEntry]
+        let toSummarise: [[LineageEntry]]
     }
 
     private let author: Author
@@ -33,33 +33,34 @@ struct OwnLogs {
     /// A generation that brings its lineage to `lengthMax` also summarises the other open lineages.
     /// It cannot summarise its own, because its log is still growing.
     func chooseLineage(lengthMax: Int, in work: Workspace) -> LineageChoice {
-        let open: [[Inheritance]] = family(in: work).openLineages(except: author.generation)
-        let chosen: [Inheritance] =
-            open.first { $0.count < lengthMax && hasSeen($0, in: work) } ?? []
-        let others: [[Inheritance]] =
+        let open: [[LineageEntry]] = nodeLogs(in: work).openLineages(except: author.generation)
+        let chosen: [LineageEntry] =
+            open.first { $0.count < lengthMax && isStoredIntact($0, in: work) } ?? []
+        let others: [[LineageEntry]] =
             chosen.count + 1 == lengthMax
             ? open.filter { $0 != chosen && 2...CommitHeader.inheritsMax ~= $0.count } : []
         return LineageChoice(
-            inherited: chosen, toSummarise: Array(others.prefix(RuleLimits.summariesMax)))
+            inherited: chosen,
+            toSummarise: Array(others.prefix(RuleLimits.summariesPerGenerationMax)))
     }
 
     /// Whether the generation's log or lineage includes a record that this node cannot read,
     /// because it is corrupt or another machine wrote it.
     func coversLostRecord(in work: Workspace) -> Bool {
-        let family: LogFamily = family(in: work)
-        if family.isIntact && work.corruption.isEmpty { return false }
-        guard let current = family.heads[author.generation] else { return false }
+        let nodeLogs: NodeLogs = nodeLogs(in: work)
+        if nodeLogs.isIntact && work.corruption.isEmpty { return false }
+        guard let current = nodeLogs.heads[author.generation] else { return false }
         if intactEnd(of: author.generation, head: current, in: work) < current.frontier {
             return true
         }
-        return current.inherits.contains { entry in
-            guard let head = family.heads[entry.generation] else { return false }
+        return current.lineage.contains { entry in
+            guard let head = nodeLogs.heads[entry.generation] else { return false }
             return entry.through > intactEnd(of: entry.generation, head: head, in: work)
                 && entry.through <= head.frontier
         }
     }
 
-    private func hasSeen(_ lineage: [Inheritance], in work: Workspace) -> Bool {
+    private func isStoredIntact(_ lineage: [LineageEntry], in work: Workspace) -> Bool {
         lineage.allSatisfy { entry in
             let head: LogHead = work.head(log(of: entry.generation))
             return entry.generation != author.generation
@@ -72,7 +73,7 @@ struct OwnLogs {
         -> UInt64
     {
         let corrupt: UInt64? = Self.firstCorrupt(of: log(of: generation), among: work.corruption)
-        let first: UInt64 = min(head.forksAt ?? .max, head.firstHole ?? .max, corrupt ?? .max)
+        let first: UInt64 = min(head.forkStart ?? .max, head.firstCorrupt ?? .max, corrupt ?? .max)
         return min(head.frontier, first - 1)
     }
 
@@ -88,8 +89,8 @@ struct OwnLogs {
         }.min().map { max($0, 1) }
     }
 
-    private func family(in work: Workspace) -> LogFamily {
-        work.family(LogFamilyID(scope: scope, node: author.node))
+    private func nodeLogs(in work: Workspace) -> NodeLogs {
+        work.nodeLogs(NodeLogsID(scope: scope, node: author.node))
     }
 
     private func log(of generation: WriterGeneration) -> LogName {

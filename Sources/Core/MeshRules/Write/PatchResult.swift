@@ -21,7 +21,7 @@ package struct PatchResult {
         var seen: Set<RecordKey> = []
         return writes.compactMap { write in
             guard case .patch = write.effect, seen.insert(write.key).inserted,
-                let fields = plans[write.key]?.fields, fields.holdsValue
+                let fields = plans[write.key]?.fields, fields.hasValue
             else { return nil }
             return PatchResult(key: write.key, fields: fields)
         }

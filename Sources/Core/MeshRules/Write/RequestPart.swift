@@ -15,7 +15,7 @@ final class RequestPart: Sendable {
     let positions: BatchPositions
     /// The index of this part's first write in the request.
     let start: Int
-    let count: Int
+    let requestWriteCount: Int
     let identity: RequestIdentity?
     let requiredAuthor: Author?
     let isDryRun: Bool
@@ -28,7 +28,7 @@ final class RequestPart: Sendable {
     init(_ part: WriteRequest.Part, of request: WriteRequest, start: Int) {
         (scope, writes, positions) = (part.scope, part.writes, part.positions)
         (validationError, validator) = (part.validationError, part.validator)
-        (self.start, count, isDryRun) = (start, request.count, request.isDryRun)
+        (self.start, requestWriteCount, isDryRun) = (start, request.count, request.isDryRun)
         (identity, requiredAuthor, origin) = (
             request.identity, request.requiredAuthor, request.origin
         )
@@ -37,7 +37,7 @@ final class RequestPart: Sendable {
             increments = []
             return
         }
-        let own: String = RequestIdentity.ownEntry(requestID, in: part.scope)
+        let own: String = RequestIdentity.localKey(requestID, in: part.scope)
         entryKeys = (own, IdempotencyEntry.neighbourPrefix + own)
         increments = part.writes.indices.map { index in
             guard case .increment(let amount, _) = part.writes[index].effect else { return nil }
@@ -58,7 +58,7 @@ final class RequestPart: Sendable {
         let originFields = origin.map { [$0.field] } ?? []
         guard let identity else { return Extensions(originFields) }
         let info = RequestInfo(
-            id: identity.id, index: start + index, count: count, isNew: isNew)
+            id: identity.id, index: start + index, count: requestWriteCount, isNew: isNew)
         return Extensions(
             (withFingerprint ? [info.field, identity.fingerprintField] : [info.field])
                 + originFields)
@@ -73,6 +73,6 @@ final class KeyedIncrement: Sendable {
 
     init(_ value: Increment, of counter: KeyName) {
         (self.value, self.counter) = (value, counter)
-        entryKeys = IncrementEntries.names(value.id, of: counter.key, in: counter.scope)
+        entryKeys = IncrementEntries.keys(value.id, of: counter.key, in: counter.scope)
     }
 }

@@ -11,7 +11,7 @@ internal import MeshReplication
 struct RequestWriter {
     private enum PartPlan {
         case replay([Receipt])
-        case write(Workspace.NamedPolicy, WritePlan)
+        case write(Workspace.IdentifiedPolicy, WritePlan)
     }
 
     /// Where the records of one write go.
@@ -28,18 +28,18 @@ struct RequestWriter {
 
     private let admission: WriteAdmission
     private let replays: ReplayLookup
-    private let cells: CellWriter
+    private let cellWriter: CellWriter
     private let allocator: SeriesAllocator
     private let erasures: [Scope: ErasureSet]
     private let rights: RightsDirectory
 
     init(_ context: RuleContext, input: RuleInput) {
         admission = WriteAdmission(context)
-        replays = ReplayLookup(missing: input.missing)
-        cells = CellWriter(missing: input.missing, erasures: context.erasures)
+        replays = ReplayLookup(missingRecords: input.missingRecords)
+        cellWriter = CellWriter(missingRecords: input.missingRecords, erasures: context.erasures)
         allocator = SeriesAllocator(context, input: input)
         erasures = context.erasures
-        rights = input.rights
+        rights = input.rightsDirectory
     }
 
     /// Adds the data that must be loaded into the workspace before `write` runs.
@@ -52,18 +52,18 @@ struct RequestWriter {
                     SeriesAllocator.addReads(of: series, in: part.scope, to: &reads)
                 }
                 if let increment = part.increment(at: index) {
-                    reads.idempotency.insert(increment.entryKeys.own)
-                    reads.idempotency.insert(increment.entryKeys.neighbours)
+                    reads.idempotencyEntries.insert(increment.entryKeys.own)
+                    reads.idempotencyEntries.insert(increment.entryKeys.neighbours)
                 }
             }
             if let name = SystemNamespaces.policyKey(of: part.scope.namespace) {
                 reads.keys.insert(name)
             }
-            reads.families.insert(LogFamilyID(scope: part.scope, node: node))
+            reads.logsByNode.insert(NodeLogsID(scope: part.scope, node: node))
             if let identity = part.identity {
-                reads.idempotency.insert(part.entryKeys.own)
-                reads.idempotency.insert(part.entryKeys.neighbours)
-                reads.idempotency.insert(identity.fenceName)
+                reads.idempotencyEntries.insert(part.entryKeys.own)
+                reads.idempotencyEntries.insert(part.entryKeys.neighbours)
+                reads.idempotencyEntries.insert(identity.fenceKey)
             }
         }
     }
@@ -73,8 +73,10 @@ struct RequestWriter {
         _ parts: [RequestPart], with writer: inout LogWriter, in work: inout Workspace,
         followUps: inout FollowUps
     ) throws(WriteRefusal) -> [Receipt] {
-        guard let first = parts.first, (1...RuleLimits.batchWrites).contains(first.count) else {
-            throw .limit("a batch must have 1 to \(RuleLimits.batchWrites) writes")
+        guard let first = parts.first,
+            (1...RuleLimits.batchWritesMax).contains(first.requestWriteCount)
+        else {
+            throw .limit("a batch must have 1 to \(RuleLimits.batchWritesMax) writes")
         }
         // A fence is this server's promise never to apply a request, which makes a refusal final.
         try replays.checkFence(of: parts, in: work)
@@ -82,19 +84,19 @@ struct RequestWriter {
         do throws(WriteRefusal) {
             plans = try plan(parts, with: &writer, in: &work)
         } catch {
-            throw replays.qualify(error, of: parts, rights: rights, in: work)
+            throw replays.downgradeIfUncertain(error, of: parts, rights: rights, in: work)
         }
         if let author = first.requiredAuthor, author != writer.author.current {
             for case .write in plans { throw .generationEnded }
         }
         if parts.contains(where: { $0.writes.contains { $0.series != nil } }) {
-            let advanced: SeriesAllocator = try assignNumbers(to: &plans, of: parts, in: work)
+            let advanced: SeriesAllocator = try assignSerialNumbers(to: &plans, of: parts, in: work)
             if !first.isDryRun { advanced.save(in: &work) }
         }
         var receipts: [Receipt] = []
         for (part, plan) in zip(parts, plans) {
             switch plan {
-            case .replay(let known): receipts += known
+            case .replay(let storedReceipts): receipts += storedReceipts
             case .write where part.isDryRun: break
             case .write(let policy, let plan):
                 let new: [Receipt] = apply(
@@ -122,8 +124,9 @@ struct RequestWriter {
             // Cache the sum of each counter's unchanging records, to speed up its increments.
             for index in part.writes.indices {
                 guard let counter = part.increment(at: index)?.counter else { continue }
-                let live: [HeldVersion] = work.live(counter)
-                work.cache.summarize(counter, live: live, writer: writer.author.current.generation)
+                let live: [RecordVersion] = work.liveVersions(counter)
+                work.cache.cacheSubtotal(
+                    counter, live: live, writer: writer.author.current.generation)
             }
             // Rights are the amount that a server may subtract from a counter. `succession` says
             // who inherits those of former servers, and `spread` who receives newly added ones.
@@ -140,7 +143,7 @@ struct RequestWriter {
 
     /// Gives the next serial number to each new record whose write names a series, as for sales
     /// receipts. The numbers are used up only when the returned allocator is saved.
-    private func assignNumbers(
+    private func assignSerialNumbers(
         to plans: inout [PartPlan], of parts: [RequestPart], in work: Workspace
     ) throws(WriteRefusal) -> SeriesAllocator {
         var allocator: SeriesAllocator = allocator
@@ -148,7 +151,7 @@ struct RequestWriter {
             guard case .write(let policy, var plan) = plans[position] else { continue }
             for (index, write) in part.writes.enumerated() {
                 guard let series = write.series, case .record = plan.steps[index] else { continue }
-                plan.numbers[index] = try allocator.next(of: series, in: part.scope, work)
+                plan.serialNumbers[index] = try allocator.next(of: series, in: part.scope, work)
             }
             plans[position] = .write(policy, plan)
         }
@@ -156,21 +159,21 @@ struct RequestWriter {
     }
 
     private func apply(
-        _ plan: WritePlan, of part: RequestPart, under policy: Workspace.NamedPolicy,
+        _ plan: WritePlan, of part: RequestPart, under policy: Workspace.IdentifiedPolicy,
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
     ) -> [Receipt] {
         let merge: MergeKind = policy.policy.merge
         // The writes of one scope share a commit, so that every peer takes all of them or none.
         writer.reserve(
-            records: plan.recordCount, bytes: plan.fingerprintedByteCount, of: part.scope,
+            records: plan.recordCount, bytes: plan.byteCountWithFingerprints, of: part.scope,
             under: policy.id, in: &work)
         // Remember when and where this attempt begins. If another server applies the request too,
         // that tells which writes came after it.
-        let trace: RequestTrace? = part.identity.map {
-            RequestTrace(
-                fingerprint: $0.fingerprint, origin: writer.author.upcomingStamp,
-                anchors: merge == .register || merge == .fields
-                    ? [writer.upcomingDot(of: part.scope, in: work)] : [])
+        let attempts: RequestAttempts? = part.identity.map {
+            RequestAttempts(
+                fingerprint: $0.fingerprint, firstStamp: writer.author.upcomingStamp,
+                startDots: merge == .register || merge == .fields
+                    ? [writer.peekNextDot(of: part.scope, in: work)] : [])
         }
         var receipts: [Receipt] = []
         receipts.reserveCapacity(plan.steps.count)
@@ -178,7 +181,8 @@ struct RequestWriter {
             let key: RecordKey = part.writes[index].key
             let target = Target(
                 key: key, scope: part.scope, policy: policy.id, merge: merge,
-                number: plan.numbers[index], isNewKey: work.live(key, in: part.scope).isEmpty,
+                number: plan.serialNumbers[index],
+                isNewKey: work.liveVersions(key, in: part.scope).isEmpty,
                 effect: part.writes[index].effect)
             receipts.append(
                 apply(
@@ -188,7 +192,7 @@ struct RequestWriter {
                     part.extensions(of: index, isNew: isNew, withFingerprint: plan.hasFingerprints)
                 })
         }
-        store(receipts, of: part, plan: plan, trace: trace, in: &work)
+        store(receipts, of: part, plan: plan, attempts: attempts, in: &work)
         work.counts.written += receipts.count
         return receipts
     }
@@ -201,23 +205,23 @@ struct RequestWriter {
     ) -> Receipt {
         let (key, scope) = (target.key, target.scope)
         let isNewKey: Bool = target.isNewKey
-        var last: Dot?
+        var lastDot: Dot?
         var value: Int64?
         switch plan.steps[step] {
         case .nothing: break
-        case .replayedEntry(let receipt): return receipt
+        case .replayedLogRecord(let receipt): return receipt
         case .replayedIncrement(let increment):
             if let receipt = replays.receipt(for: increment, in: work) {
                 return receipt
             }
         case .record(let content):
-            last = append(
+            lastDot = append(
                 content, extensions(isNewKey), to: target, with: &writer, in: &work,
                 followUps: &followUps)
         case .fields(let contents):
             let shared: Extensions = extensions(isNewKey)
             for content in contents {
-                last = append(
+                lastDot = append(
                     content, shared, to: target, with: &writer, in: &work, followUps: &followUps)
             }
         case .increment(let keyed):
@@ -225,7 +229,7 @@ struct RequestWriter {
             let dot: Dot = writer.nextDot(
                 of: scope, under: target.policy, merge: target.merge, in: &work,
                 followUps: &followUps)
-            var cell: CounterCell = cells.next(
+            var cell: CounterCell = cellWriter.nextCell(
                 of: name, adding: increment, succession: plan.succession, by: dot.author, in: work
             )
             // The cell is this server's subtotal of the counter. It also lists the rights to
@@ -235,23 +239,24 @@ struct RequestWriter {
             if !transfers.isEmpty { cell = cell.giving(transfers) ?? cell }
             let hasFloor: Bool? =
                 if case .increment(..<0, let floor) = target.effect { floor } else { nil }
-            cells.append(
+            cellWriter.append(
                 cell, of: name, at: dot, hasFloor: hasFloor, with: &writer, in: &work,
                 followUps: &followUps)
-            last = dot
+            lastDot = dot
             value = work.counter(name, writer: dot.author.generation).value
         }
-        if isNewKey, target.merge != .fields, let last {
+        if isNewKey, target.merge != .fields, let lastDot {
             return Receipt(
-                dot: last, live: [last], isNew: true, value: value, number: target.number)
+                dot: lastDot, live: [lastDot], isNew: true, value: value, number: target.number)
         }
         return Receipt(
-            dot: last, live: work.live(key, in: scope).map(\.dot), isNew: last != nil && isNewKey,
+            dot: lastDot, live: work.liveVersions(key, in: scope).map(\.dot),
+            isNew: lastDot != nil && isNewKey,
             value: value, number: target.number)
     }
 
     private func append(
-        _ content: PartialWrite, _ extensions: Extensions, to target: Target,
+        _ content: RecordContent, _ extensions: Extensions, to target: Target,
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
     ) -> Dot {
         let dot: Dot = writer.nextDot(
@@ -261,12 +266,12 @@ struct RequestWriter {
             for: target.key, after: erasures[target.scope])
         let extensions: Extensions =
             target.number.map { extensions.setting($0.field) } ?? extensions
-        let inherited: HybridTime? = content.inheritedStamp(
-            from: work.live(target.key, in: target.scope))
+        let preserved: HybridTime? = content.preservedStamp(
+            from: work.liveVersions(target.key, in: target.scope))
         let record = Record(
-            kind: content.kind, stamp: inherited ?? stamp, key: target.key, part: content.part,
+            kind: content.kind, stamp: preserved ?? stamp, key: target.key, part: content.field,
             context: causalContext(
-                of: content.part, at: dot, target: target, by: writer, in: &work),
+                of: content.field, at: dot, target: target, by: writer, in: &work),
             contentType: content.contentType, body: content.body,
             extensions: content.extensions(ofRequest: extensions))
         writer.append(
@@ -281,11 +286,11 @@ struct RequestWriter {
         in work: inout Workspace
     ) -> Context {
         if target.isNewKey, target.merge != .fields { return .empty }
-        let live: [HeldVersion] = work.live(target.key, in: target.scope)
+        let live: [RecordVersion] = work.liveVersions(target.key, in: target.scope)
         if target.merge == .log || live.isEmpty { return .empty }
         let write = Version(
             dot: dot, part: field, context: .empty, stamp: writer.author.stamp, merge: target.merge)
-        let versions: [Version] = live.map(\.version)
+        let versions: [Version] = live.map(\.mergeInput)
         let context: Context = Merge.context(
             of: write, after: versions, generations: writer.generations(of: target.scope, in: work))
         let candidates: Int = versions.reduce(versions.count) { $0 + $1.context.dots.count }
@@ -298,15 +303,16 @@ struct RequestWriter {
     /// Stores the idempotency entries: one for the part, unless another server applied some of it,
     /// and one for each increment that this server applied.
     private func store(
-        _ receipts: [Receipt], of part: RequestPart, plan: WritePlan, trace: RequestTrace?,
+        _ receipts: [Receipt], of part: RequestPart, plan: WritePlan, attempts: RequestAttempts?,
         in work: inout Workspace
     ) {
         guard let identity = part.identity else { return }
         if !plan.replaysIncrements {
-            work.storeEntry(
+            work.storeIdempotencyEntry(
                 part.entryKeys.own,
                 IdempotencyEntry(
-                    request: identity.hash, receipts: receipts.map(\.compacted), trace: trace))
+                    requestHash: identity.contentHash, receipts: receipts.map(\.compacted),
+                    attempts: attempts))
         }
         for (index, step) in plan.steps.enumerated() {
             guard case .increment(let increment) = step, let dot = receipts[index].dot else {
@@ -314,10 +320,11 @@ struct RequestWriter {
             }
             let key: RecordKey = part.writes[index].key
             let count = IncrementEntries.count(
-                of: dot.author, among: work.live(key, in: part.scope))
-            work.storeEntry(
+                of: dot.author, among: work.liveVersions(key, in: part.scope))
+            work.storeIdempotencyEntry(
                 increment.entryKeys.own,
-                IncrementEntries.entry(increment.value, at: dot, count: count, trace: trace))
+                IncrementEntries.entry(increment.value, at: dot, ordinal: count, attempts: attempts)
+            )
         }
     }
 }

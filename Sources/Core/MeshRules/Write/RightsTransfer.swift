@@ -11,7 +11,7 @@ internal import MeshTrust
 /// floor" in the article `CounterFormat`.
 struct RightsTransfer {
     private let admission: WriteAdmission
-    private let cells: CellWriter
+    private let cellWriter: CellWriter
     private let fleet: FleetState
     private let directory: RightsDirectory
     /// Makes the IDs of these transfers differ from those made by a clone of this machine.
@@ -19,9 +19,9 @@ struct RightsTransfer {
 
     init(_ context: RuleContext, input: RuleInput) {
         admission = WriteAdmission(context)
-        cells = CellWriter(missing: input.missing, erasures: context.erasures)
+        cellWriter = CellWriter(missingRecords: input.missingRecords, erasures: context.erasures)
         fleet = context.fleet
-        directory = input.rights
+        directory = input.rightsDirectory
         // The spare generation serves only as a fresh random number.
         nonce = input.spareGeneration.value
     }
@@ -39,7 +39,7 @@ struct RightsTransfer {
         if let name = SystemNamespaces.policyKey(of: counter.scope.namespace) {
             reads.keys.insert(name)
         }
-        reads.families.insert(LogFamilyID(scope: counter.scope, node: node))
+        reads.logsByNode.insert(NodeLogsID(scope: counter.scope, node: node))
     }
 
     /// Writes a cell that records the transfer, or counts the request as refused.
@@ -52,19 +52,19 @@ struct RightsTransfer {
         guard let policy = admission.policy(for: scope, in: &work), policy.policy.merge == .counter,
             isAllowed(request, under: policy.policy, in: work)
         else { return work.counts.transfersRefused += 1 }
-        let own: NodeID = writer.author.current.node
-        let (rights, spendable) = balance(of: counter, at: own, in: work)
+        let ownNode: NodeID = writer.author.current.node
+        let (rights, spendable) = balance(of: counter, at: ownNode, in: work)
         guard spendable > 0 else { return work.counts.transfersRefused += 1 }
         // A receiver outside the counter's site, such as the centre, gets only what it asks for.
         // The site could not get surplus rights back while it is offline.
-        let gift: Int64 =
-            directory.spread(in: scope, under: policy.policy).excludes(request.receiver)
+        let granted: Int64 =
+            directory.spread(in: scope, under: policy.policy).isOutsideSite(request.receiver)
             ? min(wanted, spendable)
             : CounterRights.transferAmount(requested: wanted, of: spendable)
         // If a server has overdrawn its rights, the others cover its debt. A transfer can shift
         // that burden to the receiver, so add enough for it to still gain the granted amount.
         // Bounded: each term is below 2^53, so the sum fits in an Int64.
-        let amount: Int64 = gift + rights.debtCompensation(from: own, to: request.receiver)
+        let amount: Int64 = granted + rights.debtCompensation(from: ownNode, to: request.receiver)
         let transfer = CounterCell.Transfer(
             to: CounterCell.Transfer.shortID(of: request.receiver), amount: amount)
         write(
@@ -93,20 +93,22 @@ struct RightsTransfer {
     private func isAllowed(
         _ request: RightsRequest, under policy: NamespacePolicy, in work: Workspace
     ) -> Bool {
-        let isKnown: Bool = !work.certificates(of: request.receiver).isEmpty
-        if case .site = request.message.scope.audience, !isKnown { return false }
-        let isOpen: Bool =
+        let isReceiverKnown: Bool = !work.certificates(of: request.receiver).isEmpty
+        if case .site = request.message.scope.audience, !isReceiverKnown { return false }
+        let mayAllWrite: Bool =
             policy.writers == .any || (policy.writers == .site && policy.audience != .all)
-        guard isKnown || isOpen else { return false }
-        return (isKnown ? [request.sender, request.receiver] : [request.sender]).allSatisfy {
-            policy.admits(work.certificates(of: $0).map(fleet.current), to: request.message.scope)
+        guard isReceiverKnown || mayAllWrite else { return false }
+        return (isReceiverKnown ? [request.sender, request.receiver] : [request.sender]).allSatisfy
+        {
+            policy.admits(
+                work.certificates(of: $0).map(fleet.withCurrentGroups), to: request.message.scope)
         }
     }
 
     private func balance(
         of counter: KeyName, at node: NodeID, in work: Workspace
     ) -> (rights: CounterRights, spendable: Int64) {
-        let live: [HeldVersion] = work.live(counter)
+        let live: [RecordVersion] = work.liveVersions(counter)
         let rights = CounterRights(
             live.cellsByNode, succession: directory.succession(in: counter.scope))
         return (rights, min(rights.of(node), live.counterValue))
@@ -121,10 +123,10 @@ struct RightsTransfer {
         // Cells are ordered by their number of increments, so a transfer adds an increment of zero.
         var seed = WireWriter(reserving: 8)
         seed.u64(nonce)
-        let marker = Increment(
-            id: Increment.id(of: seed.bytes, at: work.counts.transferred), amount: 0)
-        let next: CounterCell = cells.next(
-            of: counter, adding: marker, succession: directory.succession(in: scope),
+        let zeroIncrement = Increment(
+            id: Increment.id(of: seed.bytes, at: work.counts.rightsTransfers), amount: 0)
+        let next: CounterCell = cellWriter.nextCell(
+            of: counter, adding: zeroIncrement, succession: directory.succession(in: scope),
             by: writer.author.current, in: work)
         // Peers refuse a cell that is over its limits, which would block this log for good.
         guard let cell = next.giving(transfers), cell.isValid else {
@@ -134,7 +136,8 @@ struct RightsTransfer {
         writer.reserve(records: 1, bytes: bytes, of: scope, under: policy, in: &work)
         let dot: Dot = writer.nextDot(
             of: scope, under: policy, merge: .counter, in: &work, followUps: &followUps)
-        cells.append(cell, of: counter, at: dot, with: &writer, in: &work, followUps: &followUps)
-        work.counts.transferred += 1
+        cellWriter.append(
+            cell, of: counter, at: dot, with: &writer, in: &work, followUps: &followUps)
+        work.counts.rightsTransfers += 1
     }
 }

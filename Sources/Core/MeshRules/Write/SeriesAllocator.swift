@@ -20,14 +20,14 @@ package struct SeriesAllocator {
     private static let seriesMax: UInt64 = 10_000
 
     /// The stored form of the header and of each series.
-    private struct Tally {
+    private struct StoredCount {
         /// For a series, the header's `id`. For the header, the database's `copyID`.
-        let owner: UInt64
+        let parentID: UInt64
         let id: UInt64
         /// For a series, the last number issued. For the header, the number of series.
         var count: UInt64 = 0
 
-        var run: String {
+        var hexID: String {
             var writer = WireWriter(reserving: 8)
             writer.u64(id)
             return Hex.encode(writer.bytes)
@@ -35,7 +35,7 @@ package struct SeriesAllocator {
 
         var encoded: [UInt8] {
             var writer = WireWriter(reserving: 24)
-            for field in [owner, id, count] { writer.u64(field) }
+            for field in [parentID, id, count] { writer.u64(field) }
             return writer.bytes
         }
     }
@@ -45,7 +45,7 @@ package struct SeriesAllocator {
     private let copyID: UInt64
     /// Seeds new IDs. The input's spare generation number serves only as a random value here.
     private let nonce: UInt64
-    private var changed: [String: Tally] = [:]
+    private var changed: [String: StoredCount] = [:]
 
     init(_ context: RuleContext, input: RuleInput) {
         ticket = context.certificates.first?.ticket
@@ -68,8 +68,8 @@ package struct SeriesAllocator {
     {
         guard let ticket else { throw .notGranted(scope) }
         let metadataKey: String = Self.metadataKey(of: name, in: scope)
-        var header: Tally = tally(Self.headerKey, owner: copyID, in: work)
-        var series: Tally = tally(metadataKey, owner: header.id, in: work)
+        var header: StoredCount = current(Self.headerKey, parentID: copyID, in: work)
+        var series: StoredCount = current(metadataKey, parentID: header.id, in: work)
         if series.count == 0 {
             guard header.count < Self.seriesMax else {
                 throw .limit(
@@ -78,41 +78,43 @@ package struct SeriesAllocator {
             }
             header.count += 1
             if let ended = Self.stored(metadataKey, in: work) {
-                changed[Self.metadataKey(ofRun: ended.run)] = ended
+                changed[Self.metadataKey(ofEnded: ended.hexID)] = ended
             }
             changed[Self.headerKey] = header
         }
         series.count += 1
         changed[metadataKey] = series
         return SerialNumber(
-            series: "\(name)/\(ticket.site)/\(ticket.node)/\(series.run)",
+            series: "\(name)/\(ticket.site)/\(ticket.node)/\(series.hexID)",
             number: series.count)
     }
 
     func save(in work: inout Workspace) {
-        for (metadataKey, tally) in changed.sorted(by: { $0.key < $1.key }) {
-            work.setMetadata(metadataKey, to: tally.encoded)
+        for (metadataKey, entry) in changed.sorted(by: { $0.key < $1.key }) {
+            work.setMetadata(metadataKey, to: entry.encoded)
         }
     }
 
     static func metadataKeys(of number: SerialNumber, in scope: Scope) -> [String] {
         let names: [String] = number.series.split(separator: "/").map(String.init)
         return [
-            metadataKey(of: names.first ?? "", in: scope), metadataKey(ofRun: names.last ?? ""),
+            metadataKey(of: names.first ?? "", in: scope), metadataKey(ofEnded: names.last ?? ""),
         ]
     }
 
     static func hasIssued(_ number: SerialNumber, in scope: Scope, _ work: Workspace) -> Bool {
         metadataKeys(of: number, in: scope).compactMap { stored($0, in: work) }
-            .contains { number.series.hasSuffix($0.run) && number.number <= $0.count }
+            .contains { number.series.hasSuffix($0.hexID) && number.number <= $0.count }
     }
 
     /// Where an ended series keeps its last number, so that a late duplicate is still recognised.
-    private static func metadataKey(ofRun run: String) -> String { "\(headerKey)-ended/\(run)" }
+    private static func metadataKey(ofEnded hexID: String) -> String {
+        "\(headerKey)-ended/\(hexID)"
+    }
 
-    private static func stored(_ metadataKey: String, in work: Workspace) -> Tally? {
+    private static func stored(_ metadataKey: String, in work: Workspace) -> StoredCount? {
         var reader = WireReader(work.metadata(metadataKey) ?? [])
-        return try? Tally(owner: reader.u64(), id: reader.u64(), count: reader.u64())
+        return try? StoredCount(parentID: reader.u64(), id: reader.u64(), count: reader.u64())
     }
 
     private static func metadataKey(of series: String, in scope: Scope) -> String {
@@ -120,11 +122,12 @@ package struct SeriesAllocator {
     }
 
     /// An entry that is missing, corrupt or of another parent restarts at zero with a new id.
-    private func tally(_ metadataKey: String, owner: UInt64, in work: Workspace) -> Tally {
-        if let known = changed[metadataKey] { return known }
-        guard let stored = Self.stored(metadataKey, in: work), stored.owner == owner,
+    private func current(_ metadataKey: String, parentID: UInt64, in work: Workspace) -> StoredCount
+    {
+        if let unsaved = changed[metadataKey] { return unsaved }
+        guard let stored = Self.stored(metadataKey, in: work), stored.parentID == parentID,
             stored.count < SerialNumber.numberMax
-        else { return Tally(owner: owner, id: Self.hash("\(nonce) \(metadataKey)")) }
+        else { return StoredCount(parentID: parentID, id: Self.hash("\(nonce) \(metadataKey)")) }
         return stored
     }
 }

@@ -13,11 +13,11 @@ struct WriteAdmission {
     /// Returns the policy under which the writes are made.
     func admit(
         _ writes: [Write], to scope: Scope, in work: inout Workspace
-    ) throws(WriteRefusal) -> Workspace.NamedPolicy {
+    ) throws(WriteRefusal) -> Workspace.IdentifiedPolicy {
         let isRevoked: Bool =
-            work.revoked.contains(context.node)
-            || context.certificates.first.map { work.revoked.contains($0.ticket) } ?? false
-        guard !isRevoked || DocumentAdmission.appliesTo(scope) else { throw .revoked }
+            work.revokedLogs.contains(context.node)
+            || context.certificates.first.map { work.revokedLogs.contains($0.ticket) } ?? false
+        guard !isRevoked || DocumentAdmission.holdsSignedDocuments(scope) else { throw .revoked }
         if let write = writes.first(where: { $0.body.count > Record.bodyBytesMax }) {
             throw .limit(
                 "'\(write.key)' has \(write.body.count) bytes; the limit is \(Record.bodyBytesMax)")
@@ -34,13 +34,13 @@ struct WriteAdmission {
             throw .unknownNamespace(scope.namespace)
         }
         guard policy.policy.has(scope), policy.policy.admits(context.certificates, to: scope),
-            !context.isWithdrawn(scope), context.drops[scope.namespace] == nil
+            !context.hasLeftGroupOf(scope), context.droppedNamespaces[scope.namespace] == nil
         else { throw .notGranted(scope) }
         return policy
     }
 
     /// The policy for a record that no client requested, or nil if this node may not write there.
-    func policy(for scope: Scope, in work: inout Workspace) -> Workspace.NamedPolicy? {
+    func policy(for scope: Scope, in work: inout Workspace) -> Workspace.IdentifiedPolicy? {
         // No client waits for the reason.
         try? admit([], to: scope, in: &work)
     }

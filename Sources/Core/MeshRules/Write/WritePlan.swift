@@ -8,7 +8,7 @@ struct WritePlan {
     /// One step for each write.
     var steps: [PlannedWrite] = []
     /// The gapless numbers that writes have asked for, as for invoices, by the index of their step.
-    var numbers: [Int: SerialNumber] = [:]
+    var serialNumbers: [Int: SerialNumber] = [:]
     var recordCount: Int = 0
     /// An upper bound of the records' size, without request fingerprints.
     var byteCount: Int = 0
@@ -24,11 +24,13 @@ struct WritePlan {
         decremented.contains(key) ? RightsSpread() : spread
     }
 
-    var fingerprintedByteCount: Int { byteCount + recordCount * RequestFingerprint.fieldByteCount }
+    var byteCountWithFingerprints: Int {
+        byteCount + recordCount * RequestFingerprint.fieldByteCount
+    }
 
     /// Whether the commit has room for the request's fingerprint (a short hash) in each record.
     /// Fingerprints do not count against the size limit of a client's batch.
-    var hasFingerprints: Bool { fingerprintedByteCount <= CommitHeader.recordBytesMax }
+    var hasFingerprints: Bool { byteCountWithFingerprints <= CommitHeader.recordBytesMax }
 
     var replaysIncrements: Bool {
         steps.contains { if case .replayedIncrement = $0 { true } else { false } }
@@ -42,14 +44,14 @@ enum PlannedWrite {
     /// No record, because the increment has been counted before.
     case replayedIncrement(KeyedIncrement)
     /// No record, because the log already has this request's entry.
-    indirect case replayedEntry(Receipt)
-    case record(PartialWrite)
+    indirect case replayedLogRecord(Receipt)
+    case record(RecordContent)
     /// A record for each field that changes, and possibly one for the object as a whole.
-    case fields([PartialWrite])
+    case fields([RecordContent])
     /// The next version of this node's *cell*, the record with its subtotal of the counter.
     case increment(KeyedIncrement)
 
-    var contents: [PartialWrite] {
+    var contents: [RecordContent] {
         if case .fields(let contents) = self { return contents }
         if case .record(let content) = self { return [content] }
         return []
@@ -57,7 +59,7 @@ enum PlannedWrite {
 
     var recordCount: Int {
         switch self {
-        case .nothing, .replayedIncrement, .replayedEntry: 0
+        case .nothing, .replayedIncrement, .replayedLogRecord: 0
         case .record, .increment: 1
         case .fields(let contents): contents.count
         }
@@ -65,10 +67,10 @@ enum PlannedWrite {
 }
 
 /// The content of a record: a value or a tombstone, for a key or for one of its fields.
-struct PartialWrite {
+struct RecordContent {
     let kind: Record.Kind
     /// The name of the field, or empty for the whole key.
-    let part: [UInt8]
+    let field: [UInt8]
     let contentType: String
     let body: [UInt8]
     var lifetime: Lifetime?
@@ -77,9 +79,9 @@ struct PartialWrite {
     var isAutomatic: Bool = false
 
     init(
-        _ kind: Record.Kind, part: [UInt8] = [], contentType: String = "", body: [UInt8] = []
+        _ kind: Record.Kind, field: [UInt8] = [], contentType: String = "", body: [UInt8] = []
     ) {
-        (self.kind, self.part) = (kind, part)
+        (self.kind, self.field) = (kind, field)
         (self.contentType, self.body) = (contentType, body)
     }
 }
@@ -87,10 +89,10 @@ struct PartialWrite {
 /// The state in which the earlier writes of a request will leave a key.
 struct PlannedKey {
     /// The versions before the request.
-    let stored: [HeldVersion]
+    let stored: [RecordVersion]
     /// A placeholder for the dot (author and sequence) of the request's last write to the key.
-    var written: Dot?
-    var holdsValue: Bool
+    var lastWriteDot: Dot?
+    var hasValue: Bool
     /// An upper bound of the entries in the next record's context.
     var contextCount: Int
     /// What the request has added to a counter so far, and in how many writes.
@@ -102,7 +104,7 @@ struct PlannedKey {
 
     /// Nil if nothing is known of the key.
     var entityTag: String? {
-        if let written { return EntityTag.of([written]) }
+        if let lastWriteDot { return EntityTag.of([lastWriteDot]) }
         return stored.isEmpty ? nil : EntityTag.of(stored.map(\.dot))
     }
 }

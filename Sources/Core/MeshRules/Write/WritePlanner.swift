@@ -12,7 +12,7 @@ struct WritePlanner {
     private let author: Author
     private let merge: MergeKind
     private let replays: ReplayLookup
-    private let counters: CounterLimits
+    private let counterLimits: CounterLimits
     /// Who inherits the rights of former servers.
     private let succession: RightsSuccession
     /// Which servers receive the rights that an addition creates.
@@ -28,7 +28,7 @@ struct WritePlanner {
         self.author = author
         self.merge = merge
         self.replays = replays
-        counters = CounterLimits(author: author, succession: succession)
+        counterLimits = CounterLimits(author: author, succession: succession)
     }
 
     /// Plans the writes in order, each against the state that the earlier ones will leave.
@@ -46,7 +46,7 @@ struct WritePlanner {
             do throws(WriteRefusal) {
                 step = try self.step(for: write, at: index, of: part, key: &key, in: work)
             } catch {
-                let refusal: WriteRefusal = withFurtherNeeds(
+                let refusal: WriteRefusal = addingLaterShortages(
                     error, after: index, of: part, in: work)
                 throw part.positions.attribute(refusal, toWrite: index)
             }
@@ -64,8 +64,8 @@ struct WritePlanner {
                     plan.byteCount += step.contents.reduce(0) { $0 + $1.expiryByteCount }
                 }
                 // The real dot is not assigned yet, so use a placeholder that no record has.
-                key.written = Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))
-                key.holdsValue = key.fields?.holdsValue ?? (write.kind == .put)
+                key.lastWriteDot = Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))
+                key.hasValue = key.fields?.hasValue ?? (write.kind == .put)
             }
             plan.steps.append(step)
             if tracksKeys { keys[write.key] = key }
@@ -92,40 +92,43 @@ struct WritePlanner {
     }
 
     /// If a write lacks rights, adds what later writes lack, so that all are requested together.
-    private func withFurtherNeeds(
+    private func addingLaterShortages(
         _ refusal: WriteRefusal, after index: Int, of part: RequestPart, in work: Workspace
     ) -> WriteRefusal {
         guard case .floor(var shortage) = refusal, !shortage.holders.isEmpty else { return refusal }
-        var seen: Set<RecordKey> = [shortage.lacking.key]
+        var seen: Set<RecordKey> = [shortage.missingRights.key]
         for write in part.writes.dropFirst(index + 1)
-        where shortage.further.count < RightsSearch.furtherMax && seen.insert(write.key).inserted {
+        where shortage.laterNeeds.count < RightsSearch.laterNeedsMax
+            && seen.insert(write.key).inserted
+        {
             guard case .increment(let amount, true) = write.effect else { continue }
             let name = KeyName(scope: part.scope, key: write.key)
             let view: CounterView = work.counter(name, writer: author.generation)
             do throws(WriteRefusal) {
                 try CounterLimits.check(amount: amount)
-                try counters.checkFloor(
+                try counterLimits.checkFloor(
                     for: amount, of: name, view: view, after: state(of: name, in: work))
             } catch {
                 // Any other refusal is reported when its write has its turn.
                 guard case .floor(let other) = error else { continue }
-                shortage.further.append(RightsSearch.Need(other.lacking, holders: other.holders))
+                shortage.laterNeeds.append(
+                    RightsSearch.Need(other.missingRights, holders: other.holders))
             }
         }
         return .floor(shortage)
     }
 
     private func state(of name: KeyName, in work: Workspace) -> PlannedKey {
-        let live: [HeldVersion] = work.live(name)
+        let live: [RecordVersion] = work.liveVersions(name)
         let entries: Int = live.reduce(live.count) { $0 + $1.record.context.dots.count }
         var key = PlannedKey(
-            stored: live, holdsValue: live.contains { $0.record.kind == .put },
+            stored: live, hasValue: live.contains { $0.record.kind == .put },
             contextCount: min(entries, Context.entriesMax))
         switch merge {
         case .counter:
             // Estimate the next cell's size, with an allowance of 64 bytes. It merges this node's
             // cells, except those that already have the maximum number of writer generations.
-            let absorbed: [HeldVersion] = live.filter { version in
+            let cellsToMerge: [RecordVersion] = live.filter { version in
                 let generations: Int =
                     version.cell?.entries.count {
                         $0.count > 0 && $0.generation != author.generation
@@ -133,7 +136,7 @@ struct WritePlanner {
                 return version.dot.author.node == author.node
                     && generations < CounterTuning.generationsMax
             }
-            key.cellBytes = absorbed.reduce(64) { size, version in
+            key.cellBytes = cellsToMerge.reduce(64) { size, version in
                 version.record.extensions.fields.reduce(size + version.record.body.count) {
                     $0 + $1.bytes.count
                 }
@@ -147,7 +150,7 @@ struct WritePlanner {
             key.contextCount = 0
         case .fields:
             let fields = FieldDraft(live)
-            key.holdsValue = fields.holdsValue
+            key.hasValue = fields.hasValue
             key.fields = fields
         case .register, .log: break
         }
@@ -171,7 +174,9 @@ struct WritePlanner {
         }
         if case .increment(let amount, let hasFloor) = write.effect {
             try CounterLimits.check(amount: amount)
-            guard let increment = part.increment(at: index) else { throw .unnamed(write.key) }
+            guard let increment = part.increment(at: index) else {
+                throw .missingIdempotencyKey(write.key)
+            }
             let name: KeyName = increment.counter
             let view: CounterView = work.counter(
                 name, writer: author.generation, adding: increment.value)
@@ -180,23 +185,25 @@ struct WritePlanner {
                 return .replayedIncrement(increment)
             }
             try checkCondition(of: write, on: key, in: scope)
-            if hasFloor { try counters.checkFloor(for: amount, of: name, view: view, after: key) }
-            try counters.add(amount, to: &key, named: write.key, view: view)
+            if hasFloor {
+                try counterLimits.checkFloor(for: amount, of: name, view: view, after: key)
+            }
+            try counterLimits.add(amount, to: &key, named: write.key, view: view)
             return .increment(increment)
         }
-        if merge == .log, let receipt = replays.receiptForEntry(at: index, of: part, in: work) {
-            return .replayedEntry(receipt)
+        if merge == .log, let receipt = replays.receiptForLogRecord(at: index, of: part, in: work) {
+            return .replayedLogRecord(receipt)
         }
         try checkCondition(of: write, on: key, in: scope)
         let lifetime: Lifetime? = write.ttlSeconds.map { Lifetime(seconds: $0, start: now) }
         switch write.effect {
         // A tombstone for a key without a value would delete nothing, and be stored for ever.
-        case .delete where !key.holdsValue: return .nothing
+        case .delete where !key.hasValue: return .nothing
         case .delete:
             key.fields?.delete()
-            return .record(PartialWrite(.delete).with(nil, isAutomatic: write.isExpiry))
+            return .record(RecordContent(.delete).with(nil, isAutomatic: write.isExpiry))
         case .put(let type, let body) where merge != .fields:
-            return .record(PartialWrite(.put, contentType: type, body: body).with(lifetime))
+            return .record(RecordContent(.put, contentType: type, body: body).with(lifetime))
         case .put(_, let body):
             return .fields(
                 try key.fields?.change(write.key, to: body, isPatch: false, lifetime: lifetime)
@@ -215,9 +222,9 @@ struct WritePlanner {
     ) throws(WriteRefusal) {
         guard
             write.condition == .none
-                || write.condition.isMet(by: key.entityTag, holdsValue: key.holdsValue)
+                || write.condition.isMet(by: key.entityTag, hasValue: key.hasValue)
         else { throw .preconditionFailed(current: key.entityTag) }
-        guard merge == .log, key.written != nil || !key.stored.isEmpty else { return }
+        guard merge == .log, key.lastWriteDot != nil || !key.stored.isEmpty else { return }
         let isPolicy: Bool =
             scope == NamespacePolicy.scope && DocumentAdmission.isPolicyKey(write.key)
         guard isPolicy else { throw .exists(write.key) }
@@ -235,18 +242,18 @@ struct WritePlanner {
                     body: body, context: min(context, Context.entriesMax))
         }
         switch step {
-        case .nothing, .replayedIncrement, .replayedEntry: return 0
+        case .nothing, .replayedIncrement, .replayedLogRecord: return 0
         case .record(let content):
             return record(body: content.body.count, context: key.contextCount)
         case .increment: return record(body: key.cellBytes, context: 0)
         case .fields(let contents):
             return contents.reduce(0) { size, content in
                 let entries: Int? =
-                    content.part.isEmpty
-                    ? key.contextCount : key.fields?.contextSize(of: content.part)
+                    content.field.isEmpty
+                    ? key.contextCount : key.fields?.contextSize(of: content.field)
                 return size
                     + record(
-                        body: content.body.count, field: content.part.count, context: entries ?? 0)
+                        body: content.body.count, field: content.field.count, context: entries ?? 0)
             }
         }
     }

@@ -21,7 +21,7 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     /// A namespace that merges by field needs a JSON object with valid field names.
     case notFields(String)
     /// An increment has no idempotency key, so its retry could not be recognised.
-    case unnamed(RecordKey)
+    case missingIdempotencyKey(RecordKey)
     /// An increment is zero or out of range.
     case amount(String)
     /// An increment would overflow the counter.
@@ -44,24 +44,24 @@ package enum WriteRefusal: Error, Hashable, Sendable {
 /// rights, and each server may subtract only those that it holds.
 package struct FloorShortage: Hashable, Sendable {
     /// The rights that this server would have to obtain.
-    package let lacking: RightsMessage
+    package let missingRights: RightsMessage
     /// The counter's value, as far as this server knows.
     package let value: Int64
     /// How much of the value this server may subtract.
-    package let own: Int64
+    package let ownRights: Int64
     /// The other servers with rights, the largest holder first.
     package let holders: [CounterRights.Holder]
     /// The rights that later writes of the request lack.
-    package var further: [RightsSearch.Need] = []
+    package var laterNeeds: [RightsSearch.Need] = []
     package var batchIndex: Int?
 }
 
 extension FloorShortage: CustomStringConvertible {
     package var description: String {
-        let left = "'\(lacking.key)' has \(value) left"
+        let left = "'\(missingRights.key)' has \(value) left"
         return holders.isEmpty
             ? left
             : left
-                + "; this server holds the rights to \(own) and could not obtain more from its peers"
+                + "; this server holds the rights to \(ownRights) and could not obtain more from its peers"
     }
 }

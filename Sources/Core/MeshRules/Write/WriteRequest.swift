@@ -66,23 +66,23 @@ package struct Write: Sendable {
         case none
         /// The key's entity tag is one of these.
         case matches([String])
-        case holdsValue
-        case holdsNone
+        case hasValue
+        case hasNoValue
         /// The key's entity tag is none of these.
         case differs([String])
         case both(Condition, Condition)
 
         /// - Parameter etag: The key's entity tag; nil if the key has no record.
-        func isMet(by etag: String?, holdsValue: Bool) -> Bool {
+        func isMet(by etag: String?, hasValue: Bool) -> Bool {
             switch self {
             case .none: true
             case .matches(let tags): etag.map { tags.contains($0) } ?? false
-            case .holdsValue: holdsValue
-            case .holdsNone: !holdsValue
+            case .hasValue: hasValue
+            case .hasNoValue: !hasValue
             case .differs(let tags): etag.map { !tags.contains($0) } ?? true
             case .both(let first, let second):
-                first.isMet(by: etag, holdsValue: holdsValue)
-                    && second.isMet(by: etag, holdsValue: holdsValue)
+                first.isMet(by: etag, hasValue: hasValue)
+                    && second.isMet(by: etag, hasValue: hasValue)
             }
         }
     }

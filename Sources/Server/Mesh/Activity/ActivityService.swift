@@ -43,7 +43,7 @@ package struct ActivityService: Sendable {
         )
         var sample = HistoryView.Sample(
             timeMs: ActivityLog.nowMilliseconds, written: counts.written, received: counts.ingested)
-        if snapshot.unsent != nil || store.fleet.certificate.ticket.isCentral {
+        if snapshot.unsent != nil || store.fleetConfig.certificate.ticket.isCentral {
             let pending = Array((snapshot.unsent ?? [:]).values) + snapshot.missing.values
             sample.lagSeconds = (PendingRecords(sum: pending).seconds ?? 0).rounded()
         }

@@ -19,14 +19,14 @@ struct BackupLog: Sendable {
     /// The seconds after which a backup is overdue; see `MeshConfiguration.backupMaxAge`.
     let limit: UInt64?
 
-    private var now: UInt64 { store.milliseconds / 1000 }
+    private var now: UInt64 { store.nowMs / 1000 }
 
     func recordCompletion() throws { try record(.completed) }
 
     /// The first call with a `limit` stores the current time, from which the first backup falls
     /// due.
     func status() throws -> BackupStatus {
-        let notes: [(name: [UInt8], value: [UInt8])] = try store.notes.all(.backup)
+        let notes: [(name: [UInt8], value: [UInt8])] = try store.localState.all(.backup)
         func time(of event: Event) -> UInt64? {
             notes.first { $0.name == event.name }
                 .flatMap { UInt64(String(decoding: $0.value, as: UTF8.self)) }
@@ -40,6 +40,6 @@ struct BackupLog: Sendable {
     }
 
     private func record(_ event: Event) throws {
-        try store.notes.put(.backup, event.name, value: Array(String(now).utf8))
+        try store.localState.put(.backup, event.name, value: Array(String(now).utf8))
     }
 }

@@ -35,7 +35,7 @@ package struct BackupService: Sendable {
         }
         let database: StorageSnapshot = try await snapshot(of: source)
         let hasTables: Bool = if case .tables = database { true } else { false }
-        let (root, ticket) = (store.identity.root, store.fleet.certificate.ticket)
+        let (root, ticket) = (store.identity.root, store.fleetConfig.certificate.ticket)
         let manifest = BackupManifest(
             mesh: root.name, meshId: "\(root.meshID)", server: "\(ticket.site)/\(ticket.node)",
             version: meshVersion, createdMs: UInt64(max(0, Date().timeIntervalSince1970 * 1000)),

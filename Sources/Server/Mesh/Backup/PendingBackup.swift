@@ -67,7 +67,7 @@ final class PacedArchive {
         encoder = ArchiveEncoder(time: time)
         self.store = store
         self.write = write
-        transactions = store.writtenCount
+        transactions = store.transactionCount
     }
 
     func add(_ file: SnapshotFile) async throws {
@@ -96,8 +96,8 @@ final class PacedArchive {
         let work = ContinuousClock.now - chunkStart
         sentCount += encoder.pendingCount
         try await write(encoder.take())
-        if transactions != store.writtenCount {
-            (transactions, busyUntil) = (store.writtenCount, .now + .milliseconds(50))
+        if transactions != store.transactionCount {
+            (transactions, busyUntil) = (store.transactionCount, .now + .milliseconds(50))
         }
         // The limit keeps one stalled read from running into the receiver's timeout.
         if .now < busyUntil { try await Task.sleep(for: min(work * Self.pauseFactor, .seconds(1))) }

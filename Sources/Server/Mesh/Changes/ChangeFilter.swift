@@ -19,7 +19,7 @@ package struct ChangeFilter: Sendable {
     /// Selects the scopes of groups that this node's site was removed from.
     var isWithdrawn: @Sendable (Scope) -> Bool = { _ in false }
     /// The sites that this shard of the centre contributes to a feed that spans all shards.
-    var share: SiteRange?
+    var siteRange: SiteRange?
 
     package init(
         namespaces: [String], site: String?, prefix: String = "", access: Access
@@ -64,7 +64,7 @@ package struct ChangeFilter: Sendable {
 
     func includes(_ scope: Scope) -> Bool {
         if isWithdrawn(scope) { return false }
-        if let share, !share.feeds(scope) { return false }
+        if let siteRange, !siteRange.feeds(scope) { return false }
         if case .site(let site) = scope.audience, !sites.isEmpty, !sites.contains(site) {
             return false
         }
@@ -79,7 +79,7 @@ package struct ChangeFilter: Sendable {
 
     var interest: ChangeInterest { .records(namespaces: namespaces, sites: sites, prefix: prefix) }
 
-    var paged: FeedSubscription.Filter {
+    var storeFilter: FeedSubscription.Filter {
         FeedSubscription.Filter(
             scopes: { includes($0) }, keys: { includes($1, in: $0) },
             fingerprint: { fingerprint(of: $0.namespace) })

@@ -56,7 +56,7 @@ struct InterestTable {
             func collect(_ topic: Topic) {
                 guard let table = tables[topic] else { return }
                 if touched.wholeScopes.contains(scope) { return found.formUnion(table.all) }
-                for name in touched.names where name.scope == scope {
+                for name in touched.keys where name.scope == scope {
                     table.collect(matching: name.key.utf8, into: &found)
                 }
             }

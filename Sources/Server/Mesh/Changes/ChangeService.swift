@@ -25,7 +25,7 @@ public struct ChangeService: Sendable {
         let filter = try ChangeFilter(
             namespaces: namespaces, site: site, prefix: prefix, access: .local)
         return try await store.readers.perform {
-            _ = try resolve(filter, awaitsNamespaces: follows)
+            _ = try checkSelection(filter, awaitsNamespaces: follows)
             let reader = try reader(filter, since: cursor, follows: follows)
             return MeshChanges(readers: store.readers, reader: reader)
         }
@@ -36,7 +36,7 @@ public struct ChangeService: Sendable {
     ///
     /// - Parameter awaitsNamespaces: lets a client subscribe before a namespace is created.
     /// - Returns: a warning about the part of the selection that this node lacks.
-    package func resolve(_ filter: ChangeFilter, awaitsNamespaces: Bool) throws -> String? {
+    package func checkSelection(_ filter: ChangeFilter, awaitsNamespaces: Bool) throws -> String? {
         for name in filter.namespaces where awaitsNamespaces {
             if try store.policies.current(of: name) == nil {
                 return StoreError.unknownNamespace(name).description
@@ -44,7 +44,8 @@ public struct ChangeService: Sendable {
         }
         // A shard of the centre serves only `siteRange`, so it may lack the requested sites.
         return try ScopeResolver(store: store).resolve(
-            namespaces: filter.namespaces, sites: filter.share == nil ? filter.sites.sorted() : [])
+            namespaces: filter.namespaces,
+            sites: filter.siteRange == nil ? filter.sites.sorted() : [])
     }
 
     /// Opens the feed for a consumer that stores only a cursor. Reads the database.
@@ -58,7 +59,7 @@ public struct ChangeService: Sendable {
             start = try store.bookmarks.resume(cursor.bookmark, of: cursor.epoch, filter.includes)
         }
         guard let start else { throw MeshError.cursorGone }
-        let feed = PagedFeed(store, from: start, filter: filter.paged)
+        let feed = PagedFeed(store, from: start, filter: filter.storeFilter)
         let connection = try connect(
             feed, filter.access, following: follows ? filter.interest : nil)
         return ChangeReader(connection: connection, bookmarks: store.bookmarks, filter: filter)
@@ -69,11 +70,11 @@ public struct ChangeService: Sendable {
     ///
     /// - Parameter siteRange: limits the feed to the sites of one shard of the centre.
     package func pager(
-        for request: [UInt8], access: Access, share: SiteRange? = nil
+        for request: [UInt8], access: Access, siteRange: SiteRange? = nil
     ) throws -> (pager: FeedPager, warning: String?) {
         let request = try FeedRequestReader(request)
-        let (filter, warning) = try self.filter(of: request, access: access, share: share)
-        let feed = try PagedFeed(store, request.subscription, filter: filter.paged)
+        let (filter, warning) = try self.filter(of: request, access: access, siteRange: siteRange)
+        let feed = try PagedFeed(store, request.subscription, filter: filter.storeFilter)
         let wantsErasures: Bool = request.subscription.wantsErasures
         // The consumer is woken regardless of its key prefix, because its progress covers all keys.
         // A consumer of erasures (permanent removals) is woken by every write, because the
@@ -88,34 +89,35 @@ public struct ChangeService: Sendable {
     }
 
     /// Throws what `pager` would for a bad request. Reads the database.
-    package func validate(_ request: [UInt8], access: Access, share: SiteRange?) throws {
-        _ = try filter(of: try FeedRequestReader(request), access: access, share: share)
+    package func validate(_ request: [UInt8], access: Access, siteRange: SiteRange?) throws {
+        _ = try filter(of: try FeedRequestReader(request), access: access, siteRange: siteRange)
     }
 
     /// Measures what the paged feed would send for the same request. Reads the database.
     package func backlog(
-        for request: [UInt8], access: Access, share: SiteRange? = nil
+        for request: [UInt8], access: Access, siteRange: SiteRange? = nil
     ) throws -> FeedBacklog {
         let request = try FeedRequestReader(request)
-        let filter = try filter(of: request, access: access, share: share).filter.paged
+        let filter = try filter(of: request, access: access, siteRange: siteRange).filter
+            .storeFilter
         let (count, age) = try request.subscription.backlog(at: store, filter)
         return FeedBacklog(events: count, oldestMs: age.map { UInt64($0 / .milliseconds(1)) })
     }
 
     private func filter(
-        of request: FeedRequestReader, access: Access, share: SiteRange?
+        of request: FeedRequestReader, access: Access, siteRange: SiteRange?
     ) throws -> (filter: ChangeFilter, warning: String?) {
         var filter = try ChangeFilter(request, access: access)
-        filter.share = share
-        let warning: String? = try resolve(filter, awaitsNamespaces: false)
+        filter.siteRange = siteRange
+        let warning: String? = try checkSelection(filter, awaitsNamespaces: false)
         return (try excludingFormerGroups(filter), warning)
     }
 
     /// Refuses or hides the records of site groups that this site has left. They are still on disk.
     private func excludingFormerGroups(_ filter: ChangeFilter) throws -> ChangeFilter {
-        for name in filter.namespaces { try ScopeResolver(store: store).refuseWithdrawn(name) }
+        for name in filter.namespaces { try ScopeResolver(store: store).refuseIfGroupLeft(name) }
         var filter = filter
-        filter.isWithdrawn = { [fleet = store.fleet] in fleet.isWithdrawn($0) }
+        filter.isWithdrawn = { [fleet = store.fleetConfig] in fleet.isWithdrawn($0) }
         return filter
     }
 

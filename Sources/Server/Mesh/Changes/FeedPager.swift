@@ -41,13 +41,13 @@ package struct FeedPager: Sendable {
 
     /// Returns, by scope, how many log entries have expired unread since the last call.
     package mutating func takeExpired() -> [String: UInt64]? {
-        let counts = connection.feed.takeExpired().map { ($0.description, $1) }
+        let counts = connection.feed.drainExpiredCounts().map { ($0.description, $1) }
         return counts.isEmpty ? nil : Dictionary(uniqueKeysWithValues: counts)
     }
 
     /// Returns what the events since the last call add to the consumer's progress.
     package mutating func takeProgress() -> FeedProgressUpdate {
-        let (cursor, scopes) = connection.feed.takeProgress()
+        let (cursor, scopes) = connection.feed.drainProgress()
         return FeedProgressUpdate(
             cursor: cursor.text,
             scopes: Dictionary(uniqueKeysWithValues: scopes.map { ($0.description, $1) }))

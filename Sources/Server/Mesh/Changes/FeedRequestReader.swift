@@ -25,14 +25,14 @@ struct FeedRequestReader {
             case "sites": sites = try names()
             case "prefix": prefix = try json.text()
             case "follow": follows = try json.bool()
-            case "reset": subscription.resets = try json.bool()
+            case "reset": subscription.wantsReset = try json.bool()
             case "erasures": subscription.wantsErasures = try json.bool()
             case "keyed": subscription.wantsErasedKeys = try json.bool()
             case "start":
                 guard let start = FeedRequest.Start(rawValue: try json.text()) else {
                     throw json.failure("'start' must be 'snapshot' or 'now'")
                 }
-                subscription.startsNow = start == .now
+                subscription.skipsExisting = start == .now
             case "progress": try progress()
             default: throw json.failure("unknown member '\(name)'")
             }
@@ -72,7 +72,7 @@ struct FeedRequestReader {
                 throw MeshError(
                     .limit, "the progress has more than \(FeedSubscription.scopesMax) scopes")
             }
-            var (progress, entries) = (ScopeProgress(filter: 0), try json.beginObject())
+            var (progress, entries) = (ScopeProgress(filterHash: 0), try json.beginObject())
             while let entry = try json.nextMember(&entries) {
                 guard progress.restore(entry, try json.text()) else {
                     throw Self.malformed("entry of \(scope)", entry)

@@ -24,21 +24,23 @@ struct ConnectorHistory: Sendable {
     ) {
         let previous: [String: Entry] = exchange(&entries, with: [:])
         for record in records {
-            let key: String = "\(record.bridge)/\(record.connector)/\(record.isSecondary)"
+            let key: String = "\(record.bridge)/\(record.connector)/\(record.isFromDuplicateBridge)"
             let last: Entry? = previous[key]
             let isSame: Bool = last?.record.status == record.status
             entries[key] = Entry(
                 record: record,
                 changedAt: isSame ? last?.changedAt ?? now : now,
                 retryingSince: record.status?.state == .retrying ? last?.retryingSince ?? now : nil,
-                isRelevant: !record.isSecondary || last.map { $0.isRelevant || !isSame } == true)
+                isRelevant: !record.isFromDuplicateBridge
+                    || last.map { $0.isRelevant || !isSame } == true)
         }
         let statuses: [ConnectorStatus] = entries.values.compactMap(Self.retimed)
         var byName: [String: ConnectorFacts] = [:]
         for (_, entry) in entries.sorted(by: { $0.key < $1.key }) where entry.isRelevant {
             let name: String = "\(site)/\(entry.record.bridge)/\(entry.record.connector)"
             Self.add(
-                entry, to: &byName[name, default: ConnectorFacts(name: name, namespace: namespace)],
+                entry,
+                to: &byName[name, default: ConnectorFacts(name: name, statusNamespace: namespace)],
                 among: statuses, now: now)
         }
         facts = byName.values.sorted { $0.name < $1.name }
@@ -59,9 +61,9 @@ struct ConnectorHistory: Sendable {
             let lag: Duration = .seconds(min(max(status.lagSeconds, 0), 1e9))
             facts.failingFor = max(facts.failingFor, entry.changedAt - since, lag)
         }
-        guard !entry.record.isSecondary else { return }
+        guard !entry.record.isFromDuplicateBridge else { return }
         (facts.silentFor, facts.deadLetters) = (now - entry.changedAt, status.deadLetters)
-        facts.delivered = status.erasures?.namespaces ?? []
+        facts.deliveredNamespaces = status.erasures?.namespaces ?? []
     }
 
     /// The status, dated by this server's uptime at its last change instead of the bridge's clock.

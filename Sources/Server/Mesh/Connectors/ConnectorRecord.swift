@@ -25,12 +25,12 @@ struct ConnectorRecord: Sendable {
     /// The most statuses read per scope. A 257th is shown as unreadable, to reveal the excess.
     private static let countMax: Int = 256
     /// A namespace is skipped if this many of its first records are not connector statuses.
-    private static let foreignMax: Int = 4
+    private static let probeCount: Int = 4
 
     let bridge: String
     let connector: String
     /// Whether a second process with the same bridge name wrote it (key `secondaryStatus`).
-    var isSecondary: Bool = false
+    var isFromDuplicateBridge: Bool = false
     /// This is nil if the value is malformed.
     var status: ConnectorStatus?
 
@@ -46,7 +46,7 @@ struct ConnectorRecord: Sendable {
 
     /// Reads the connector statuses of a scope. Blocks on the disk.
     static func all(in scope: Scope, of store: StoreReader) throws -> [ConnectorRecord] {
-        let isDefault: Bool = scope.namespace == ConnectorKeys.defaultNamespace
+        let isDefaultNamespace: Bool = scope.namespace == ConnectorKeys.defaultNamespace
         let prefix: [UInt8] = Array(ConnectorKeys.statusPrefix.utf8)
         // Most scopes have no such key, and this test reads none of their values.
         let hasKeys: Bool = try store.read(allOf: scope) {
@@ -55,15 +55,15 @@ struct ConnectorRecord: Sendable {
         guard hasKeys else { return [] }
         func read(_ limit: Int) throws -> [ConnectorRecord] {
             try store.list(scope, prefix: prefix, after: nil, limit: limit)
-                .compactMap { parse($0, isDefault: isDefault) }
+                .compactMap { parse($0, isDefaultNamespace: isDefaultNamespace) }
         }
-        if !isDefault, try read(foreignMax).isEmpty { return [] }
+        if !isDefaultNamespace, try read(probeCount).isEmpty { return [] }
         var records: [ConnectorRecord] = try read(countMax + 1)
         if records.count > countMax { records[countMax].status = nil }
         return records
     }
 
-    private static func parse(_ state: KeyState, isDefault: Bool) -> ConnectorRecord? {
+    private static func parse(_ state: KeyState, isDefaultNamespace: Bool) -> ConnectorRecord? {
         let key: String = state.key.description
         let parts: [Substring] = key.split(separator: "/")
         guard parts.count >= 3, Name.isValid(parts[1]), Name.isValid(parts[2]),
@@ -71,8 +71,8 @@ struct ConnectorRecord: Sendable {
         else { return nil }
         var record = ConnectorRecord(bridge: String(parts[1]), connector: String(parts[2]))
         let keys = ConnectorKeys(bridge: record.bridge, connector: record.connector)
-        record.isSecondary = key == keys.secondaryStatus
-        guard record.isSecondary || key == keys.status else { return nil }
+        record.isFromDuplicateBridge = key == keys.secondaryStatus
+        guard record.isFromDuplicateBridge || key == keys.status else { return nil }
         let body = Data(version.record.body)
         if let status = try? MeshJSON.decode(ConnectorStatus.self, from: body),
             status.keys.status == keys.status
@@ -81,7 +81,8 @@ struct ConnectorRecord: Sendable {
             return record
         }
         let names: Names? = try? MeshJSON.decode(Names.self, from: body)
-        let isNamed: Bool = names?.bridge == record.bridge && names?.connector == record.connector
-        return (isDefault || isNamed) && !record.isSecondary ? record : nil
+        let namesMatchKey: Bool =
+            names?.bridge == record.bridge && names?.connector == record.connector
+        return (isDefaultNamespace || namesMatchKey) && !record.isFromDuplicateBridge ? record : nil
     }
 }

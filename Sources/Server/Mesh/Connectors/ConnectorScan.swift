@@ -27,7 +27,7 @@ struct ConnectorScan: Sendable {
         var facts: [String: [ConnectorFacts]] = [:]
         for (scope, history) in histories.sorted(by: { $0.key.namespace < $1.key.namespace }) {
             guard let site = scope.siteName else { continue }
-            facts[site == store.appSite ? store.site : site, default: []] += history.facts
+            facts[site == store.defaultSite ? store.site : site, default: []] += history.facts
         }
         return facts
     }
@@ -38,9 +38,9 @@ struct ConnectorScan: Sendable {
             try ConnectorRecord.namespaces(in: store)
         }
         guard let namespaces else { return }
-        let own: Certificate = store.fleet.certificate
+        let own: Certificate = store.fleetConfig.certificate
         for namespace in namespaces {
-            let scope = Scope(namespace: namespace, audience: .site(store.appSite))
+            let scope = Scope(namespace: namespace, audience: .site(store.defaultSite))
             read(scope, in: store, now: clock.uptime)
         }
         let began: Duration = clock.uptime
@@ -51,7 +51,7 @@ struct ConnectorScan: Sendable {
         func scopes(areUsed: Bool) -> [Scope] {
             let used = Set(histories.keys.map(\.namespace) + [ConnectorKeys.defaultNamespace])
             return namespaces.filter { used.contains($0) == areUsed }.flatMap { namespace in
-                Set(servers.map(\.ticket.appSite)).subtracting([store.appSite]).sorted()
+                Set(servers.map(\.ticket.defaultSite)).subtracting([store.defaultSite]).sorted()
                     .map { Scope(namespace: namespace, audience: .site($0)) }
             }
         }
@@ -70,7 +70,7 @@ struct ConnectorScan: Sendable {
     }
 
     private mutating func read(_ scope: Scope, in store: StoreReader, now: Duration) {
-        guard let site = scope.siteName, store.fleet.certificate.allows(.read, scope) else {
+        guard let site = scope.siteName, store.fleetConfig.certificate.allows(.read, scope) else {
             return histories[scope] = nil
         }
         let records: [ConnectorRecord]? = Self.attempt(in: store) {

@@ -23,7 +23,7 @@ struct ContentClock {
             own = (Int64(clamping: reading.wall) &+ elapsed) / 1000
         }
         let clock = ScheduleClock(own: own, evidence, signed: signed)
-        let latest = clock.latest.map { time in
+        let latest = clock.latestPossible.map { time in
             // If the UTC offset fell within the last three hours, as when summer time ends, later
             // local times have already occurred once. Their activations must not be undone.
             let repeated = Self.parts(time - 3 * 3600).tm_gmtoff - Self.parts(time).tm_gmtoff
@@ -31,7 +31,7 @@ struct ContentClock {
         }
         return RolloutTime(
             monotonic: now, local: LocalMinute.text(at: clock.now), mayActivate: clock.mayActivate,
-            latest: latest)
+            latestPossible: latest)
     }
 
     private var evidence: ScheduleClock.Evidence {

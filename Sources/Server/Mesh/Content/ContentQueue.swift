@@ -53,7 +53,7 @@ final class ContentQueue: Sendable {
     private let isTickQueued = Atomic<Bool>(false)
     private let isReloadQueued: Atomic<Bool> = Atomic(false)
     private let probeCommand: String?
-    private let node: Dependencies
+    private let dependencies: Dependencies
     private let queue = DispatchQueue(label: "mesh.content")
     private let worker: Mutex<ContentWorker>
     private let snapshot = Mutex(Snapshot())
@@ -65,22 +65,22 @@ final class ContentQueue: Sendable {
     private let nextHeartbeat: Mutex<Instant>
     private let closed: Flag
 
-    init(writer: StoreWriter, settings: ContentSettings, logger: Logger, node: Dependencies)
+    init(writer: StoreWriter, settings: ContentSettings, logger: Logger, dependencies: Dependencies)
         throws
     {
         let closed = Flag()
         self.closed = closed
         self.writer = writer
-        self.node = node
+        self.dependencies = dependencies
         probeCommand = settings.probe
-        nextHeartbeat = Mutex(node.now())
+        nextHeartbeat = Mutex(dependencies.now())
         let records = ContentRecordReader(store: writer.reader, logger: logger) {
             closed.isSet.load(ordering: .relaxed)
         }
         worker = Mutex(
             try ContentWorker(
-                server: RolloutMember(writer.reader.fleet.certificate), settings: settings,
-                records: records, logger: logger, clock: node.now,
+                server: RolloutMember(writer.reader.fleetConfig.certificate), settings: settings,
+                records: records, logger: logger, clock: dependencies.now,
                 report: writer.reader.report(operation:error:)))
     }
 
@@ -97,8 +97,8 @@ final class ContentQueue: Sendable {
     var counters: [String: UInt64] {
         let last = snapshot.withLock { $0 }
         var all = ["content_bytes_far": last.wanBytes, "content_bytes_near": last.lanBytes]
-        let own = events.withLock { $0.byName }
-        for part in [own, last.workerEvents.byName, last.exchangeEvents.byName] {
+        let queueEvents = events.withLock { $0.byName }
+        for part in [queueEvents, last.workerEvents.byName, last.exchangeEvents.byName] {
             all.merge(part) { $0 + $1 }
         }
         return all
@@ -149,8 +149,8 @@ final class ContentQueue: Sendable {
             }
             current = next
         }
-        for link in output.linksToClose { node.connection(link)?.close() }
-        for (link, messages) in output.messages { node.connection(link)?.send(messages) }
+        for link in output.linksToClose { dependencies.connection(link)?.close() }
+        for (link, messages) in output.messages { dependencies.connection(link)?.send(messages) }
         for work in output.background { start(work) }
     }
 
@@ -209,7 +209,7 @@ final class ContentQueue: Sendable {
     func open() async {
         await withCheckedContinuation { (serving: CheckedContinuation<Void, Never>) in
             perform { worker in
-                let records = worker.records.readAll(at: self.node.now())
+                let records = worker.records.readAll(at: self.dependencies.now())
                 self.flush(&worker)
                 serving.resume()
                 worker.submit(.records(records))
@@ -229,28 +229,30 @@ final class ContentQueue: Sendable {
     func linkUp(_ link: UInt64, _ certificate: Certificate) {
         let isSameSite = certificate.ticket.site == store.identity.certificate.ticket.site
         perform {
-            $0.exchange.linkUp(link, self.store.fleet.state.current(certificate), isLAN: isSameSite)
+            $0.exchange.linkUp(
+                link, self.store.fleetConfig.state.withCurrentGroups(certificate), isLAN: isSameSite
+            )
         }
     }
 
     func linkDown(_ link: UInt64) {
-        perform { $0.exchange.linkDown(link, now: self.node.now()) }
+        perform { $0.exchange.linkDown(link, now: self.dependencies.now()) }
     }
 
     func linkProgressed(_ link: UInt64) {
-        perform { $0.exchange.progressed(link, now: self.node.now()) }
+        perform { $0.exchange.progressed(link, now: self.dependencies.now()) }
     }
 
     func receive(_ bytes: [UInt8], from link: UInt64) {
         guard backlog.withLock({ $0.add(bytes.count, of: LinkID(link)) }) else {
             events.withLock { $0.add(.contentBacklogOverLimit) }
-            node.connection(link)?.close()
+            dependencies.connection(link)?.close()
             return
         }
         perform { worker in
             self.backlog.withLock { $0.remove(bytes.count, of: LinkID(link)) }
             var contentStore = worker.contentStore
-            worker.exchange.receive(bytes, from: link, &contentStore, now: self.node.now())
+            worker.exchange.receive(bytes, from: link, &contentStore, now: self.dependencies.now())
         }
     }
 
@@ -272,8 +274,8 @@ final class ContentQueue: Sendable {
     /// Applies a change in the groups that sites belong to.
     func regroup() {
         perform { worker in
-            worker.exchange.regroup(by: self.store.fleet.state)
-            worker.submit(.regrouped(RolloutMember(self.store.fleet.certificate)))
+            worker.exchange.regroup(by: self.store.fleetConfig.state)
+            worker.submit(.regrouped(RolloutMember(self.store.fleetConfig.certificate)))
             worker.refreshServed()
         }
     }
@@ -283,7 +285,7 @@ final class ContentQueue: Sendable {
         if isReloadQueued.exchange(true, ordering: .sequentiallyConsistent) { return }
         perform { worker in
             self.isReloadQueued.store(false, ordering: .sequentiallyConsistent)
-            let records = worker.records.reload(at: self.node.now())
+            let records = worker.records.reload(at: self.dependencies.now())
             worker.submit(.records(records))
         }
     }
@@ -294,7 +296,7 @@ final class ContentQueue: Sendable {
         perform { worker in
             var records: [RolloutRecord] = []
             for range in self.unread.withLock({ $0.take() }) {
-                records += worker.records.read(range, at: self.node.now())
+                records += worker.records.read(range, at: self.dependencies.now())
             }
             worker.submit(.records(records))
         }
@@ -317,11 +319,11 @@ final class ContentQueue: Sendable {
                         try self.store.certificates.latest()
                     } ?? []
                 fleet = certificates.filter { !gone.contains($0.node) }
-                    .map(self.store.fleet.state.current).map { RolloutMember($0) }
+                    .map(self.store.fleetConfig.state.withCurrentGroups).map { RolloutMember($0) }
                 worker.submit(.owns(owned))
             }
             worker.tick(sitePeers: sitePeers, fleet: fleet)
-            self.sendHeartbeat(at: self.node.now())
+            self.sendHeartbeat(at: self.dependencies.now())
         }
     }
 }
@@ -332,6 +334,6 @@ extension RolloutMember {
             node: certificate.node, site: certificate.ticket.site,
             groups: certificate.groups,
             isCoordinator: certificate.allows(.govern, NamespacePolicy.scope),
-            isShard: certificate.ticket.partition != nil)
+            isShard: certificate.ticket.shard != nil)
     }
 }

@@ -51,7 +51,8 @@ package struct ContentService: Sendable {
         return try await queue.run { worker in
             var servers: [NodeID: ContentOverview.Server] = [:]
             for certificate in try store.certificates.latest() {
-                servers[certificate.node] = Self.server(store.fleet.state.current(certificate))
+                servers[certificate.node] = Self.server(
+                    store.fleetConfig.state.withCurrentGroups(certificate))
             }
             let time = worker.time
             let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
@@ -63,7 +64,7 @@ package struct ContentService: Sendable {
                 age = max(time.monotonic.since(readAt), Duration.milliseconds(byClock))
             }
             return ContentOverview(
-                channels: Self.reports(worker), own: Self.server(store.fleet.certificate),
+                channels: Self.reports(worker), own: Self.server(store.fleetConfig.certificate),
                 servers: servers, localTime: time.local, wallMilliseconds: wall,
                 isWithinHours: worker.isWithinHours(time.local),
                 heartbeatAge: age)
@@ -133,7 +134,7 @@ package struct ContentService: Sendable {
     /// Whether files were published to a group that this server's site has left.
     private func isWithdrawn(_ manifest: Digest, _ worker: ContentWorker) -> Bool {
         guard let release = worker.rollout.release(with: manifest) else { return false }
-        return queue.store.fleet.isWithdrawn(SignedRelease.scope(for: release.audience))
+        return queue.store.fleetConfig.isWithdrawn(SignedRelease.scope(for: release.audience))
     }
 
     /// Checks every chunk that a channel serves, and starts repairing the corrupt ones.
@@ -306,7 +307,7 @@ package struct ContentService: Sendable {
     private func write(_ signed: SignedRelease) async throws {
         let release = signed.release
         let scope = SignedRelease.scope(for: release.audience)
-        guard queue.store.fleet.certificate.allows(.read, scope) else {
+        guard queue.store.fleetConfig.certificate.allows(.read, scope) else {
             throw ContentError.refused(
                 "this server does not replicate \(scope); publish through a central server")
         }

@@ -19,13 +19,13 @@ struct ErasureHolders {
         /// False once it has left, or was replaced or revoked.
         let isMember: Bool
         /// Whether its version is too old to replicate erasures.
-        let lacksErasures: Bool
+        let cannotErase: Bool
         /// Whether its release misses the erasures of scopes that it no longer replicates, and
         /// leaves the chunks of erased files on disk.
-        let lacksCopies: Bool
+        let erasesPartially: Bool
 
         func isTooOld(for scope: Scope) -> Bool {
-            lacksErasures || (lacksCopies && !certificate.allows(.read, scope))
+            cannotErase || (erasesPartially && !certificate.allows(.read, scope))
         }
 
         var name: String { "\(certificate.ticket.site)/\(certificate.ticket.node)" }
@@ -61,7 +61,7 @@ struct ErasureHolders {
         }
 
         fileprivate let entries: [Entry]
-        fileprivate let sinks: [ErasureSinks.Holder]
+        fileprivate let sinks: [ErasureSinks.SinkProgress]
 
         func view(of erasure: Erasure, listsServers: Bool) -> ErasureView {
             let id = erasure.id
@@ -92,29 +92,29 @@ struct ErasureHolders {
 
     /// The first wire version that replicates erasures.
     private static let wireVersion: UInt8 = 3
-    private static let lastReleaseWithoutCopies: String = "0.2.0"
+    private static let partiallyErasingRelease: String = "0.2.0"
 
     private let store: StoreReader
-    private let partitions: PartitionService
+    private let shards: ShardService
     private let servers: [Server]
     private let sinks: ErasureSinks
-    private let histories: [NodeID: [Certificate]]
+    private let certificatesByNode: [NodeID: [Certificate]]
 
-    init(_ surveyor: FleetSurveyor, partitions: PartitionService) async throws {
-        (store, self.partitions) = (surveyor.store, partitions)
-        let survey = try await FleetSurvey(surveyor)
-        sinks = ErasureSinks(surveyor.store)
+    init(_ sources: FleetSources, shards: ShardService) async throws {
+        (store, self.shards) = (sources.store, shards)
+        let survey = try await FleetSnapshot(sources)
+        sinks = ErasureSinks(sources.store)
         servers = survey.servers.map { server in
-            let report = survey.snapshot.reports.all[server.facts.id]?.report
+            let report = survey.engineState.reports.all[server.facts.id]?.report
             // A report without a version comes from an older program.
             let version = server.link?.wireVersion ?? report.map { $0.content.wireVersion ?? 1 }
-            let program: String? = server.link?.version ?? report?.content.program
+            let program: String? = server.link?.version ?? report?.content.softwareVersion
             return Server(
                 certificate: server.certificate, isMember: server.facts.isMember,
-                lacksErasures: version ?? Self.wireVersion < Self.wireVersion,
-                lacksCopies: program == Self.lastReleaseWithoutCopies)
+                cannotErase: version ?? Self.wireVersion < Self.wireVersion,
+                erasesPartially: program == Self.partiallyErasingRelease)
         }
-        histories = Dictionary(grouping: try store.certificates.all(), by: \.node)
+        certificatesByNode = Dictionary(grouping: try store.certificates.all(), by: \.node)
     }
 
     func current(of scope: Scope) -> [Server] {
@@ -123,24 +123,25 @@ struct ErasureHolders {
 
     /// The servers that replicate the scope, or did so until their site left the scope's group.
     private func holders(of scope: Scope) -> [Server] {
-        let fleet: FleetState = store.fleet.state
+        let fleet: FleetState = store.fleetConfig.state
         let all: [Server] = servers.filter { server in
             if server.certificate.allows(.read, scope) { return true }
-            guard scope.hasGroupAudience, let history = histories[server.certificate.node] else {
+            guard scope.hasGroupAudience, let history = certificatesByNode[server.certificate.node]
+            else {
                 return false
             }
-            return fleet.hasLost(scope, history: Certificate.newestFirst(history))
+            return fleet.hasLostAccess(scope, history: Certificate.newestFirst(history))
         }
         // Each shard of the centre gets receipts only from its own servers and the sites that it
         // serves. So if all shards store the scope, this shard reports on only those servers.
-        guard partitions.isSharded, scope.soleSite(appSite: store.appSite) == nil else {
+        guard shards.needsOtherShards, scope.soleSite(appSite: store.defaultSite) == nil else {
             return all
         }
-        let (map, home) = (partitions.map, partitions.home)
-        let owners = Set(map.shares.compactMap(\.owner))
+        let (map, ownShard) = (shards.map, shards.localShard)
+        let shardSites = Set(map.ownedRanges.compactMap(\.owner))
         return all.filter { server in
             let site = server.certificate.ticket.site
-            return (owners.contains(site) ? site : map.share(of: site).owner) == home
+            return (shardSites.contains(site) ? site : map.ownedRange(of: site).owner) == ownShard
         }
     }
 
@@ -157,31 +158,33 @@ struct ErasureHolders {
             let receipt = try receipts.receipt(for: scope)
             if confirmed[receipt] == nil { confirmed[receipt] = receipt?.confirmed(among: ids) }
             // If this server does not replicate the other's receipts, a missing one proves nothing.
-            let waiting: State =
+            let unconfirmedState: State =
                 if !server.isMember { .former } else if server.isTooOld(for: scope) { .tooOld } else
                 {
-                    store.fleet.certificate.allows(.read, receipts.home) ? .pending : .unknown
+                    store.fleetConfig.certificate.allows(.read, receipts.statusScope)
+                        ? .pending : .unknown
                 }
             let outcome: State =
-                hasFiles && server.lacksCopies ? .tooOld : State(receipt?.outcome ?? .scrubbed)
+                hasFiles && server.erasesPartially ? .tooOld : State(receipt?.outcome ?? .scrubbed)
             return Progress.Entry(
                 server: server, confirmed: confirmed[receipt] ?? [],
-                stateIfConfirmed: outcome, stateIfUnconfirmed: waiting)
+                stateIfConfirmed: outcome, stateIfUnconfirmed: unconfirmedState)
         }
-        let targets: [ErasureSinks.Holder] = try sites(of: holders, holding: scope).flatMap {
-            try sinks.holders(of: scope, erasures: set, at: $0.key, isServed: $0.value)
+        let sinkStates: [ErasureSinks.SinkProgress] = try sites(of: holders, holding: scope).flatMap
+        {
+            try sinks.progress(of: scope, erasures: set, at: $0.key, isServed: $0.value)
         }
-        return Progress(entries: entries, sinks: targets.sorted { $0.name < $1.name })
+        return Progress(entries: entries, sinks: sinkStates.sorted { $0.name < $1.name })
     }
 
     /// The sites whose sinks this server counts, and whether each still replicates the scope.
     private func sites(of holders: [Server], holding scope: Scope) -> [String: Bool] {
-        var sites = Dictionary(grouping: holders, by: \.certificate.ticket.appSite).mapValues {
+        var sites = Dictionary(grouping: holders, by: \.certificate.ticket.defaultSite).mapValues {
             $0.contains { $0.isMember && $0.certificate.allows(.read, scope) }
         }
         // The shards' reports are summed, so only one shard may count the centre's own sinks.
-        if scope.soleSite(appSite: store.appSite) == nil, !partitions.serves(store.appSite) {
-            sites[store.appSite] = nil
+        if scope.soleSite(appSite: store.defaultSite) == nil, !shards.serves(store.defaultSite) {
+            sites[store.defaultSite] = nil
         }
         return sites
     }

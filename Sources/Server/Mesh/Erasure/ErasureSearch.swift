@@ -11,7 +11,7 @@ struct ErasureSearch {
     private static let examplesMax = 10
     private static let keysPerRead = 500
     /// The maximum number of cutoffs that are added only as a precaution (see `CutoffCollector`).
-    private static let optionalBoundsMax = 64
+    private static let optionalCutoffsMax = 64
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -19,7 +19,7 @@ struct ErasureSearch {
     private let prefix: [UInt8]?
     private let scopes: [Scope]
     /// This scope is listed even without a match, since an offline server may have one.
-    private let forced: Scope?
+    private let alwaysReported: Scope?
 
     /// Error messages never quote a key, since they may be logged.
     init(_ selection: ErasureSelection, in writer: StoreWriter) throws {
@@ -37,55 +37,57 @@ struct ErasureSearch {
         }
         let (name, resolver) = (selection.namespace, ScopeResolver(store: writer.reader))
         let isPerSite = try resolver.applicationPolicy(of: name).audience == .site
-        let own = try resolver.scope(of: name, site: selection.site)
+        let defaultScope = try resolver.scope(of: name, site: selection.site)
         // An earlier policy may have left records under another audience.
         let stored = try writer.reader.scopes().filter { $0.namespace == name }
         guard let site = selection.site else {
-            (scopes, forced) = (stored, isPerSite ? nil : own)
+            (scopes, alwaysReported) = (stored, isPerSite ? nil : defaultScope)
             return
         }
         let scope = Scope(namespace: name, audience: .site(site))
         guard isPerSite || stored.contains(scope) else {
             throw Problem(.badSite, "'\(name)' does not keep its records per site; omit the site")
         }
-        (scopes, forced) = ([scope], scope)
+        (scopes, alwaysReported) = ([scope], scope)
     }
 
     func run() throws -> ErasurePreview {
-        var (found, unmatched) = ([ErasurePreview.Matches](), Set(keys))
+        var (results, unmatched) = ([ErasurePreview.Matches](), Set(keys))
         let start = ActivityLog.nowMilliseconds
-        for scope in Set(scopes + [forced].compactMap(\.self)).sorted() {
+        for scope in Set(scopes + [alwaysReported].compactMap(\.self)).sorted() {
             var matches = ErasurePreview.Matches(scope: scope.description)
-            var bounds = LogBounds(lateAfter: start - min(start, ErasurePreview.clockSkewMsMax))
+            var collector = CutoffCollector(
+                cutoffNeededAfter: start - min(start, ErasurePreview.clockSkewMsMax))
             try forEachMatch(in: scope) { key, versions in
                 unmatched.remove(key)
                 matches.keys += 1
                 if matches.keys <= Self.examplesMax { matches.examples.append(key.description) }
-                for version in versions { bounds.add(version) }
+                for version in versions { collector.add(version) }
             }
-            guard matches.keys > 0 || scope == forced else { continue }
+            guard matches.keys > 0 || scope == alwaysReported else { continue }
             let heads = try store.read { try $0.heads(in: scope, limit: Erasure.cutoffsMax) }
-            let misdated: [Dot] = try writer.purges.misdatedDots(in: scope)
+            let futureDated: [Dot] = try writer.purges.futureDatedDots(in: scope)
             // In the API, a "place" is a cutoff in a log, and "life" is the writer generation.
-            matches.places = try bounds.list(heads, misdated: misdated).map {
+            matches.places = try collector.cutoffs(heads, futureDated: futureDated).map {
                 ErasurePreview.Place(
                     node: $0.author.node.description,
                     life: String($0.author.generation.value, radix: 16),
                     sequence: $0.sequence)
             }
-            found.append(matches)
+            results.append(matches)
         }
         return ErasurePreview(
-            timeMs: ActivityLog.nowMilliseconds, scopes: found,
+            timeMs: ActivityLog.nowMilliseconds, scopes: results,
             unmatched: unmatched.sorted().map(\.description))
     }
 
-    private func forEachMatch(in scope: Scope, _ visit: (RecordKey, [HeldVersion]) -> Void) throws {
+    private func forEachMatch(in scope: Scope, _ visit: (RecordKey, [RecordVersion]) -> Void) throws
+    {
         guard let prefix else {
             return try store.read { snapshot in
                 for key in keys {
                     let versions = try snapshot.versions(of: KeyName(scope: scope, key: key))
-                    if !versions.isEmpty { visit(key, versions.map(\.held)) }
+                    if !versions.isEmpty { visit(key, versions.map(\.version)) }
                 }
             }
         }
@@ -99,7 +101,9 @@ struct ErasureSearch {
             }
             for (bytes, versions) in page {
                 guard bytes.starts(with: prefix) else { return }
-                if let key = versions.first?.held.record.key { visit(key, versions.map(\.held)) }
+                if let key = versions.first?.version.record.key {
+                    visit(key, versions.map(\.version))
+                }
             }
             guard page.count == Self.keysPerRead else { return }
             last = page.last?.key
@@ -108,20 +112,20 @@ struct ErasureSearch {
 
     /// Collects a cutoff for each writer's log. An erasure covers records up to a time or up to
     /// these cutoffs, so it also reaches records whose writer's clock was ahead.
-    private struct LogBounds {
+    private struct CutoffCollector {
         /// A version stamped after this may be newer than the erasure, so it requires a cutoff.
-        let lateAfter: UInt64
+        let cutoffNeededAfter: UInt64
         private var required: [Author: UInt64] = [:]
         /// Logs that may hold superseded versions, whose timestamps are not at hand.
         private var related: [Author: UInt64] = [:]
 
-        init(lateAfter: UInt64) { self.lateAfter = lateAfter }
+        init(cutoffNeededAfter: UInt64) { self.cutoffNeededAfter = cutoffNeededAfter }
 
-        mutating func add(_ version: HeldVersion) {
+        mutating func add(_ version: RecordVersion) {
             for dot in version.record.context.dots + [version.dot] {
                 related[dot.author] = max(related[dot.author] ?? 0, dot.sequence)
             }
-            guard version.record.stamp.milliseconds > lateAfter else { return }
+            guard version.record.stamp.milliseconds > cutoffNeededAfter else { return }
             required[version.dot.author] = related[version.dot.author]
         }
 
@@ -131,7 +135,7 @@ struct ErasureSearch {
         ///   logs, which may have versions of the keys too. So they are cut off at their ends.
         /// - Parameter futureDated: Expired log entries that were stamped in the future. Only
         ///   archives and backups still have them, so their keys are unknown and might match.
-        func list(_ heads: [(log: LogName, head: LogHead)], misdated: [Dot]) throws -> [Dot] {
+        func cutoffs(_ heads: [(log: LogName, head: LogHead)], futureDated: [Dot]) throws -> [Dot] {
             guard required.count <= Erasure.cutoffsMax else {
                 throw Problem(
                     .limit,
@@ -139,15 +143,15 @@ struct ErasureSearch {
                 )
             }
             let nodes = Set(related.keys.map(\.node))
-            let generations = heads.filter {
+            let logsOfSameNodes = heads.filter {
                 nodes.contains($0.log.author.node) && $0.head.frontier > 0
             }
             let optional =
                 related.map { Dot(author: $0, sequence: $1) }.sorted()
-                + generations.map { Dot(author: $0.log.author, sequence: $0.head.frontier) }
+                + logsOfSameNodes.map { Dot(author: $0.log.author, sequence: $0.head.frontier) }
             let all: [Dot] =
                 required.map { Dot(author: $0, sequence: $1) }
-                + optional.prefix(ErasureSearch.optionalBoundsMax) + misdated
+                + optional.prefix(ErasureSearch.optionalCutoffsMax) + futureDated
             return Context(Array(all.prefix(Erasure.cutoffsMax))).dots
         }
     }

@@ -15,16 +15,16 @@ package struct ErasureService: Sendable {
 
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
-    let surveyor: FleetSurveyor
-    let partitions: PartitionService
+    let sources: FleetSources
+    let shards: ShardService
 
     /// Finds the scopes and versions that a selection would erase.
     package func preview(_ selection: ErasureSelection) async throws -> ErasurePreview {
-        guard store.fleet.certificate.ticket.isCentral else {
+        guard store.fleetConfig.certificate.ticket.isCentral else {
             throw Problem(.notGranted, "only a central server accepts erasures; connect to one")
         }
         var preview = try ErasureSearch(selection, in: writer).run()
-        let holders = try await ErasureHolders(surveyor, partitions: partitions)
+        let holders = try await ErasureHolders(sources, shards: shards)
         for index in preview.scopes.indices {
             guard let scope = Scope(preview.scopes[index].scope) else { continue }
             let current: [ErasureHolders.Server] = holders.current(of: scope)
@@ -62,7 +62,7 @@ package struct ErasureService: Sendable {
     }
 
     /// The site of a scope that only one shard of the centre holds; nil if all hold it.
-    package func soleSite(of scope: Scope) -> String? { scope.soleSite(appSite: store.appSite) }
+    package func soleSite(of scope: Scope) -> String? { scope.soleSite(appSite: store.defaultSite) }
 
     /// The site whose shard has to store an erasure. The document is not verified here.
     package func site(of document: [UInt8]) -> String? {
@@ -70,9 +70,9 @@ package struct ErasureService: Sendable {
     }
 
     package func list() async throws -> ErasuresView {
-        let holders = try await ErasureHolders(surveyor, partitions: partitions)
+        let holders = try await ErasureHolders(sources, shards: shards)
         var views: [ErasureView] = []
-        for erasures in Dictionary(grouping: store.permanent.erasures, by: \.scope).values {
+        for erasures in Dictionary(grouping: store.permanentRecords.erasures, by: \.scope).values {
             let progress = try holders.progress(of: erasures)
             views += erasures.map { progress.view(of: $0, listsServers: false) }
         }
@@ -89,11 +89,11 @@ package struct ErasureService: Sendable {
     }
 
     package func status(of id: String) async throws -> ErasureView {
-        let all: [Erasure] = store.permanent.erasures
+        let all: [Erasure] = store.permanentRecords.erasures
         guard let erasure = all.first(where: { $0.id == id }) else {
             throw Problem(.notFound, "no erasure has this ID (run: meshctl erasures)")
         }
-        return try await ErasureHolders(surveyor, partitions: partitions).progress(
+        return try await ErasureHolders(sources, shards: shards).progress(
             of: all.filter { $0.scope == erasure.scope }
         )
         .view(of: erasure, listsServers: true)

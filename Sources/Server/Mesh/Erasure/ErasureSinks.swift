@@ -10,7 +10,7 @@ internal import MeshStore
 /// scope, and reads which erasures they have confirmed. A sink confirms erasures by writing a
 /// *receipt* record. An instance caches what it reads, so use it for only one request.
 final class ErasureSinks {
-    struct Holder {
+    struct SinkProgress {
         let name: String
         fileprivate var confirmed: Set<String> = []
         fileprivate var refused: Set<String> = []
@@ -31,31 +31,32 @@ final class ErasureSinks {
     init(_ store: StoreReader) { self.store = store }
 
     /// - Parameter isServed: whether a server of the site can still deliver the scope's erasures.
-    func holders(of scope: Scope, erasures: ErasureSet, at site: String, isServed: Bool) throws
-        -> [Holder]
+    func progress(of scope: Scope, erasures: ErasureSet, at site: String, isServed: Bool) throws
+        -> [SinkProgress]
     {
-        var holders: [Holder] = []
+        var results: [SinkProgress] = []
         // Search the bridges' state namespaces. A sink never exports its own state namespace.
         for namespace in try ConnectorRecord.namespaces(in: store)
         where namespace != scope.namespace {
             let stateScope = Scope(namespace: namespace, audience: .site(site))
             for sink in try sinks(in: stateScope) {
-                guard let waiting = Self.stateWithoutReceipt(of: sink.status, for: scope) else {
+                guard let unconfirmedState = Self.stateWithoutReceipt(of: sink.status, for: scope)
+                else {
                     continue
                 }
-                var holder = Holder(
+                var sinkProgress = SinkProgress(
                     name: "\(site)/\(sink.bridge)/\(sink.connector)",
-                    stateIfUnconfirmed: isServed ? waiting : .former)
+                    stateIfUnconfirmed: isServed ? unconfirmedState : .former)
                 if var receipt = try receipt(of: sink, for: scope, in: stateScope) {
-                    let unsent: Int = receipt.compare(with: erasures).count
-                    holder.confirmed = Set(erasures.ids.dropFirst(unsent))
+                    let unconfirmedCount: Int = receipt.reconcile(with: erasures).count
+                    sinkProgress.confirmed = Set(erasures.ids.dropFirst(unconfirmedCount))
                 }
                 // Read refusals last. A bridge writes them before the receipt, so none is missed.
-                holder.refused = try refusals(of: sink, in: stateScope)
-                holders.append(holder)
+                sinkProgress.refused = try refusals(of: sink, in: stateScope)
+                results.append(sinkProgress)
             }
         }
-        return holders
+        return results
     }
 
     /// Returns nil if the sink has never delivered the scope.
@@ -75,25 +76,25 @@ final class ErasureSinks {
     /// Reads one status record per sink. It skips secondary records, which a second process with
     /// the same bridge name writes, and a standby if another bridge runs its connector.
     private func sinks(in stateScope: Scope) throws -> [ConnectorRecord] {
-        if let known = sinks[stateScope] { return known }
+        if let cached = sinks[stateScope] { return cached }
         let all: [ConnectorRecord] = try ConnectorRecord.all(in: stateScope, of: store)
-            .filter { !$0.isSecondary && $0.status?.direction != .source }
+            .filter { !$0.isFromDuplicateBridge && $0.status?.direction != .source }
         let active = Set(all.filter { $0.status?.state != .standby }.map(\.connector))
-        let found = all.filter { $0.status?.state != .standby || !active.contains($0.connector) }
-        sinks[stateScope] = found
-        return found
+        let counted = all.filter { $0.status?.state != .standby || !active.contains($0.connector) }
+        sinks[stateScope] = counted
+        return counted
     }
 
     private func receipt(of sink: ConnectorRecord, for scope: Scope, in stateScope: Scope) throws
         -> ErasureProgress?
     {
-        let prefix = ConnectorErasures.receiptPrefix(bridge: sink.bridge, connector: sink.connector)
+        let prefix = ExportSelection.receiptPrefix(bridge: sink.bridge, connector: sink.connector)
         return try store.get(RecordKey(prefix + scope.description), in: stateScope)?.versions.first
             .flatMap { ErasureProgress(String(decoding: $0.record.body, as: UTF8.self)) }
     }
 
     private func refusals(of sink: ConnectorRecord, in stateScope: Scope) throws -> Set<String> {
-        let prefix: String = ConnectorErasures.refusalPrefix(connector: sink.connector)
+        let prefix: String = ExportSelection.refusalPrefix(connector: sink.connector)
         let states = try store.list(stateScope, prefix: Array(prefix.utf8), after: nil, limit: .max)
         return Set(
             states.map { String($0.key.description.dropFirst(prefix.count).prefix { $0 != "/" }) })

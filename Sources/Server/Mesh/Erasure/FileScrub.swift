@@ -26,12 +26,12 @@ struct FileScrub {
 
     /// Applies to this host's query index the erasures that ran while another host was the writer
     /// of the shared store.
-    func finishInherited() async throws {
-        if store.leased != nil { try await IndexScrub(of: index.follower).run() }
+    func scrubIndexAfterTakeover() async throws {
+        if store.leasedStore != nil { try await IndexScrub(of: index.follower).run() }
     }
 
     /// Records the erasures completed here, so that `scrubIndexAfterTakeover` skips them.
-    func noteConfirmed(_ scopes: [Scope]) {
+    func recordCompleted(_ scopes: [Scope]) {
         store.attempt("record an erasure in the query index") {
             try IndexScrub(of: index.follower).noteErased(Set(scopes.map(\.namespace)))
         }
@@ -39,7 +39,9 @@ struct FileScrub {
 
     func run(for erased: [(scope: Scope, erasures: ErasureSet)]) async throws {
         for (scope, erasures) in erased {
-            activityLog.redactKeys(in: scope.namespace) { erasures.firstStamp(of: $0) != nil }
+            activityLog.redactKeys(in: scope.namespace) {
+                erasures.firstSurvivingStamp(of: $0) != nil
+            }
         }
         for namespace in Set(erased.map(\.scope.namespace)).sorted() {
             await index.cancelScans(of: namespace)

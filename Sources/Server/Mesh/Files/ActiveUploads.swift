@@ -15,10 +15,10 @@ final class ActiveUploads: Sendable {
     private static let pollInterval: Duration = .milliseconds(20)
 
     private let count = Mutex<Int>(0)
-    private let keys = Mutex<Set<KeyName>>([])
-    private let copies = Mutex<Set<FileCopy>>([])
+    private let lockedKeys = Mutex<Set<KeyName>>([])
+    private let unfinishedCopies = Mutex<Set<FileCopy>>([])
 
-    func enter() throws(MeshError) {
+    func acquireSlot() throws(MeshError) {
         let isAdmitted: Bool = count.withLock { count in
             guard count < Self.countMax else { return false }
             count += 1
@@ -29,21 +29,21 @@ final class ActiveUploads: Sendable {
         }
     }
 
-    func leave() { count.withLock { $0 -= 1 } }
+    func releaseSlot() { count.withLock { $0 -= 1 } }
 
     /// Waits until no other upload has locked the key.
     func lock(_ key: KeyName) async throws {
-        while !keys.withLock({ $0.insert(key).inserted }) {
+        while !lockedKeys.withLock({ $0.insert(key).inserted }) {
             try await Task.sleep(for: Self.pollInterval)
         }
     }
 
-    func unlock(_ key: KeyName) { keys.withLock { _ = $0.remove(key) } }
+    func unlock(_ key: KeyName) { lockedKeys.withLock { _ = $0.remove(key) } }
 
-    func begin(_ copy: FileCopy) { copies.withLock { _ = $0.insert(copy) } }
+    func markUnfinished(_ copy: FileCopy) { unfinishedCopies.withLock { _ = $0.insert(copy) } }
 
-    func end(_ copy: FileCopy) { copies.withLock { _ = $0.remove(copy) } }
+    func markFinished(_ copy: FileCopy) { unfinishedCopies.withLock { _ = $0.remove(copy) } }
 
     /// The uploads that this process may still complete. The garbage collector must skip them.
-    var unfinished: Set<FileCopy> { copies.withLock { $0 } }
+    var unfinished: Set<FileCopy> { unfinishedCopies.withLock { $0 } }
 }

@@ -39,7 +39,7 @@ struct CopyWriter: Sendable {
             }
             try await group.waitForAll()
         }
-        let complete = try FileParts(of: scope, in: store).completeCopy(of: head, at: copy.owner)
+        let complete = try FileParts(of: scope, in: store).completeCopy(of: head, at: copy.fileKey)
         return complete != nil && store.author == author ? author : nil
     }
 

@@ -22,9 +22,9 @@ struct FileCollector: Sendable {
     /// What a round has left to do in a scope, and when it first saw each copy in that state.
     private struct PendingCopies {
         var orphans: [FileCopy: Instant] = [:]
-        var bareHeads: [FileCopy: Instant] = [:]
+        var headsWithoutContent: [FileCopy: Instant] = [:]
         /// The change-feed position before the last round, if that round left nothing to do.
-        var settledAt: FeedPosition?
+        var cleanAt: FeedPosition?
     }
 
     private static let pendingMax: Int = 10_000
@@ -41,29 +41,30 @@ struct FileCollector: Sendable {
     func run(on scheduler: some JobScheduler) async {
         var pending: [Scope: PendingCopies] = [:]
         var wasMissing: Bool = false
-        var centreSince: Instant?
+        var centreAliveSince: Instant?
         await scheduler.run(every: grace / 2, .throttled(factor: 20, limit: grace * 6)) {
             // A new or restored database may lack heads until it has caught up with a peer.
             guard !store.accessScopes.isNewOrRestored else { return }
             let node = await engine.snapshot()
-            centreSince = hasCentre(node) ? centreSince ?? node.at : nil
-            let online: Duration = centreSince.map(node.at.since) ?? .zero
+            centreAliveSince = isCentreAlive(node) ? centreAliveSince ?? node.at : nil
+            let centreAliveFor: Duration = centreAliveSince.map(node.at.since) ?? .zero
             let scopes = try writableScopes()
             let earlier: [Scope: PendingCopies] = exchange(&pending, with: [:])
             for scope in scopes where !Task.isCancelled {
                 let last: PendingCopies = earlier[scope] ?? PendingCopies()
                 // A skipped sweep keeps missing content reported, and restarts the orphans' timers.
-                pending[scope] = PendingCopies(bareHeads: last.bareHeads)
+                pending[scope] = PendingCopies(headsWithoutContent: last.headsWithoutContent)
                 do {
                     if try store.repairs.isRepairing(scope) { continue }
-                    pending[scope] = try await sweep(scope, last, node: node, online: online)
+                    pending[scope] = try await sweep(
+                        scope, last, node: node, centreAliveFor: centreAliveFor)
                 } catch {
                     if Task.isCancelled { return }
                     store.report(operation: "free the space of deleted files", error: error)
                 }
             }
             let isMissing: Bool = pending.values.contains { scope in
-                scope.bareHeads.values.contains { node.at.since($0) >= grace }
+                scope.headsWithoutContent.values.contains { node.at.since($0) >= grace }
             }
             if isMissing != wasMissing { engine.post(.maintenance(.fileContentMissing(isMissing))) }
             wasMissing = isMissing
@@ -74,20 +75,20 @@ struct FileCollector: Sendable {
 
     private func writableScopes() throws -> [Scope] {
         try store.scopes().filter { scope in
-            guard !scope.isBuiltIn, !store.fleet.isWithdrawn(scope),
+            guard !scope.isBuiltIn, !store.fleetConfig.isWithdrawn(scope),
                 let policy = try store.policies.current(of: scope.namespace)
             else { return false }
             return policy.merge == .register && policy.has(scope)
-                && policy.admits([store.fleet.certificate], to: scope)
+                && policy.admits([store.fleetConfig.certificate], to: scope)
         }
     }
 
     /// Runs one round over a scope, and returns what is left for later rounds.
     private func sweep(
-        _ scope: Scope, _ earlier: PendingCopies, node: NodeSnapshot, online: Duration
+        _ scope: Scope, _ earlier: PendingCopies, node: NodeSnapshot, centreAliveFor: Duration
     ) async throws -> PendingCopies {
         let position: FeedPosition = store.lastPosition
-        if earlier.settledAt == position { return earlier }
+        if earlier.cleanAt == position { return earlier }
         let parts = FileParts(of: scope, in: store)
         var (waiting, next): (PendingCopies, [UInt8]?) = (PendingCopies(), FileCopy.markerPrefix)
         // A skipped upload may fail without a further write, so its scope must be swept again.
@@ -100,25 +101,27 @@ struct FileCollector: Sendable {
             next = page.next
             if page.orphans.contains(where: { unfinished.contains($0.copy) }) { hasSkipped = true }
             for orphan in page.orphans where !unfinished.contains(orphan.copy) {
-                let involved: Set<NodeID> = orphan.successors.union([orphan.author.node])
+                let involved: Set<NodeID> = orphan.fileReplacedBy.union([orphan.author.node])
                 guard isResponsible(in: scope, involved: involved) else { continue }
                 let since: Instant? = earlier.orphans[orphan.copy]
-                if let since, isDue(orphan, since: since, node: node) {
+                if let since, mayDelete(orphan, since: since, node: node) {
                     try await delete(orphan.copy, from: parts)
                 } else if waiting.orphans.count < Self.pendingMax {
                     waiting.orphans[orphan.copy] = since ?? node.at
                 }
             }
-            for file in page.bareHeads where isResponsible(in: scope, involved: file.collectors) {
-                let since: Instant = earlier.bareHeads[file.copy] ?? node.at
-                await recover(file, from: parts, since: since, node: node, online: online)
-                guard waiting.bareHeads.count < Self.pendingMax else { continue }
-                waiting.bareHeads[file.copy] = since
+            for file in page.headsWithoutContent
+            where isResponsible(in: scope, involved: file.deletedBy) {
+                let since: Instant = earlier.headsWithoutContent[file.copy] ?? node.at
+                await recover(
+                    file, from: parts, since: since, node: node, centreAliveFor: centreAliveFor)
+                guard waiting.headsWithoutContent.count < Self.pendingMax else { continue }
+                waiting.headsWithoutContent[file.copy] = since
             }
             await Task.yield()
         }
-        if !hasSkipped, waiting.orphans.isEmpty, waiting.bareHeads.isEmpty {
-            waiting.settledAt = position
+        if !hasSkipped, waiting.orphans.isEmpty, waiting.headsWithoutContent.isEmpty {
+            waiting.cleanAt = position
         }
         return waiting
     }
@@ -129,13 +132,14 @@ struct FileCollector: Sendable {
     /// lack the head's tombstone. All wait for a sync with the centre, because an order to erase
     /// the file may be on its way, and would not cover a copy written now.
     private func recover(
-        _ file: FileParts.BareHead, from parts: FileParts, since: Instant, node: NodeSnapshot,
-        online: Duration
+        _ file: FileParts.HeadWithoutContent, from parts: FileParts, since: Instant,
+        node: NodeSnapshot,
+        centreAliveFor: Duration
     ) async {
         let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
-        guard file.collectors.contains(store.author.node) || isOverdue,
+        guard file.deletedBy.contains(store.author.node) || isOverdue,
             // A busy server may never be found in sync, so being online long enough also counts.
-            hasSyncedWithCentre(since: since, node: node) || (isOverdue && online >= grace)
+            hasSyncedWithCentre(since: since, node: node) || (isOverdue && centreAliveFor >= grace)
         else { return }
         do {
             try await FileRecovery(file: file, parts: parts, writer: writer).run()
@@ -145,11 +149,11 @@ struct FileCollector: Sendable {
     /// Only the centre and the involved servers clean a shared scope, to avoid duplicate deletions.
     private func isResponsible(in scope: Scope, involved: Set<NodeID>) -> Bool {
         if case .site = scope.audience { return true }
-        let own: Certificate = store.identity.certificate
-        return own.ticket.isCentral || involved.contains(own.node)
+        let certificate: Certificate = store.identity.certificate
+        return certificate.ticket.isCentral || involved.contains(certificate.node)
     }
 
-    private func isDue(_ orphan: FileParts.Orphan, since: Instant, node: NodeSnapshot) -> Bool {
+    private func mayDelete(_ orphan: FileParts.Orphan, since: Instant, node: NodeSnapshot) -> Bool {
         let member: Member? = node.members[orphan.author.node]
         let writer: OrphanedCopy.Writer =
             if orphan.author.node == store.author.node {
@@ -157,7 +161,7 @@ struct FileCollector: Sendable {
             } else {
                 member?.state == .left || member?.state == .revoked ? .formerServer : .otherServer
             }
-        return OrphanedCopy(writer: writer, isClosed: orphan.isClosed).isDue(
+        return OrphanedCopy(writer: writer, isUploadFinished: orphan.isUploadFinished).isDue(
             age: node.at.since(since), grace: grace,
             hasSynced: hasSynced(with: member?.site ?? store.site, since: since, node: node))
     }
@@ -167,7 +171,7 @@ struct FileCollector: Sendable {
         let others: [Member] = node.members.values.filter {
             $0.node != store.author.node && $0.state != .left && $0.state != .revoked
         }
-        return hasCentre(node) && (others.isEmpty || !node.peers.isEmpty)
+        return isCentreAlive(node) && (others.isEmpty || !node.peers.isEmpty)
             && others.allSatisfy { $0.site != site || $0.state == .alive }
             && node.peers.allSatisfy { peer in peer.syncState.lastInSync.map { $0 > since } ?? false
             }
@@ -178,11 +182,11 @@ struct FileCollector: Sendable {
         let central: [PeerStatus] = node.peers.filter { $0.syncState.certificate.ticket.isCentral }
         if central.isEmpty, store.identity.certificate.ticket.isCentral { return true }
         let sources: [PeerStatus] = central.isEmpty ? node.peers : central
-        return hasCentre(node) && !sources.isEmpty
+        return isCentreAlive(node) && !sources.isEmpty
             && sources.allSatisfy { peer in peer.syncState.lastInSync.map { $0 > since } ?? false }
     }
 
-    private func hasCentre(_ node: NodeSnapshot) -> Bool {
+    private func isCentreAlive(_ node: NodeSnapshot) -> Bool {
         store.identity.certificate.ticket.isCentral
             || node.members.values.contains { $0.isCentral && $0.state == .alive }
     }

@@ -10,18 +10,18 @@ internal import MeshStore
 /// Rewrites a file's content from its deleted chunks. Revoking a server can undo its deletion of a
 /// file. That revives the file's head (its metadata record), which then lacks its content.
 struct FileRecovery: Sendable {
-    let file: FileParts.BareHead
+    let file: FileParts.HeadWithoutContent
     let parts: FileParts
     let writer: StoreWriter
 
     /// Deleted records are retained for a while. This writes nothing unless all chunks still are.
     func run() async throws {
         // There is nothing to do if another deleted copy of this file has just been recovered.
-        guard try parts.completeCopy(of: file.head, at: file.copy.owner) == nil else { return }
+        guard try parts.completeCopy(of: file.head, at: file.copy.fileKey) == nil else { return }
         let hash = RunningHash()
         for index in 0..<file.head.chunkCount { hash.update(try chunk(index)[...]) }
         guard Hex.encode(hash.finish().array) == file.head.hash else { throw loss }
-        let name = KeyName(scope: parts.scope, key: file.copy.owner)
+        let name = KeyName(scope: parts.scope, key: file.copy.fileKey)
         let copy = CopyWriter(of: file.head, at: name, in: writer)
         if try await copy.save(chunk: chunk) != nil { copy.close() }
     }

@@ -40,8 +40,8 @@ package struct FileWriter: Sendable {
         let empty = FileHead(size: 0, type: type, hash: .zero, request: [])
         _ = try records.prepare(put.storing(empty), options, as: access)
         let (name, isLog) = try target(of: put, site: options.site)
-        try uploads.enter()
-        defer { uploads.leave() }
+        try uploads.acquireSlot()
+        defer { uploads.releaseSlot() }
 
         let spool: UploadSpool = try await UploadSpool.receive(from: source, in: space)
         let request: [UInt8] =
@@ -62,8 +62,8 @@ package struct FileWriter: Sendable {
         // a process pause or a repair starts a new generation, the chunks are written again.
         for _ in 0..<Self.attemptsMax {
             let upload = CopyWriter(of: head, at: name, in: writer)
-            uploads.begin(upload.copy)
-            defer { uploads.end(upload.copy) }
+            uploads.markUnfinished(upload.copy)
+            defer { uploads.markFinished(upload.copy) }
             var unread: UploadSpool = spool
             let author: Author? = try await upload.save { _ in try unread.nextChunk() }
             guard let author else { continue }
@@ -79,10 +79,10 @@ package struct FileWriter: Sendable {
     }
 
     private func target(of put: MeshWrite, site: String?) throws -> (name: KeyName, isLog: Bool) {
-        guard put.key.count <= FilePart.ownerBytesMax else {
+        guard put.key.count <= FilePart.fileKeyBytesMax else {
             throw MeshError(
                 .badKey,
-                "the key has \(put.key.count) bytes; a file's limit is \(FilePart.ownerBytesMax)")
+                "the key has \(put.key.count) bytes; a file's limit is \(FilePart.fileKeyBytesMax)")
         }
         let resolver = ScopeResolver(store: store)
         let merge: MergeKind = try resolver.policy(of: put.namespace).merge

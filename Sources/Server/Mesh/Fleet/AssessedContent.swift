@@ -20,7 +20,7 @@ package struct AssessedContent: Sendable {
     /// The other servers' rows, by channel.
     package private(set) var others: [String: [ServerContentView]] = [:]
 
-    init(_ survey: HealthSurvey) throws {
+    init(_ survey: HealthSnapshot) throws {
         guard let overview = survey.content else {
             throw Problem(.busy, "the content has not been read yet; try again")
         }
@@ -32,17 +32,17 @@ package struct AssessedContent: Sendable {
         for other in overview.channels.flatMap(\.others) {
             reportedAt[other.node] = other.milliseconds
         }
-        for server in [assessment.facts.own] + assessment.facts.peers {
+        for server in [assessment.facts.thisServer] + assessment.facts.peers {
             guard let member = assessment.facts.content.members[server.id] else { continue }
             let health = assessment.health(of: server)
             for channel in health.channels {
                 guard var row = Self.row(channel, of: health.status) else { continue }
                 row.stage = Self.stage(of: member, channel, in: reports[channel.channel])
-                if server.id == assessment.facts.own.id {
+                if server.id == assessment.facts.thisServer.id {
                     own[channel.channel] = row
                     continue
                 }
-                if channel.status != nil, let time = reportedAt[server.id] {
+                if channel.progress != nil, let time = reportedAt[server.id] {
                     // The age of the server's last report.
                     row.toldSeconds =
                         max(0, Double(overview.wallMilliseconds) - Double(time)) / 1000
@@ -55,8 +55,10 @@ package struct AssessedContent: Sendable {
     private static func row(
         _ channel: ChannelHealth, of server: ObservedServer
     ) -> ServerContentView? {
-        let status = channel.status
-        guard let target = status.map({ max($0.target, $0.active ?? $0.target) }) ?? channel.pending
+        let status = channel.progress
+        guard
+            let target = status.map({ max($0.target, $0.active ?? $0.target) })
+                ?? channel.pendingRelease
         else { return nil }
         var row = ServerContentView(
             node: server.name, site: server.site, active: status?.active?.description,
@@ -65,7 +67,7 @@ package struct AssessedContent: Sendable {
             bytesHere: status?.storedBytes ?? 0, bytesAll: status?.totalBytes ?? 0,
             reason: status.flatMap { $0.reason.isEmpty ? nil : $0.reason }, toldSeconds: nil)
         row.state = StableCode<ContentState>(rawValue: channel.state.rawValue)
-        row.intended = channel.intended?.description
+        row.intended = channel.dueRelease?.description
         row.reachable = server.state != .away
         row.issue = channel.issue(of: server.fullName).map { HealthText($0).view }
         return row
@@ -75,8 +77,8 @@ package struct AssessedContent: Sendable {
     private static func stage(
         of member: RolloutMember, _ channel: ChannelHealth, in report: ChannelReport?
     ) -> Int? {
-        let isUnaware = channel.status == nil || channel.status?.phase == .active
-        let number = (isUnaware ? channel.pending : nil) ?? channel.status?.target
+        let reportsNoRollout = channel.progress == nil || channel.progress?.phase == .active
+        let number = (reportsNoRollout ? channel.pendingRelease : nil) ?? channel.progress?.target
         guard let release = report?.releases.last(where: { $0.release.number == number })?.release,
             !release.stages.isEmpty
         else { return nil }

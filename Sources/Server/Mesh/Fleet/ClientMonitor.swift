@@ -16,12 +16,13 @@ package final class ClientMonitor: Sendable {
         case expired(String)
         case revoked(String)
 
-        fileprivate func flow(isWrite: Bool) -> RequestTally.Flow {
+        fileprivate func flow(isWrite: Bool) -> RequestCounts.ClientTraffic {
             switch self {
-            case .unauthenticated, .revoked: RequestTally.Flow(token: nil, isWrite: isWrite)
-            case .local: RequestTally.Flow(token: "", isWrite: isWrite)
+            case .unauthenticated, .revoked:
+                RequestCounts.ClientTraffic(token: nil, isWrite: isWrite)
+            case .local: RequestCounts.ClientTraffic(token: "", isWrite: isWrite)
             case .token(let name), .expired(let name):
-                RequestTally.Flow(token: name, isWrite: isWrite)
+                RequestCounts.ClientTraffic(token: name, isWrite: isWrite)
             }
         }
     }
@@ -35,7 +36,7 @@ package final class ClientMonitor: Sendable {
     private let disk: DiskMonitor
     private let clock: NodeClock
     private let intervalNumber: Atomic<Int> = Atomic(0)
-    private let tally: Mutex<RequestTally> = Mutex(RequestTally())
+    private let tally: Mutex<RequestCounts> = Mutex(RequestCounts())
     private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
 
     init(store: StoreReader, disk: DiskMonitor, clock: NodeClock) {
@@ -46,7 +47,7 @@ package final class ClientMonitor: Sendable {
 
     var facts: ClientFacts {
         var facts: ClientFacts = state.withLock { $0 }
-        facts.slowSync = disk.watch.slowSync
+        facts.slowDiskSync = disk.watch.slowSync
         return facts
     }
 
@@ -61,7 +62,7 @@ package final class ClientMonitor: Sendable {
     package func count(
         _ caller: Caller, at host: String, isWrite: Bool, failure: Failure?, times: Int = 1
     ) {
-        let flow: RequestTally.Flow = caller.flow(isWrite: isWrite)
+        let flow: RequestCounts.ClientTraffic = caller.flow(isWrite: isWrite)
         tally.withLock { tally in
             tally.count(flow, from: host, times: times)
             guard let failure else { return }
@@ -72,42 +73,44 @@ package final class ClientMonitor: Sendable {
                 case .expired(let name): ("token_expired", name)
                 case .revoked(let name): ("token_revoked", name)
                 }
-            tally.fail(
+            tally.countFailure(
                 flow, from: host, cause: found.cause, token: found.token,
                 namespace: failure.namespace)
         }
     }
 
-    package func note(failingURL: (url: String, cause: String)?) {
+    package func record(failingURL: (url: String, cause: String)?) {
         state.withLock { $0.failingURL = failingURL }
     }
 
     /// The error is sent to other servers, so it must not quote the values of settings.
-    package func note(settingsError: String?) {
+    package func record(settingsError: String?) {
         state.withLock { $0.settingsError = settingsError }
     }
 
-    func note(starts: [UInt32]) { state.withLock { $0.starts = starts } }
+    func record(starts: [UInt32]) { state.withLock { $0.starts = starts } }
 
     /// Runs until the task is cancelled. Blocks on the disk.
     func run() async {
         while (try? await Task.sleep(for: RequestWatch.interval)) != nil {
-            let ended: RequestTally = tally.withLock { exchange(&$0, with: RequestTally()) }
+            let ended: RequestCounts = tally.withLock { exchange(&$0, with: RequestCounts()) }
             intervalNumber.wrappingAdd(1, ordering: .relaxed)
             let hasHostFault: Bool = isHostFailing
-            state.withLock { $0.requests.add(hasHostFault ? RequestTally() : ended, at: clock.now) }
+            state.withLock {
+                $0.requests.add(hasHostFault ? RequestCounts() : ended, at: clock.now)
+            }
             if !hasHostFault { store.attempt("read the expiry of tokens") { try readTokens() } }
         }
     }
 
     private func readTokens() throws {
         let tokens: [(token: AppToken, issued: UInt64)] = try SiteTokens(store: store).appTokens()
-        let now: UInt64 = store.milliseconds
+        let now: UInt64 = store.nowMs
         state.withLock { facts in
             facts.canTokensWrite = tokens.contains { token, _ in
                 token.isValid(at: now) && token.canWrite
             }
-            facts.tokens = tokens.filter { $0.token.expires > now }.map { token, issued in
+            facts.tokensWithExpiry = tokens.filter { $0.token.expires > now }.map { token, issued in
                 let end: Duration = .milliseconds(token.expires)
                 return (token.name, end - .milliseconds(issued), end - .milliseconds(now))
             }

@@ -16,7 +16,7 @@ struct Departure: Sendable {
     private var store: StoreReader { writer.reader }
     let directory: DataDirectory
     let engine: EngineHandle
-    let partitions: PartitionService
+    let shards: ShardService
     let state: DepartureState
     let lifecycle: Lifecycle
 
@@ -29,10 +29,9 @@ struct Departure: Sendable {
         try state.begin()
         let target: String?
         do {
-            if !isForced, store.identity.certificate.ticket.isCentral, partitions.map.isPartitioned
-            {
-                let handOver = PartitionHandOver(
-                    writer: writer, engine: engine, service: partitions)
+            if !isForced, store.identity.certificate.ticket.isCentral, shards.map.isSharded {
+                let handOver = ShardHandOver(
+                    writer: writer, engine: engine, service: shards)
                 target = try await handOver.run().joined(separator: ", ")
             } else {
                 writer.refuseWrites(true)
@@ -40,12 +39,14 @@ struct Departure: Sendable {
             }
             // Mark this server's rows in the remote database for removal. After a forced departure
             // they stay, because they may be the only copy of some records.
-            if store.leased != nil { try directory.remoteStore.set(.removeStore, to: !isForced) }
+            if store.leasedStore != nil {
+                try directory.remoteStore.set(.removeStore, to: !isForced)
+            }
             try directory.markLeft()
             // Record the departure in the database too, or a standby would bring this server back.
             storage.identityChanged()
         } catch {
-            engine.post(.stay)
+            engine.post(.cancelDeparture)
             state.end(hasLeft: false)
             writer.refuseWrites(false)
             throw MeshError(.notHandedOver, "\(error)")
@@ -64,7 +65,7 @@ struct Departure: Sendable {
         // No peer syncs a group that this site has left, so only its unsent records matter.
         let unsent = await engine.snapshot().unsent ?? [:]
         let scopes: [Scope] = try store.scopes().filter {
-            !store.fleet.isWithdrawn($0) || unsent[$0] != nil
+            !store.fleetConfig.isWithdrawn($0) || unsent[$0] != nil
         }
         let request: Input = .handOver(scopes: scopes, isForced: isForced)
         switch await state.decision(after: { engine.post(request) }) {

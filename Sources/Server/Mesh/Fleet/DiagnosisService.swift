@@ -11,7 +11,7 @@ internal import MeshTrust
 /// Serves `meshctl why`: diagnoses a server, scope, namespace, address or connector by its name.
 struct DiagnosisService {
     let store: StoreReader
-    let survey: HealthSurvey
+    let survey: HealthSnapshot
 
     private var diagnosis: Diagnosis { Diagnosis(survey.assessment) }
 
@@ -26,15 +26,16 @@ struct DiagnosisService {
             return WhyView(subject, diagnosis.address(address), addresses: [AddressView(address)])
         }
         if let policy = try store.policies.current(of: subject) {
-            let scope = policy.scope(of: subject, site: store.appSite)
-            let isEverySite = scope.siteName != nil && store.fleet.certificate.ticket.isCentral
+            let scope = policy.scope(of: subject, site: store.defaultSite)
+            let isEverySite =
+                scope.siteName != nil && store.fleetConfig.certificate.ticket.isCentral
             let first = try isEverySite ? diagnosis.everySite(of: subject) : cause(in: scope)
             return WhyView(
                 isEverySite ? subject : scope.description,
                 diagnosis.includingSinks(
                     of: subject, after: diagnosis.includingIncidents(after: first)))
         }
-        for name in [subject, "\(store.appSite)/\(subject)"] {
+        for name in [subject, "\(store.defaultSite)/\(subject)"] {
             if let cause = diagnosis.connector(name) { return WhyView(name, cause) }
         }
         if survey.fleet.servers.contains(where: { $0.facts.status.site == subject }) {
@@ -47,9 +48,9 @@ struct DiagnosisService {
     }
 
     /// Prefers the servers that this one observes, so a short name at a site means its own server.
-    private func server(named name: String) throws -> FleetSurvey.Server? {
+    private func server(named name: String) throws -> FleetSnapshot.Server? {
         let all = FleetService.servers(named: name, survey.fleet)
-        let observed = all.filter { survey.assessment.facts.observes($0.facts) }
+        let observed = all.filter { survey.assessment.facts.receivesReportsFrom($0.facts) }
         let matches = observed.isEmpty ? all : observed
         if Set(matches.map(\.facts.name)).count > 1 { throw FleetService.ambiguity(name, matches) }
         return matches.first
@@ -64,13 +65,14 @@ struct DiagnosisService {
             hasPolicy: try store.policies.current(of: scope.namespace) != nil)
     }
 
-    private func why(_ server: FleetSurvey.Server) throws -> WhyView {
+    private func why(_ server: FleetSnapshot.Server) throws -> WhyView {
         var facts = server.facts
         facts.revocationReason = survey.stored.revocationReason(of: server.certificate)
         var cause =
-            try diagnosis.ownFault ?? diagnosis.server(facts, sharesRecords: sharesRecords(server))
+            try diagnosis.localFault
+            ?? diagnosis.server(facts, sharesRecords: sharesRecords(server))
         if cause.code == .behind, cause.subject == facts.name, let link = server.link {
-            let rate: UInt64? = link.transferRate.recordsPerSecond(now: survey.fleet.snapshot.at)
+            let rate: UInt64? = link.transferRate.recordsPerSecond(now: survey.fleet.engineState.at)
             cause.parameters[.rate] = .count(rate ?? 0)
         }
         cause = diagnosis.includingIncidents(after: cause)
@@ -79,7 +81,7 @@ struct DiagnosisService {
     }
 
     /// Whether the server may read any scope stored here. Call it only if the disk works.
-    private func sharesRecords(_ server: FleetSurvey.Server) throws -> Bool {
+    private func sharesRecords(_ server: FleetSnapshot.Server) throws -> Bool {
         let scopes = try store.scopes().filter { $0 != NamespacePolicy.scope }
         return scopes.isEmpty || scopes.contains { server.certificate.allows(.read, $0) }
     }

@@ -24,7 +24,7 @@ package struct DiscardTransfer: Sendable {
     }
 
     private let fleet: FleetService
-    private var store: StoreReader { fleet.surveyor.fleet.store }
+    private var store: StoreReader { fleet.sources.fleet.store }
 
     package init(_ fleet: FleetService) { self.fleet = fleet }
 

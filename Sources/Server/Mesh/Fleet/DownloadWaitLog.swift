@@ -15,7 +15,7 @@ struct DownloadWaitLog: Sendable {
     /// Blocks on the disk at the first call, and when a wait begins or ends.
     mutating func update(_ overview: ContentOverview, in store: StoreReader) throws {
         let last: [String: DownloadWait] = try stored ?? Self.load(from: store)
-        let now: UInt64 = store.milliseconds / 1000
+        let now: UInt64 = store.nowMs / 1000
         var waits: [String: DownloadWait] = [:]
         for report in overview.channels {
             waits[report.channel] = DownloadWait.next(
@@ -24,13 +24,14 @@ struct DownloadWaitLog: Sendable {
         }
         overdue = Set(waits.filter { $0.value.isOverdue(now: now) }.keys)
         if waits != last {
-            try store.notes.put(.download, Self.name, value: Array(JSONEncoder().encode(waits)))
+            try store.localState.put(
+                .download, Self.name, value: Array(JSONEncoder().encode(waits)))
         }
         stored = waits
     }
 
     private static func load(from store: StoreReader) throws -> [String: DownloadWait] {
-        guard let note = try store.notes.all(.download).first else { return [:] }
+        guard let note = try store.localState.all(.download).first else { return [:] }
         return store.attempt("read the wait for content.hours") {
             try JSONDecoder().decode([String: DownloadWait].self, from: Data(note.value))
         } ?? [:]

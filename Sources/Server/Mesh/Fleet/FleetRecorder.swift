@@ -31,7 +31,7 @@ final class FleetRecorder: Sendable {
 
     /// Runs until it is cancelled. Blocks on the disk.
     func run() async {
-        let fleet = writer.reader.fleet
+        let fleet = writer.reader.fleetConfig
         for await (receipt, seeds) in results.stream where !receipt.isEmpty {
             while !Task.isCancelled {
                 do {

@@ -17,33 +17,33 @@ package import MeshTrust
 ///
 /// The package-level methods read the database. Call them on the store's reader threads.
 public struct FleetService: Sendable {
-    let surveyor: HealthSurveyor
+    let sources: HealthSources
     let readiness: ReadinessCheck
     /// Writes diagnostic requests to other servers and their responses, which travel as records.
     let writer: StoreWriter
     let inquiryState = InquiryState()
-    private var sharedSurvey: SharedSurvey?
-    private var store: StoreReader { surveyor.fleet.store }
+    private var sharedSnapshot: SharedSnapshot?
+    private var store: StoreReader { sources.fleet.store }
 
-    init(surveyor: HealthSurveyor, readiness: ReadinessCheck, writer: StoreWriter) {
+    init(sources: HealthSources, readiness: ReadinessCheck, writer: StoreWriter) {
         self.writer = writer
-        (self.surveyor, self.readiness) = (surveyor, readiness)
+        (self.sources, self.readiness) = (sources, readiness)
     }
 
     /// A service whose `statusView`, `peers` and `sites` all report the moment of the first call.
-    package func sharingOneSurvey() -> FleetService {
+    package func sharingOneSnapshot() -> FleetService {
         var service: FleetService = self
-        service.sharedSurvey = SharedSurvey(surveyor)
+        service.sharedSnapshot = SharedSnapshot(sources)
         return service
     }
 
-    package var monitor: HealthMonitor { surveyor.monitor }
+    package var monitor: HealthMonitor { sources.monitor }
 
-    func survey() async throws -> HealthSurvey {
-        if let sharedSurvey {
-            try await sharedSurvey.value
+    func healthSnapshot() async throws -> HealthSnapshot {
+        if let sharedSnapshot {
+            try await sharedSnapshot.value
         } else {
-            try await HealthSurvey(surveyor)
+            try await HealthSnapshot(sources)
         }
     }
 
@@ -55,52 +55,55 @@ public struct FleetService: Sendable {
     /// The response of `/v1/status`.
     package func statusView() async throws -> StatusView {
         let scopes = try await monitor.scopes()
-        let health = try await survey()
-        let (survey, assessment) = (health.fleet, health.assessment)
-        let (facts, snapshot) = (assessment.facts, survey.snapshot)
-        let (root, ticket) = (store.identity.root, store.fleet.certificate.ticket)
-        let issues = assessment.siteIssues.views
+        let health = try await healthSnapshot()
+        let (fleet, assessment) = (health.fleet, health.assessment)
+        let (facts, engineState) = (assessment.facts, fleet.engineState)
+        let (root, ticket) = (store.identity.root, store.fleetConfig.certificate.ticket)
+        let issues = assessment.localSiteIssues.views
         var view = StatusView(
             mesh: root.name, meshId: root.meshID.description, node: ticket.node,
-            id: facts.own.id.description, site: ticket.site,
+            id: facts.thisServer.id.description, site: ticket.site,
             role: ticket.isCentral ? "central" : "edge", version: meshVersion,
             incarnation: String(store.incarnation.value, radix: 16),
-            uptimeSeconds: surveyor.clock.uptime.seconds, linked: snapshot.peers.count,
-            gateway: survey.name(of: snapshot.gateway),
-            clockOffsetSeconds: survey.medianClockOffset?.seconds,
-            scopes: scopes.filter { !store.fleet.isWithdrawn($0.scope) }.map { scope, records in
+            uptimeSeconds: sources.clock.uptime.seconds, linked: engineState.peers.count,
+            gateway: fleet.name(of: engineState.gateway),
+            clockOffsetSeconds: fleet.medianClockOffset?.seconds,
+            scopes: scopes.filter { !store.fleetConfig.isWithdrawn($0.scope) }.map {
+                scope, records in
                 var view = StatusView.ScopeView(scope: scope.description, records: records)
-                view.unsent = snapshot.unsent?[scope].flatMap { $0.count > 0 ? $0.count : nil }
+                view.unsent = engineState.unsent?[scope].flatMap { $0.count > 0 ? $0.count : nil }
                 return view
             },
             diskBytes: health.stored.databaseBytes,
-            diskFreeBytes: Int(clamping: ServerReport.Disk(at: surveyor.directory)?.free ?? 0),
+            diskFreeBytes: Int(clamping: ServerReport.Disk(at: sources.dataDirectory)?.free ?? 0),
             holes: facts.corruptRecords,
-            interfaces: snapshot.discovery.interfaces.map { "\($0.name) \($0.address)" },
-            addresses: addresses(survey), trouble: issues.map(\.line))
+            interfaces: engineState.discovery.interfaces.map { "\($0.name) \($0.address)" },
+            addresses: addresses(fleet), trouble: issues.map(\.line))
         view.issues = issues
-        view.health = HealthView(assessment.own)
-        view.centre = ticket.partition?.centre
-        view.centreReachable = survey.isCentreReachable
-        (view.unsent, view.unsentSeconds) = (survey.unsent?.count, survey.unsent?.seconds)
+        view.health = HealthView(assessment.localHealth)
+        view.centre = ticket.shard?.centre
+        view.centreReachable = fleet.isCentreReachable
+        (view.unsent, view.unsentSeconds) = (fleet.unsent?.count, fleet.unsent?.seconds)
         return view
     }
 
     /// The known servers of one site, or else all that send their health reports to this server.
     package func peers(of site: String? = nil) async throws -> PeersView {
-        let survey = try await survey()
-        let assessment = survey.assessment
-        let servers = survey.fleet.servers.filter { server in
-            site.map { server.facts.status.site == $0 } ?? assessment.facts.observes(server.facts)
+        let health = try await healthSnapshot()
+        let assessment = health.assessment
+        let servers = health.fleet.servers.filter { server in
+            site.map { server.facts.status.site == $0 }
+                ?? assessment.facts.receivesReportsFrom(server.facts)
         }
-        let results = servers.map { assessment.health(of: $0.facts) }
-        let own = store.fleet.certificate.node
-        let peers = zip(servers, results).map {
-            PeerView($0, $1, in: survey.fleet.snapshot, isOwn: $0.facts.id == own)
+        let healthOfServers = servers.map { assessment.health(of: $0.facts) }
+        let localID = store.fleetConfig.certificate.node
+        let peers = zip(servers, healthOfServers).map {
+            PeerView($0, $1, in: health.fleet.engineState, isThisServer: $0.facts.id == localID)
         }
-        let issues = assessment.issues(including: results).views
+        let issues = assessment.issues(including: healthOfServers).views
         var view = PeersView(
-            node: store.fleet.certificate.ticket.node, peers: peers, trouble: issues.map(\.line))
+            node: store.fleetConfig.certificate.ticket.node, peers: peers,
+            trouble: issues.map(\.line))
         view.issues = issues
         return view
     }
@@ -108,33 +111,33 @@ public struct FleetService: Sendable {
     /// The sites that send their health reports to this server, the worst first.
     package func sites() async throws -> SitesView {
         SitesView(
-            node: store.fleet.certificate.ticket.node,
-            sites: try await survey().assessment.sites.map { SiteView($0) })
+            node: store.fleetConfig.certificate.ticket.node,
+            sites: try await healthSnapshot().assessment.sites.map { SiteView($0) })
     }
 
     package func content() async throws -> AssessedContent {
-        guard let sharedSurvey else {
-            return try AssessedContent(try await HealthSurvey(surveyor, awaitsContent: true))
+        guard let sharedSnapshot else {
+            return try AssessedContent(try await HealthSnapshot(sources, awaitsContent: true))
         }
-        return try AssessedContent(try await sharedSurvey.value)
+        return try AssessedContent(try await sharedSnapshot.value)
     }
 
     package func discovery() async throws -> DiscoveryView {
-        let health: HealthSurvey = try await HealthSurvey(surveyor)
-        let survey: FleetSurvey = health.fleet
-        let (log, ticket) = (survey.snapshot.discovery, store.fleet.certificate.ticket)
+        let health: HealthSnapshot = try await HealthSnapshot(sources)
+        let fleet: FleetSnapshot = health.fleet
+        let (log, ticket) = (fleet.engineState.discovery, store.fleetConfig.certificate.ticket)
         let issues =
-            survey.discovery.issues(of: "\(ticket.site)/\(ticket.node)").views
+            fleet.discovery.issues(of: "\(ticket.site)/\(ticket.node)").views
             + health.assessment.facts.unreachableNeighbours.views
         var view = DiscoveryView(
-            node: ticket.node, isEnabled: surveyor.fleet.isDiscovering,
+            node: ticket.node, isEnabled: sources.fleet.isDiscovering,
             interfaces: log.interfaces.map { entry in
                 .init(
                     name: entry.name, address: entry.address, sent: entry.sent, lost: entry.lost,
                     error: entry.error, own: entry.own, heard: entry.received,
-                    heardSeconds: entry.lastReceived.map { survey.snapshot.at.since($0).seconds })
+                    heardSeconds: entry.lastReceived.map { fleet.engineState.at.since($0).seconds })
             },
-            addresses: addresses(survey),
+            addresses: addresses(fleet),
             strangers: log.rejected.map {
                 .init(host: $0.host, code: $0.code, reason: $0.reason, count: $0.count)
             },
@@ -145,13 +148,13 @@ public struct FleetService: Sendable {
 
     /// Diagnoses a server, a scope, a namespace or a dialled address.
     package func why(_ subject: String) async throws -> WhyView {
-        try DiagnosisService(store: store, survey: try await HealthSurvey(surveyor)).why(subject)
+        try DiagnosisService(store: store, survey: try await HealthSnapshot(sources)).why(subject)
     }
 
     /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
     package func certificate(of name: String) async throws -> Certificate {
-        let survey = try await FleetSurvey(surveyor.fleet)
-        let matches = Self.servers(named: name, survey)
+        let fleet = try await FleetSnapshot(sources.fleet)
+        let matches = Self.servers(named: name, fleet)
         guard let server = matches.first else {
             throw Problem(.notFound, "no server '\(name)' is known here")
         }
@@ -168,7 +171,7 @@ public struct FleetService: Sendable {
         let digests = try store.readDigests { index in
             try index.scopes().filter {
                 (wanted == nil || $0 == wanted) && isReadable($0.namespace)
-                    && !store.fleet.isWithdrawn($0)
+                    && !store.fleetConfig.isWithdrawn($0)
             }
             .map { scope in
                 let trie = try index.trie(of: scope)
@@ -195,8 +198,8 @@ public struct FleetService: Sendable {
     // MARK: Details
 
     /// The current members with that name, or else the former ones.
-    static func servers(named name: String, _ survey: FleetSurvey) -> [FleetSurvey.Server] {
-        let matches = survey.servers.filter {
+    static func servers(named name: String, _ fleet: FleetSnapshot) -> [FleetSnapshot.Server] {
+        let matches = fleet.servers.filter {
             $0.facts.status.name == name || $0.facts.name == name
                 || (name.count >= 8 && $0.facts.id.description.hasPrefix(name))
         }
@@ -204,7 +207,7 @@ public struct FleetService: Sendable {
         return members.isEmpty ? matches : members
     }
 
-    static func ambiguity(_ name: String, _ matches: [FleetSurvey.Server]) -> Problem {
+    static func ambiguity(_ name: String, _ matches: [FleetSnapshot.Server]) -> Problem {
         let names = matches.prefix(20).map {
             "\($0.facts.name) (\($0.facts.id.description.prefix(8)))"
         }
@@ -222,7 +225,7 @@ public struct FleetService: Sendable {
         return scope
     }
 
-    private func addresses(_ survey: FleetSurvey) -> [AddressView] {
-        survey.addresses.map { AddressView($0) }
+    private func addresses(_ fleet: FleetSnapshot) -> [AddressView] {
+        fleet.addresses.map { AddressView($0) }
     }
 }

@@ -10,7 +10,7 @@ internal import MeshTrust
 
 /// A snapshot of all known servers, which joins their certificates with the engine's state.
 /// `HealthSnapshot` evaluates it.
-struct FleetSurvey {
+struct FleetSnapshot {
     struct Server {
         let certificate: Certificate
         let facts: ServerFacts
@@ -21,35 +21,37 @@ struct FleetSurvey {
     /// within this period.
     private static let recentPeriod = Duration.seconds(60)
 
-    private let surveyor: FleetSurveyor
-    private var store: StoreReader { surveyor.store }
-    let snapshot: NodeSnapshot
+    private let sources: FleetSources
+    private var store: StoreReader { sources.store }
+    let engineState: NodeSnapshot
     /// All servers, this one included, by site and name.
     private(set) var servers: [Server] = []
     private let names: [NodeID: String]
 
     /// Reads the database, so it must not run on an event loop.
-    init(_ surveyor: FleetSurveyor) async throws {
-        await self.init(surveyor, certificates: try surveyor.store.certificates.latest())
+    init(_ sources: FleetSources) async throws {
+        await self.init(sources, certificates: try sources.store.certificates.latest())
     }
 
-    init(_ surveyor: FleetSurveyor, certificates stored: [Certificate]) async {
-        self.surveyor = surveyor
-        snapshot = await surveyor.engine.snapshot()
-        let certificates = stored.map(surveyor.store.fleet.state.current)
+    init(_ sources: FleetSources, certificates stored: [Certificate]) async {
+        self.sources = sources
+        engineState = await sources.engine.snapshot()
+        let certificates = stored.map(sources.store.fleetConfig.state.withCurrentGroups)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
         // `PeerStatus` is costly to copy, so this maps each node to an index in `snapshot.peers`.
-        let links = Dictionary(zip(snapshot.peers.lazy.map(\.certificate.node), 0...)) { first, _ in
+        let links = Dictionary(zip(engineState.peers.lazy.map(\.certificate.node), 0...)) {
+            first, _ in
             first
         }
         servers.reserveCapacity(certificates.count)
         // A shard of the centre has certificates from outside its range, but no status for them.
-        let range = store.fleet.certificate.ticket.servedRange ?? .all
+        let range = store.fleetConfig.certificate.ticket.servedRange ?? .all
         for certificate in certificates
         where certificate.ticket.isCentral || range.contains(site: certificate.ticket.site) {
-            let link = links[certificate.node].map { snapshot.peers[$0] }
+            let link = links[certificate.node].map { engineState.peers[$0] }
             let facts =
-                certificate.node == store.fleet.certificate.node ? own : peer(certificate, link)
+                certificate.node == store.fleetConfig.certificate.node
+                ? thisServer : peer(certificate, link)
             servers.append(Server(certificate: certificate, facts: facts, link: link))
         }
     }
@@ -58,40 +60,40 @@ struct FleetSurvey {
     func name(of id: NodeID?) -> String? { id.flatMap { names[$0] } }
 
     /// This site's records that the centre has not confirmed; nil if they cannot be known.
-    var unsent: PendingRecords? { snapshot.unsent.map { PendingRecords(sum: $0.values) } }
+    var unsent: PendingRecords? { engineState.unsent.map { PendingRecords(sum: $0.values) } }
 
     var isCentreReachable: Bool {
-        store.fleet.certificate.ticket.isCentral || snapshot.centre == .reachable
+        store.fleetConfig.certificate.ticket.isCentral || engineState.centre == .reachable
     }
 
     /// How far the peers' clocks are ahead of this host's, at the median.
     var medianClockOffset: Duration? {
-        let offsets = snapshot.peers.compactMap(\.clockOffset).sorted()
+        let offsets = engineState.peers.compactMap(\.clockOffset).sorted()
         return offsets.isEmpty ? nil : offsets[offsets.count / 2]
     }
 
     var addresses: [AddressFacts] {
-        snapshot.addresses.map { target in
+        engineState.addresses.map { target in
             var facts = AddressFacts(target.address.description, source: target.source)
             (facts.node, facts.nodeName) = (target.node, name(of: target.node))
             facts.dials = target.dials
-            (facts.failures, facts.lastFailure) = (target.failures, target.lastFailure)
+            (facts.failuresInARow, facts.lastFailure) = (target.failures, target.lastFailure)
             return facts
         }
     }
 
     var discovery: DiscoveryFacts {
-        let log = snapshot.discovery
+        let log = engineState.discovery
         var facts = DiscoveryFacts()
-        (facts.isEnabled, facts.addresses) = (surveyor.isDiscovering, addresses)
+        (facts.isEnabled, facts.addresses) = (sources.isDiscovering, addresses)
         facts.missingInterfaces = log.missingInterfaces
         facts.rejected = log.rejected.map { ($0.host, $0.code, $0.reason, $0.count) }
         guard let began = log.began else { return facts }
         facts.interfaces = log.interfaces.map { used in
             var interface = DiscoveryFacts.Interface(used.name)
-            (interface.sent, interface.error) = (used.sent, used.error)
-            interface.silence = snapshot.at.since(max(used.lastReceived ?? began, began))
-            interface.linked = snapshot.peers
+            (interface.beaconsSent, interface.error) = (used.sent, used.error)
+            interface.silence = engineState.at.since(max(used.lastReceived ?? began, began))
+            interface.linked = engineState.peers
                 .filter { $0.origin.isLocal && $0.origin.interface == used.name }
                 .map(\.certificate.ticket.node)
             return interface
@@ -99,40 +101,40 @@ struct FleetSurvey {
         return facts
     }
 
-    var own: ServerFacts {
-        let ticket = store.fleet.certificate.ticket
+    var thisServer: ServerFacts {
+        let ticket = store.fleetConfig.certificate.ticket
         var facts = ServerFacts(
-            id: store.fleet.certificate.node,
+            id: store.fleetConfig.certificate.node,
             status: ObservedServer(
-                own: ticket.node, site: ticket.site, snapshot.reports, unsent: unsent))
+                own: ticket.node, site: ticket.site, engineState.reports, unsent: unsent))
         facts.isCentral = ticket.isCentral
-        facts.port = UInt16(exactly: surveyor.listenPort).flatMap { $0 > 0 ? $0 : nil }
+        facts.linkPort = UInt16(exactly: sources.listenPort).flatMap { $0 > 0 ? $0 : nil }
         return facts
     }
 
     private func peer(_ certificate: Certificate, _ link: PeerStatus?) -> ServerFacts {
-        let (id, ticket, now) = (certificate.node, certificate.ticket, snapshot.at)
-        let (member, exchange) = (snapshot.members[id], snapshot.syncStates[id])
+        let (id, ticket, now) = (certificate.node, certificate.ticket, engineState.at)
+        let (member, exchange) = (engineState.members[id], engineState.syncStates[id])
         let observed = ObservedServer(
             name: ticket.node, site: ticket.site, member, exchange, peer: link,
-            reports: snapshot.reports, node: id,
+            reports: engineState.reports, node: id,
             isRevoked: store.revoked.contains(certificate),
-            overdue: snapshot.overdue,
-            undelivered: ticket.isCentral && ticket.serves(site: store.site) ? unsent : nil,
+            overdue: engineState.overdue,
+            unconfirmed: ticket.isCentral && ticket.serves(site: store.site) ? unsent : nil,
             now: now)
         var facts = ServerFacts(id: id, status: observed)
         facts.isCentral = ticket.isCentral
-        facts.isOfOtherPartition = ticket.isCentral && !ticket.serves(site: store.site)
-        facts.incompatibility = snapshot.discovery.outdated.reason(
+        facts.isOfOtherShard = ticket.isCentral && !ticket.serves(site: store.site)
+        facts.incompatibility = engineState.discovery.outdated.reason(
             for: "\(ticket.site)/\(ticket.node)", at: now)
         facts.syncAge = exchange?.lastInSync.map { now.since($0) }
-        (facts.clockOffset, facts.port) = (link?.clockOffset, member?.presence?.port)
-        facts.keyRequests = snapshot.locked.filter { $0.certificate.node == id }
+        (facts.clockOffset, facts.linkPort) = (link?.clockOffset, member?.presence?.port)
+        facts.keyRequests = engineState.locked.filter { $0.certificate.node == id }
             .map { ($0.host, now.since($0.lastHeard)) }
         if let link {
             facts.path = .link(address: link.origin.remote, isLocal: link.origin.isLocal)
         } else if let member, member.state == .alive {
-            facts.path = .relay(member.vouchers.compactMap { names[$0] }.min())
+            facts.path = .relay(member.reachableVia.compactMap { names[$0] }.min())
         }
         if let member, member.state == .left, member.presence?.status != .left {
             facts.runsAfterReplacement =

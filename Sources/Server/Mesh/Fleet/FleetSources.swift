@@ -3,7 +3,7 @@
 internal import MeshStore
 
 /// The dependencies needed to take a `FleetSnapshot`, which lists all known servers.
-struct FleetSurveyor: Sendable {
+struct FleetSources: Sendable {
     let store: StoreReader
     let engine: EngineHandle
     let isDiscovering: Bool
@@ -11,13 +11,13 @@ struct FleetSurveyor: Sendable {
 }
 
 /// The dependencies needed to take a `HealthSnapshot`, which assesses the health of those servers.
-struct HealthSurveyor: Sendable {
-    let fleet: FleetSurveyor
+struct HealthSources: Sendable {
+    let fleet: FleetSources
     let monitor: HealthMonitor
-    let journal: any RecoveryStatus
+    let recovery: any RecoveryStatus
     /// Why the corrupt file of local, unreplicated state could not be replaced at startup.
-    let notesFailure: StoreError?
-    let directory: String
+    let localStateFailure: StoreError?
+    let dataDirectory: String
     let clock: NodeClock
     let clients: ClientMonitor
 }

@@ -40,36 +40,37 @@ extension [ChannelHealth] {
 
 extension PeerView {
     init(
-        _ server: FleetSurvey.Server, _ result: ServerHealth, in snapshot: NodeSnapshot, isOwn: Bool
+        _ server: FleetSnapshot.Server, _ assessed: ServerHealth, in snapshot: NodeSnapshot,
+        isThisServer: Bool
     ) {
         let (ticket, facts) = (server.certificate.ticket, server.facts)
-        let observed = result.status
+        let status = assessed.status
         self.init(
             node: ticket.node, id: facts.id.description, site: ticket.site,
             role: ticket.isCentral ? "central" : "edge", groups: server.certificate.groups)
-        health = facts.isMember ? HealthView(result) : nil
-        content = result.channels.summary
-        behind = observed.lag?.count
-        (unsent, unsentSeconds) = (observed.unsent?.count, observed.unsent?.seconds)
-        diskFreeBytes = observed.report?.disk?.free
-        guard !isOwn else {
+        health = facts.isMember ? HealthView(assessed) : nil
+        content = assessed.channels.summary
+        behind = status.lag?.count
+        (unsent, unsentSeconds) = (status.unsent?.count, status.unsent?.seconds)
+        diskFreeBytes = status.report?.disk?.free
+        guard !isThisServer else {
             (state, version) = (.own, meshVersion)
             return
         }
-        state = PeerState(rawValue: observed.state.rawValue) ?? .away
-        stateSeconds = observed.inStateFor?.seconds
+        state = PeerState(rawValue: status.state.rawValue) ?? .away
+        stateSeconds = status.inStateFor?.seconds
         switch facts.path {
         case .link(let address, let isLocal): path = "\(isLocal ? "lan" : "wan") \(address)"
         case .relay(let gateway) where state != .away: path = "via \(gateway ?? "neighbours")"
         case .relay, .absent: break
         }
         rttSeconds = (snapshot.members[facts.id]?.roundTrip ?? server.link?.roundTrip)?.seconds
-        behindSeconds = observed.lag?.age.seconds
+        behindSeconds = status.lag?.age.seconds
         lastSyncSeconds = facts.syncAge?.seconds
         clockOffsetSeconds = facts.clockOffset?.seconds
-        version = observed.report?.program ?? snapshot.syncStates[facts.id]?.version
-        reportSeconds = observed.reportAge?.seconds
-        trouble = observed.healthCodes.map(\.name)
+        version = status.report?.softwareVersion ?? snapshot.syncStates[facts.id]?.version
+        reportSeconds = status.reportAge?.seconds
+        trouble = status.healthCodes.map(\.name)
     }
 }
 
@@ -86,8 +87,8 @@ extension SiteView {
         }
         self.init(
             site: site.site, state: .init(rawValue: site.verdict.rawValue),
-            stateSeconds: site.inVerdictFor?.seconds, servers: site.servers.count,
-            alive: site.alive, behind: site.lag?.count,
+            stateSeconds: site.outageDuration?.seconds, servers: site.servers.count,
+            alive: site.aliveCount, behind: site.lag?.count,
             behindSeconds: site.lag?.age.seconds,
             versions: site.versions,
             trouble: trouble)
@@ -100,7 +101,7 @@ extension AddressView {
         self.init(
             address: facts.address, rung: .init(rawValue: facts.source.rawValue),
             node: facts.nodeName,
-            dials: facts.dials, failures: facts.failures,
+            dials: facts.dials, failures: facts.failuresInARow,
             code: facts.lastFailure.map { .init(rawValue: $0.cause.rawValue) },
             error: facts.lastFailure?.reason)
     }

@@ -24,8 +24,8 @@ package struct HealthMonitor: Sendable {
     /// The state of published files, and the history that shows whether a download has stalled.
     struct Content: Sendable {
         var overview: ContentOverview?
-        var watch = ContentWatch()
-        var waits: DownloadWaitLog = DownloadWaitLog()
+        var rollouts = ContentWatch()
+        var downloadWaits: DownloadWaitLog = DownloadWaitLog()
     }
 
     /// Hashing a large release keeps the content queue busy for longer than a check may take.
@@ -57,7 +57,7 @@ package struct HealthMonitor: Sendable {
 
     var unready: (reason: String, since: Instant)? { state.unready.withLock { $0 } }
 
-    func note(unready reason: String?) {
+    func record(unready reason: String?) {
         let since: Instant = unready?.since ?? clock.now
         state.unready.withLock { $0 = reason.map { ($0, since) } }
     }
@@ -86,7 +86,7 @@ package struct HealthMonitor: Sendable {
     /// When the API's certificate expires, in seconds since 1970; nil without TLS.
     var certificateExpiry: UInt64? { state.certificateExpiry.withLock { $0 } }
 
-    package func note(certificateExpiry time: UInt64) {
+    package func record(certificateExpiry time: UInt64) {
         guard time != certificateExpiry else { return }
         state.certificateExpiry.withLock { $0 = time }
         engine.post(.maintenance(.certificateExpiry(time)))
@@ -117,7 +117,7 @@ package struct HealthMonitor: Sendable {
                 }
                 // Stranded stock is the part of a bounded counter that an unavailable server holds.
                 store.attempt("look for stranded stock") {
-                    try facts.strandedStock.step(in: store, now: clock.now)
+                    try facts.strandedRights.step(in: store, now: clock.now)
                 }
                 return facts
             }
@@ -130,17 +130,17 @@ package struct HealthMonitor: Sendable {
             let channels = overview.channels.map {
                 ContentWatch.Channel($0, own: overview.own.member.node)
             }
-            var watch = last.watch
+            var watch = last.rollouts
             watch.observe(channels, localTime: overview.localTime, now: clock.now)
-            if channels.isEmpty { return Content(overview: overview, watch: watch) }
+            if channels.isEmpty { return Content(overview: overview, rollouts: watch) }
             let waits: DownloadWaitLog = try await read { store in
-                var waits: DownloadWaitLog = last.waits
+                var waits: DownloadWaitLog = last.downloadWaits
                 store.attempt("note the wait for content.hours") {
                     try waits.update(overview, in: store)
                 }
                 return waits
             }
-            return Content(overview: overview, watch: watch, waits: waits)
+            return Content(overview: overview, rollouts: watch, downloadWaits: waits)
         }
     }
 

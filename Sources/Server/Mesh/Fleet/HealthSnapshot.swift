@@ -11,11 +11,11 @@ internal import Synchronization
 
 /// The health of all known servers at one moment. It gathers `HealthFacts` from the engine, the
 /// store and the monitors, and assesses them. It never waits for a stalled disk.
-struct HealthSurvey: Sendable {
+struct HealthSnapshot: Sendable {
     /// For this long after its last server was revoked, a site is reported as vacant.
     private static let vacancyMilliseconds: UInt64 = 30 * 86_400_000
 
-    let fleet: FleetSurvey
+    let fleet: FleetSnapshot
     let stored: StoredFacts
     /// The state of the content (published files); nil if the disk has stalled since the start.
     let content: ContentOverview?
@@ -23,28 +23,29 @@ struct HealthSurvey: Sendable {
 
     /// - Parameter awaitsContent: whether to wait for the current content state if the content
     ///   worker is busy. Otherwise the last known state is used.
-    init(_ surveyor: HealthSurveyor, awaitsContent: Bool = false) async throws {
-        let monitor = surveyor.monitor
-        let current = try await monitor.content(waitsIfBusy: awaitsContent)
+    init(_ sources: HealthSources, awaitsContent: Bool = false) async throws {
+        let monitor = sources.monitor
+        let contentState = try await monitor.content(waitsIfBusy: awaitsContent)
         let stored: StoredFacts = try await monitor.stored()
         await self.init(
-            surveyor, stored: stored, current: current, certificates: stored.certificates)
+            sources, stored: stored, contentState: contentState, certificates: stored.certificates)
     }
 
     /// - Parameter certificates: those of the servers to include.
     init(
-        _ surveyor: HealthSurveyor, stored: StoredFacts, current: HealthMonitor.Content,
+        _ sources: HealthSources, stored: StoredFacts, contentState: HealthMonitor.Content,
         certificates: [Certificate]
     ) async {
         self.stored = stored
-        fleet = await FleetSurvey(surveyor.fleet, certificates: certificates)
-        content = current.overview
-        var facts = Self.facts(of: surveyor, fleet, stored: stored)
-        facts.content.watch = current.watch
-        facts.content.overdue = current.waits.overdue
+        fleet = await FleetSnapshot(sources.fleet, certificates: certificates)
+        content = contentState.overview
+        var facts = Self.facts(of: sources, fleet, stored: stored)
+        facts.content.rollouts = contentState.rollouts
+        facts.content.overdueChannels = contentState.downloadWaits.overdue
         if content?.channels.isEmpty == false {
-            let own = surveyor.fleet.store.fleet.certificate
-            for server in fleet.servers where Self.seesContent(own, of: server.certificate) {
+            let localCertificate = sources.fleet.store.fleetConfig.certificate
+            for server in fleet.servers
+            where Self.monitorsContent(localCertificate, of: server.certificate) {
                 facts.content.members[server.facts.id] = RolloutMember(server.certificate)
             }
         }
@@ -53,61 +54,66 @@ struct HealthSurvey: Sendable {
 
     /// Whether this server checks which content releases `other` serves. It does so within its own
     /// site. A central server also checks the sites that it can read, except other central shards.
-    private static func seesContent(_ own: Certificate, of other: Certificate) -> Bool {
+    private static func monitorsContent(_ localCertificate: Certificate, of other: Certificate)
+        -> Bool
+    {
         let site = other.ticket.site
-        if site == own.ticket.site { return true }
+        if site == localCertificate.ticket.site { return true }
         let scope = Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
-        return own.ticket.isCentral && own.allows(.read, scope) && other.ticket.partition == nil
+        return localCertificate.ticket.isCentral && localCertificate.allows(.read, scope)
+            && other.ticket.shard == nil
     }
 
     private static func facts(
-        of surveyor: HealthSurveyor, _ fleet: FleetSurvey, stored: StoredFacts
+        of sources: HealthSources, _ fleet: FleetSnapshot, stored: StoredFacts
     ) -> HealthFacts {
-        let (store, snapshot) = (surveyor.fleet.store, fleet.snapshot)
-        let certificate: Certificate = store.fleet.certificate
-        let wall = ActivityLog.nowMilliseconds
-        var facts = HealthFacts(own: fleet.own)
-        (facts.now, facts.wallSeconds) = (snapshot.at, wall / 1000)
+        let (store, snapshot) = (sources.fleet.store, fleet.engineState)
+        let certificate: Certificate = store.fleetConfig.certificate
+        let nowMs = ActivityLog.nowMilliseconds
+        var facts = HealthFacts(thisServer: fleet.thisServer)
+        (facts.now, facts.wallSeconds) = (snapshot.at, nowMs / 1000)
         if store.revoked.contains(certificate) {
-            facts.own.status.state = .revoked
+            facts.thisServer.status.state = .revoked
             // A server also counts as revoked if a rotation of the enrolment key left it out.
-            facts.own.revocationReason =
+            facts.thisServer.revocationReason =
                 stored.revocationReason(of: certificate)
                 ?? (RotationExpulsion.hasRetiredCertificate(store) ? RotationExpulsion.reason : nil)
         }
         facts.peers = fleet.servers.map(\.facts)
         facts.peers.removeAll { $0.id == certificate.node }
-        let revoked = stored.revoked(afterMilliseconds: wall - min(wall, vacancyMilliseconds))
+        let revoked = stored.revoked(afterMilliseconds: nowMs - min(nowMs, vacancyMilliseconds))
         for index in facts.peers.indices where facts.peers[index].status.state == .revoked {
             facts.peers[index].wasRevokedRecently = revoked.contains(facts.peers[index].id)
         }
         (facts.centre, facts.addresses) = (snapshot.centre, fleet.addresses)
-        (facts.unsent, facts.missing) = (snapshot.unsent, snapshot.missing)
-        facts.hasStrandedRights = stored.strandedStock.isStranded
-        facts.notReady = surveyor.monitor.unready
-        facts.directory = surveyor.directory
-        facts.clients = surveyor.clients.facts
+        (facts.unsent, facts.missingRecords) = (snapshot.unsent, snapshot.missing)
+        facts.hasUnusableCounterRights = stored.strandedRights.isStranded
+        facts.notReady = sources.monitor.unready
+        facts.dataDirectory = sources.dataDirectory
+        facts.clients = sources.clients.facts
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
-        facts.corruptRecords = isRepairOver(surveyor, snapshot) ? 0 : stored.corruptRecords
-        facts.rebuilds = surveyor.journal.warnings
-        facts.notesFailure = surveyor.notesFailure.map { "\($0)" }
+        facts.corruptRecords = isRepairOver(sources, snapshot) ? 0 : stored.corruptRecords
+        facts.rebuildWarnings = sources.recovery.warnings
+        facts.localStateFailure = sources.localStateFailure.map { "\($0)" }
         facts.standbys = stored.standbys.map { ($0.running, $0.expected) }
         facts.backup = stored.backup
-        facts.incidents = stored.incidents.issues
+        facts.openIncidentsBySite = stored.incidents.issues
         facts.connectors = stored.connectors.facts(at: store)
         // The engine measures how far this clock is behind; the rules expect how far it is ahead.
         facts.clockError = snapshot.clockError.map { .zero - $0 }
         if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
-        facts.unapproved = snapshot.unapproved.map { (name($0.certificate), $0.remote) }
+        facts.unapprovedServers = snapshot.unapproved.map { (fullName($0.certificate), $0.remote) }
         // Peers keep a copy of this server's storage key. It is an issue if no central one does.
-        facts.keyHoldersWithoutCentre = snapshot.keyHolders.flatMap {
+        facts.siteOnlyKeyHolderCount = snapshot.keyHolders.flatMap {
             $0.isWithCentre ? nil : $0.count
         }
         facts.reusedTickets = snapshot.reusedTickets.map {
-            (name($0.second), $0.first.node, $0.second.node)
+            (fullName($0.second), $0.first.node, $0.second.node)
         }
-        (facts.isReplaced, facts.isCopied) = (snapshot.successor != nil, snapshot.hasDuplicate)
-        facts.forked = stored.forked.filter { !store.revoked.contains($0.node) }.map {
+        (facts.isReplaced, facts.hasRunningClone) = (
+            snapshot.successor != nil, snapshot.hasDuplicate
+        )
+        facts.forkedServers = stored.forked.filter { !store.revoked.contains($0.node) }.map {
             author in
             fleet.servers.first { $0.facts.id == author.node }?.facts.name ?? "\(author)"
         }
@@ -115,16 +121,16 @@ struct HealthSurvey: Sendable {
     }
 
     /// Whether every linked peer has synced since the corruption, so that none can repair any more.
-    private static func isRepairOver(_ surveyor: HealthSurveyor, _ snapshot: NodeSnapshot) -> Bool {
-        let sinceDamage =
-            surveyor.fleet.store.statistics.timeSinceCorruption ?? surveyor.clock.uptime
+    private static func isRepairOver(_ sources: HealthSources, _ snapshot: NodeSnapshot) -> Bool {
+        let sinceCorruption =
+            sources.fleet.store.statistics.timeSinceCorruption ?? sources.clock.uptime
         return !snapshot.peers.isEmpty
             && snapshot.peers.allSatisfy { peer in
-                peer.syncState.lastInSync.map { snapshot.at.since($0) < sinceDamage } ?? false
+                peer.syncState.lastInSync.map { snapshot.at.since($0) < sinceCorruption } ?? false
             }
     }
 
-    private static func name(_ certificate: Certificate) -> String {
+    private static func fullName(_ certificate: Certificate) -> String {
         "\(certificate.ticket.site)/\(certificate.ticket.node)"
     }
 }

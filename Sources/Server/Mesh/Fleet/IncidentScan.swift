@@ -30,7 +30,7 @@ struct IncidentScan: Sendable {
                     .incident, try IncidentLog(store).name(of: server),
                     with: [
                         .count: .count(list.count), .cause: Self.joined(list.map(\.kind.rawValue)),
-                        .namespace: Self.joined(list.flatMap(\.items).map(\.scope.namespace)),
+                        .namespace: Self.joined(list.flatMap(\.examples).map(\.scope.namespace)),
                     ])
             }
             issues[site] = found.isEmpty ? nil : found

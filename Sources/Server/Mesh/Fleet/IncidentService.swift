@@ -27,9 +27,9 @@ package struct IncidentService: Sendable {
     {
         try await store.readers.perform {
             let entry: SiteIncident = try find(id, at: site)
-            let keys: [Incident.Item: RecordKey] = try keys(of: entry.incident)
+            let keys: [Incident.Example: RecordKey] = try keys(of: entry.incident)
             var view: IncidentView = try view(entry)
-            view.records = entry.incident.items.map { item in
+            view.records = entry.incident.examples.map { item in
                 let mayRead: Bool = access.mayRead(item.scope.namespace, keys[item]?.utf8 ?? [])
                 return IncidentView.Record(
                     scope: item.scope.description, key: mayRead ? keys[item]?.description : nil,
@@ -45,7 +45,7 @@ package struct IncidentService: Sendable {
             let entry: SiteIncident = try find(id, at: site)
             let request: WriteRequest? = try log.request(changing: entry.incident, at: entry.site) {
                 guard var open = $0, open.acknowledgedAt == nil else { return nil }
-                open.acknowledgedAt = max(1, store.milliseconds)
+                open.acknowledgedAt = max(1, store.nowMs)
                 return open
             }
             if let request { _ = try await writer.write(request) }
@@ -59,7 +59,7 @@ package struct IncidentService: Sendable {
                 .forbidden, "this server does not hold the site '\(site)'; ask the centre")
         }
         return try (site.map { [$0] } ?? log.sites()).flatMap { site in
-            try log.all(at: site).filter { !$0.hasExpired(at: store.milliseconds) }.map {
+            try log.all(at: site).filter { !$0.hasExpired(at: store.nowMs) }.map {
                 (site, $0)
             }
         }
@@ -75,11 +75,11 @@ package struct IncidentService: Sendable {
 
     /// Finds the affected keys. An incident stores only log positions and key hashes (0 if
     /// unknown), which are matched against stored records. An erased key is therefore not found.
-    private func keys(of incident: Incident) throws -> [Incident.Item: RecordKey] {
-        var keys: [Incident.Item: RecordKey] = [:]
-        for (scope, items) in Dictionary(grouping: incident.items, by: \.scope) {
+    private func keys(of incident: Incident) throws -> [Incident.Example: RecordKey] {
+        var keys: [Incident.Example: RecordKey] = [:]
+        for (scope, items) in Dictionary(grouping: incident.examples, by: \.scope) {
             func match(_ key: RecordKey, at dot: Dot? = nil) {
-                let hash: UInt64 = Incident.Item.hash(of: key, in: scope)
+                let hash: UInt64 = Incident.Example.hash(of: key, in: scope)
                 for item in items where item.keyHash == 0 ? item.dot == dot : item.keyHash == hash {
                     keys[item] = key
                 }
@@ -94,7 +94,7 @@ package struct IncidentService: Sendable {
             }
             for discarded in try DiscardedRecords(store).all(in: scope.namespace)
             where discarded.scope == scope {
-                match(discarded.held.record.key, at: discarded.held.dot)
+                match(discarded.version.record.key, at: discarded.version.dot)
             }
             guard items.contains(where: { $0.keyHash != 0 && keys[$0] == nil }) else { continue }
             let stored: [[UInt8]] = try store.read {
@@ -111,7 +111,7 @@ package struct IncidentService: Sendable {
         var view: IncidentView = IncidentView(
             id: incident.id, kind: incident.kind.rawValue, site: entry.site,
             server: try log.name(of: incident.server), count: incident.count,
-            complete: incident.isCountComplete, noticed: incident.noticed,
+            complete: incident.isCountComplete, noticed: incident.detectedAt,
             acknowledged: incident.acknowledgedAt, message: Self.message(incident.kind))
         view.reporters = try incident.reporters.map(log.name).sorted()
         return view

@@ -57,7 +57,7 @@ struct Inquiries {
                 try Inquiry.key(to: own, by: requester) == version.record.key,
                 try store.certificates.all(of: requester).contains(where: Self.maySend)
             else { return nil }
-            let now: UInt64 = store.milliseconds
+            let now: UInt64 = store.nowMs
             let age: UInt64 = now - min(now, version.record.stamp.milliseconds)
             if inquiry.topic == .releaseRights, age > Self.releaseAgeMaxMilliseconds { return nil }
             // Only this server's own response counts, so a neighbour cannot suppress it.

@@ -10,28 +10,28 @@ internal import MeshTrust
 struct IssueReporter: Sendable {
     private static let interval: Duration = .seconds(5)
 
-    let surveyor: HealthSurveyor
+    let sources: HealthSources
     let readiness: ReadinessCheck
 
     func run() async {
         while !Task.isCancelled {
-            surveyor.fleet.engine.post(.maintenance(.issues(await issues())))
-            surveyor.monitor.note(unready: await readiness.unreadyReason())
+            sources.fleet.engine.post(.maintenance(.issues(await issues())))
+            sources.monitor.record(unready: await readiness.unreadyReason())
             try? await Task.sleep(for: Self.interval, tolerance: .seconds(1))
         }
     }
 
     private func issues() async -> [ReportedIssue] {
-        let (stored, content) = await surveyor.monitor.refresh()
-        let own: Ticket = surveyor.fleet.store.fleet.certificate.ticket
+        let (stored, content) = await sources.monitor.refresh()
+        let ticket: Ticket = sources.fleet.store.fleetConfig.certificate.ticket
         // Other sites have no bearing on this server's health, and a centre has thousands.
-        let near: [Certificate] = stored.certificates.filter {
-            $0.ticket.isCentral || $0.ticket.site == own.site
+        let siteAndCentre: [Certificate] = stored.certificates.filter {
+            $0.ticket.isCentral || $0.ticket.site == ticket.site
         }
         // Only other central servers show a central server's issues, so a lone one has no audience.
-        if own.isCentral, near.count < 2 { return [] }
-        let survey: HealthSurvey = await HealthSurvey(
-            surveyor, stored: stored, current: content, certificates: near)
-        return IssueReport.issues(of: survey.assessment, uptime: surveyor.clock.uptime)
+        if ticket.isCentral, siteAndCentre.count < 2 { return [] }
+        let health: HealthSnapshot = await HealthSnapshot(
+            sources, stored: stored, contentState: content, certificates: siteAndCentre)
+        return IssueReport.issues(of: health.assessment, uptime: sources.clock.uptime)
     }
 }

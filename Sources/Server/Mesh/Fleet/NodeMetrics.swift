@@ -23,29 +23,29 @@ extension Metric {
 
 extension FleetService {
     package func metrics() async throws -> [Metric] {
-        let health = try await HealthSurvey(surveyor)
-        return await NodeMetrics(surveyor: surveyor, readiness: readiness, health: health).all()
+        let health = try await HealthSnapshot(sources)
+        return await NodeMetrics(sources: sources, readiness: readiness, health: health).all()
     }
 }
 
 /// Builds the Prometheus metrics. Labels are site names or constants, never keys or client input.
 private struct NodeMetrics {
-    let surveyor: HealthSurveyor
+    let sources: HealthSources
     let readiness: ReadinessCheck
-    let health: HealthSurvey
+    let health: HealthSnapshot
 
-    private var store: StoreReader { surveyor.fleet.store }
-    private var survey: FleetSurvey { health.fleet }
+    private var store: StoreReader { sources.fleet.store }
+    private var fleet: FleetSnapshot { health.fleet }
 
     func all() async -> [Metric] {
         let isReady = await readiness.unreadyReason() == nil
-        let events = NodeSnapshot.zeros.merging(survey.snapshot.counters) { $1 }
+        let events = NodeSnapshot.zeroedCounters.merging(fleet.engineState.counters) { $1 }
         let process: [Metric] = [
             Metric(
                 "build_info", .gauge, help: "The version of meshd.",
                 samples: [.init(1, ("version", meshVersion))]),
             .gauge(
-                "uptime_seconds", "Seconds since the start.", value: surveyor.clock.uptime.seconds),
+                "uptime_seconds", "Seconds since the start.", value: sources.clock.uptime.seconds),
             .gauge("ready", "1 if /readyz returns 200.", value: isReady ? 1 : 0),
             Metric(
                 "events_total", .counter, help: "Dropped, refused and late messages and requests.",
@@ -53,52 +53,55 @@ private struct NodeMetrics {
                     .init($0.value, ("event", $0.key))
                 }),
         ]
-        let own = health.assessment.own
+        let localHealth = health.assessment.localHealth
         return [
-            process, checks(own), replication(), storage(), rules(), content(own.channels), sites(),
+            process, checks(localHealth), replication(), storage(), storeCounters(),
+            content(localHealth.channels), sites(),
         ].flatMap { $0 }
     }
 
-    private func checks(_ own: ServerHealth) -> [Metric] {
+    private func checks(_ localHealth: ServerHealth) -> [Metric] {
         let codes: [HealthIssue.Code] =
             ServerReport.HealthCode.all.compactMap(\.code) + [
                 .revoked, .contentBehind, .contentFailed, .urlFailing, .requestsRefused,
                 .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid,
             ]
-        let found = Set(own.issues.map(\.code))
+        let activeCodes = Set(localHealth.issues.map(\.code))
         let states = HealthCheck.allCases.compactMap { check in
-            own[check].map { Metric.Sample($0 == .ok ? 1 : 0, ("check", check.rawValue)) }
+            localHealth[check].map { Metric.Sample($0 == .ok ? 1 : 0, ("check", check.rawValue)) }
         }
         return [
             Metric(
                 "trouble", .gauge, help: "1 for each fault of this server.",
-                samples: codes.map { .init(found.contains($0) ? 1 : 0, ("code", $0.rawValue)) }),
+                samples: codes.map {
+                    .init(activeCodes.contains($0) ? 1 : 0, ("code", $0.rawValue))
+                }),
             Metric(
                 "check_ok", .gauge, help: "1 for each health check that this server passes.",
                 samples: states),
             .gauge(
                 "certificate_expiry_timestamp_seconds", "When the TLS certificate expires.",
-                value: surveyor.monitor.certificateExpiry),
+                value: sources.monitor.certificateExpiry),
         ]
     }
 
     private func replication() -> [Metric] {
-        let snapshot = survey.snapshot
+        let snapshot = fleet.engineState
         let syncAges = snapshot.peers.map { snapshot.at.since($0.syncState.lastInSync ?? $0.since) }
         return [
             .gauge("links", "Established links.", value: snapshot.peers.count),
             .gauge(
                 "centre_reachable", "1 if this server is central or reaches a central server.",
-                value: survey.isCentreReachable ? 1 : 0),
+                value: fleet.isCentreReachable ? 1 : 0),
             .gauge(
                 "unsent_records", "Records of this site that the centre has not confirmed.",
-                value: survey.unsent?.count),
+                value: fleet.unsent?.count),
             .gauge(
                 "unsent_age_seconds", "Seconds that the oldest unsent record has waited.",
-                value: survey.unsent?.age.seconds),
+                value: fleet.unsent?.age.seconds),
             .gauge(
                 "clock_offset_seconds", "How far the peers' clocks are ahead of this host's.",
-                value: survey.medianClockOffset?.seconds),
+                value: fleet.medianClockOffset?.seconds),
             .gauge(
                 "sync_age_seconds", "The longest time since a linked server was found in sync.",
                 value: syncAges.max()?.seconds ?? 0),
@@ -106,7 +109,7 @@ private struct NodeMetrics {
     }
 
     private func storage() -> [Metric] {
-        let disk = ServerReport.Disk(at: surveyor.directory)
+        let disk = ServerReport.Disk(at: sources.dataDirectory)
         return [
             .gauge("store_bytes", "Size of the database.", value: health.stored.databaseBytes),
             .gauge(
@@ -161,7 +164,7 @@ private struct NodeMetrics {
         return [
             Metric("issues", .gauge, help: "Health issues of all observed sites.", samples: issues),
             gauge("site_servers", "Servers of a site.") { $0.servers.count },
-            gauge("site_servers_alive", "Reachable servers of a site.") { $0.alive },
+            gauge("site_servers_alive", "Reachable servers of a site.") { $0.aliveCount },
             gauge("site_trouble", "Health issues of a site.") { $0.issues.count },
             gauge("site_connector_issues", "Health issues of an online site's connectors.") {
                 connectors[$0.site, default: []].count
@@ -188,7 +191,7 @@ private struct NodeMetrics {
         ]
     }
 
-    private func rules() -> [Metric] {
+    private func storeCounters() -> [Metric] {
         let counts = store.statistics.counts
         let all: [(name: String, help: String, count: Int)] = [
             ("store_records_written_total", "Records written by clients here.", counts.written),
@@ -207,13 +210,13 @@ private struct NodeMetrics {
             ),
             (
                 "undo_dropped_total", "Superseded records that a revocation can no longer restore.",
-                counts.undoDropped
+                counts.supersededTrimmed
             ),
             // A server can have several logs from earlier runs. A "seal" is a commit that lists
             // where they end, so that they can be deleted.
             (
                 "store_seals_total", "Lineages of earlier starts that were sealed.",
-                counts.summarised
+                counts.lineageSummaries
             ),
             ("store_logs_forgotten_total", "Sealed logs that were deleted.", counts.logsRemoved),
             (
@@ -223,13 +226,16 @@ private struct NodeMetrics {
             (
                 "store_signed_again_total",
                 "Corrupt commits of this server that were rebuilt and signed again.",
-                counts.resigned
+                counts.commitsRebuilt
             ),
-            ("store_waiting_total", "Commits that waited for a dependency.", counts.waiting),
+            (
+                "store_waiting_total", "Commits that waited for a dependency.",
+                counts.commitsDeferred
+            ),
             // "Rights" are the amount by which one server may decrement a bounded counter.
             (
                 "store_transfers_total", "Transfers of counter rights to another server.",
-                counts.transferred
+                counts.rightsTransfers
             ),
             (
                 "store_transfers_refused_total", "Refused requests for counter rights.",
@@ -238,7 +244,7 @@ private struct NodeMetrics {
             (
                 "store_losers_dropped_total",
                 "Commits that lost a fork and were dropped before their author received them.",
-                counts.losersDropped
+                counts.losingCommitsDropped
             ),
             (
                 "store_contexts_cut_total", "Writes whose causal context was truncated.",
@@ -256,7 +262,7 @@ private struct NodeMetrics {
             ("store_purged_total", "Rows removed by retention or an erasure.", counts.purged),
             (
                 "store_purged_refused_total", "Purged records that a peer sent again.",
-                counts.purgedRefused
+                counts.purgedOnArrival
             ),
         ]
         return all.map { .counter($0.name, $0.help, value: $0.count) }

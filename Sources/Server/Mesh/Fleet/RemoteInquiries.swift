@@ -49,7 +49,7 @@ package struct RemoteInquiries: Sendable {
             let topics = Inquiry.Topic.diagnostics.map(\.name).joined(separator: ", ")
             throw Problem(.badSubject, "unknown question '\(name)'; use one of: \(topics)")
         }
-        let own = store.fleet.certificate
+        let own = store.fleetConfig.certificate
         let subject = subject ?? "\(own.ticket.site)/\(own.ticket.node)"
         guard subject.utf8.count <= 255 else {
             throw Problem(.badSubject, "the subject is longer than 255 bytes")
@@ -149,6 +149,7 @@ package struct RemoteInquiries: Sendable {
             guard bytesLeft > 0 else { break }
             lines.append(line)
         }
-        return LogLinesView(node: store.fleet.certificate.ticket.node, lines: lines.reversed())
+        return LogLinesView(
+            node: store.fleetConfig.certificate.ticket.node, lines: lines.reversed())
     }
 }

@@ -18,7 +18,7 @@ package struct RemoteRights: Sendable {
 
     /// Asks another site for the state of its rights. Returns nil for this server's own site.
     package func status(of site: String) async throws -> RemoteInquiries.Reply? {
-        if site == store.site || site == store.appSite { return nil }
+        if site == store.site || site == store.defaultSite { return nil }
         return try await ask(.rights, at: site, about: nil)
     }
 
@@ -39,10 +39,11 @@ package struct RemoteRights: Sendable {
     /// Prefers a server that can respond, which needs a working disk and version 0.4 or later.
     private func responder(among running: [NodeID]) async throws -> NodeID? {
         let failing: Set<ServerReport.HealthCode> = [.diskFull, .diskStalled, .diskReadOnly]
-        let reports: ReportTable = try await inquiries.fleet.survey().fleet.snapshot.reports
+        let reports: ReportTable = try await inquiries.fleet.healthSnapshot().fleet.engineState
+            .reports
         let able: NodeID? = running.first { node in
             guard let report = reports.all[node]?.report.content else { return false }
-            let version: [Int] = report.program.split(separator: ".").compactMap { Int($0) }
+            let version: [Int] = report.softwareVersion.split(separator: ".").compactMap { Int($0) }
             return failing.isDisjoint(with: report.healthCodes)
                 && !version.lexicographicallyPrecedes([0, 4])
         }

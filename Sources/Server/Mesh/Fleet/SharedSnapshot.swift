@@ -4,19 +4,19 @@ internal import MeshStore
 internal import Synchronization
 
 /// Computes one `HealthSnapshot` on first use, and shares it between all callers.
-final class SharedSurvey: Sendable {
-    private let surveyor: HealthSurveyor
-    private let task = Mutex<Task<HealthSurvey, any Error>?>(nil)
+final class SharedSnapshot: Sendable {
+    private let sources: HealthSources
+    private let task = Mutex<Task<HealthSnapshot, any Error>?>(nil)
 
-    init(_ surveyor: HealthSurveyor) { self.surveyor = surveyor }
+    init(_ sources: HealthSources) { self.sources = sources }
 
-    var value: HealthSurvey {
+    var value: HealthSnapshot {
         get async throws {
-            let running = task.withLock { [surveyor] task in
+            let running = task.withLock { [sources] task in
                 let running =
                     task
-                    ?? Task(executorPreference: surveyor.fleet.store.readers) {
-                        try await HealthSurvey(surveyor)
+                    ?? Task(executorPreference: sources.fleet.store.readers) {
+                        try await HealthSnapshot(sources)
                     }
                 task = running
                 return running

@@ -8,12 +8,12 @@ internal import MeshTrust
 extension FleetService {
     /// The sites that are offline or slow to deliver their records, so that a query across all
     /// sites may miss recent writes. Covers only the sites served by this shard of the centre.
-    package func staleSites(in partitions: PartitionService) async throws -> StaleSites {
-        let central: Set<String> = Set(partitions.map.partitions.map(\.site))
-        let sites: [StaleSites.Site] = try await survey().assessment.sites
+    package func staleSites(in shards: ShardService) async throws -> StaleSites {
+        let shardNames: Set<String> = Set(shards.map.shards.map(\.site))
+        let sites: [StaleSites.Site] = try await healthSnapshot().assessment.sites
             .filter {
                 // Each shard is itself a site. Keep this shard and the edge sites that it serves.
-                central.contains($0.site) ? $0.site == partitions.home : partitions.serves($0.site)
+                shardNames.contains($0.site) ? $0.site == shards.localShard : shards.serves($0.site)
             }
             .compactMap { StaleSites.Site($0) }
         return StaleSites(total: sites.count, sites: sites)
@@ -26,7 +26,7 @@ extension StaleSites.Site {
         guard !health.servers.isEmpty else { return nil }
         let unsent: PendingRecords? = health.unsent
         let state: String
-        var duration: Duration? = health.inVerdictFor
+        var duration: Duration? = health.outageDuration
         if health.verdict == .dark {
             state = "offline"
         } else if health.verdict == .partly {

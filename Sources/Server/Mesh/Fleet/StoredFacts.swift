@@ -15,7 +15,7 @@ struct StoredFacts: Sendable {
     var backup: BackupStatus?
     private(set) var incidents: IncidentScan = IncidentScan()
     var connectors = ConnectorScan()
-    var strandedStock: StrandedStockScan = StrandedStockScan()
+    var strandedRights: StrandedRightsScan = StrandedRightsScan()
     /// Nil unless the store is in a database server.
     private(set) var standbys: StandbyCount?
     private var revocations: [Revocation] = []
@@ -27,7 +27,7 @@ struct StoredFacts: Sendable {
     init(_ store: StoreReader, after last: StoredFacts) throws {
         certificates = try store.certificates.latest()
         connectors = last.connectors
-        strandedStock = last.strandedStock
+        strandedRights = last.strandedRights
         incidents = last.incidents
         store.attempt("read the incidents") { try incidents.step(in: store) }
         // Report forks (conflicting commits of one author) until an operator acknowledges them.
@@ -39,7 +39,7 @@ struct StoredFacts: Sendable {
         }
         corruptRecords = try store.lostRecordCount(in: nil)
         databaseBytes = try store.diskBytes()
-        standbys = try store.leased?.standbys()
+        standbys = try store.leasedStore?.standbys()
         // There may be thousands of revocations, so they are reread only if this count changes.
         revokedCount = certificates.count { store.revoked.contains($0) }
         revocations =

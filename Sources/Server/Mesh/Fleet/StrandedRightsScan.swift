@@ -10,42 +10,43 @@ internal import MeshStore
 ///
 /// Only the oldest running server of a site reports them, so that the site has one issue. A server
 /// that has been unable to use its own rights for a minute also reports that.
-struct StrandedStockScan: Sendable {
+struct StrandedRightsScan: Sendable {
     private static let interval: Duration = .seconds(60)
     /// Rights are spread evenly, so a small sample of counters usually reveals any stranded rights.
     private static let sampleSize: Int = 500
 
     private(set) var isStranded: Bool = false
     /// Maps each owner of unusable rights to the server that blocks them, both by short node ID.
-    private var blockers: [UInt64: UInt64] = [:]
-    private var next: Instant = Instant(nanoseconds: 0)
+    private var lastBlockers: [UInt64: UInt64] = [:]
+    private var nextScan: Instant = Instant(nanoseconds: 0)
     private var waitingSince: Instant?
 
     /// Blocks on the disk.
     mutating func step(in store: StoreReader, now: Instant) throws {
         let directory: RightsDirectory = store.rights.directory
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
-        var current: [UInt64: UInt64] =
-            reporter == store.author.node && !directory.isStarting ? directory.blockers : [:]
+        var blockerByOwner: [UInt64: UInt64] =
+            reporter == store.author.node && !directory.isStarting ? directory.blockerByOwner : [:]
         // While this server waits, it is itself the blocker: of its own rights, and of those that
         // it will take over from former servers.
-        waitingSince = directory.mayLackSales || directory.isSuspended ? waitingSince ?? now : nil
+        waitingSince =
+            directory.mayLackDecrements || directory.areRightsSuspended ? waitingSince ?? now : nil
         if let waitingSince, now.since(waitingSince) >= Self.interval {
-            let own: UInt64 = CounterCell.Transfer.shortID(of: store.author.node)
-            let scopes: [Scope] = try store.rights.counterScopes(of: store.appSite)
-            if directory.isSuspended || scopes.contains(where: directory.isCatchingUp) {
-                current[own] = own
+            let ownID: UInt64 = CounterCell.Transfer.shortID(of: store.author.node)
+            let scopes: [Scope] = try store.rights.counterScopes(of: store.defaultSite)
+            if directory.areRightsSuspended || scopes.contains(where: directory.isCatchingUp) {
+                blockerByOwner[ownID] = ownID
             }
-            for node in directory.awaited {
-                current[CounterCell.Transfer.shortID(of: node)] = own
+            for node in directory.awaitedFormerServers {
+                blockerByOwner[CounterCell.Transfer.shortID(of: node)] = ownID
             }
         }
-        guard current != blockers || next <= now else { return }
-        blockers = current
-        next = now.advanced(by: Self.interval)
+        guard blockerByOwner != lastBlockers || nextScan <= now else { return }
+        lastBlockers = blockerByOwner
+        nextScan = now.advanced(by: Self.interval)
         // Try the sample first, and scan up to the full limit only if that finds nothing.
         isStranded = try [Self.sampleSize, RightsService.examinedMax].contains {
-            try !store.rights.countCounters(by: current, examining: $0).counts.isEmpty
+            try !store.rights.countCounters(groupedBy: blockerByOwner, examining: $0).counts.isEmpty
         }
     }
 }

@@ -130,7 +130,7 @@ final class Discovery: Sendable {
             // Another process with this server's key is a clone, or a restored disk.
             if beacon.incarnation != incarnation {
                 counters.count(.duplicateNode)
-                engine.post(.duplicateBeaconReceived)
+                engine.post(.cloneBeaconReceived)
             }
             throw .own
         }

@@ -21,7 +21,7 @@ final class LinkHandler: Sendable {
     private let store: StoreReader
     private let engine: EngineHandle
     private let content: ContentQueue
-    private let partitions: PartitionService
+    private let shards: ShardService
     private let discovery: Discovery
     private let configuration: MeshConfiguration
     private let counters: NodeCounters
@@ -29,11 +29,11 @@ final class LinkHandler: Sendable {
 
     init(
         _ connections: LinkTable, store: StoreReader, engine: EngineHandle, content: ContentQueue,
-        partitions: PartitionService, discovery: Discovery, configuration: MeshConfiguration,
+        shards: ShardService, discovery: Discovery, configuration: MeshConfiguration,
         counters: NodeCounters, logger: Logger
     ) {
         (self.connections, self.store, self.engine) = (connections, store, engine)
-        (self.content, self.partitions, self.discovery) = (content, partitions, discovery)
+        (self.content, self.shards, self.discovery) = (content, shards, discovery)
         (self.configuration, self.counters, self.logger) = (configuration, counters, logger)
     }
 
@@ -94,7 +94,7 @@ final class LinkHandler: Sendable {
 
     private func established(_ connection: LinkConnection, with peer: LinkMachine.Peer) {
         guard store.availability.isExclusive else { return connection.close() }
-        let (link, own) = (LinkID(connection.number), store.fleet.certificate)
+        let (link, own) = (LinkID(connection.number), store.fleetConfig.certificate)
         connections.add(connection, as: link)
         discovery.clearOutdated("\(peer.certificate.ticket.site)/\(peer.certificate.ticket.node)")
         if own.isApproved, peer.certificate.isApproved,
@@ -102,7 +102,7 @@ final class LinkHandler: Sendable {
         {
             content.linkUp(link.number, peer.certificate)
             if own.ticket.isCentral, peer.certificate.ticket.isCentral {
-                partitions.relay.linkUp(connection, peer.certificate)
+                shards.relay.linkUp(connection, peer.certificate)
             }
         }
         let origin: LinkOrigin = origin(of: connection)
@@ -138,7 +138,7 @@ final class LinkHandler: Sendable {
             return content.receive(bytes, from: link.number)
         }
         if bytes.first == LinkMessage.relayTag {
-            if !partitions.receive(bytes, on: link) { connection.close() }
+            if !shards.receive(bytes, on: link) { connection.close() }
             return
         }
         guard backlog.withLock({ $0.add(bytes.count, of: link) }) else {
@@ -152,7 +152,7 @@ final class LinkHandler: Sendable {
         let link = LinkID(connection.number)
         let wasUp: Bool = connections.remove(link)
         if wasUp { content.linkDown(link.number) }
-        partitions.relay.linkDown(link)
+        shards.relay.linkDown(link)
         if let error { record(error) }
         if wasUp {
             engine.post(.linkDown(link, reason: .transport(reason)))

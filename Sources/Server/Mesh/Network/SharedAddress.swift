@@ -50,7 +50,7 @@ struct SharedAddress {
         guard let address = IPAddress(text) else { return nil }
         (self.address, self.text, self.writer, self.engine) = (address, text, writer, engine)
         (self.readiness, self.clock, self.logger) = (readiness, clock, logger)
-        election = SharedAddressElection(of: writer.reader.fleet.certificate.node)
+        election = SharedAddressElection(of: writer.reader.fleetConfig.certificate.node)
     }
 
     /// Takes part in the election until the task is cancelled.
@@ -75,7 +75,7 @@ struct SharedAddress {
     }
 
     private mutating func view() async -> SharedAddressElection.View {
-        let own = store.fleet.certificate.node
+        let own = store.fleetConfig.certificate.node
         let holder =
             store.attempt("read the holder of the shared address") {
                 try SiteAddresses(writer: writer).holder(of: text)

@@ -13,7 +13,7 @@ struct EngineLoop {
     let host: ServerHost
     let own: Certificate
     let content: ContentQueue
-    let partitions: PartitionService
+    let shards: ShardService
     let counters: NodeCounters
     let clock: NodeClock
 
@@ -70,7 +70,7 @@ struct EngineLoop {
         case .publishMembership: publishMembership(driver.engine)
         case .neighbours(let reply): reply.resume(returning: neighbours(driver.engine))
         case .purgeEvidence(let reply):
-            reply.resume(returning: driver.engine.purgeEvidence(now: clock.now))
+            reply.resume(returning: driver.engine.purgeConditions(now: clock.now))
         case .snapshot(let reply):
             // Callers use a snapshot to wait for the effects of their inputs.
             host.flush()
@@ -80,7 +80,7 @@ struct EngineLoop {
 
     private func publishMembership(_ engine: Engine) {
         let summary = engine.membership.summary
-        let owned = partitions.update(engine.partitions, gateway: engine.membership.gateway)
+        let owned = shards.update(engine.partitions, gateway: engine.membership.gateway)
         if let reading = engine.clockReading(now: clock.now) { content.setClock(reading) }
         content.tick(summary.neighbours, gone: summary.departed, owned: owned)
         handle.post(.downloading(content.downloads))
@@ -105,7 +105,7 @@ struct EngineLoop {
             at: now, peers: engine.peers, overdue: engine.overdue(at: now),
             members: engine.membership.byNode, syncStates: engine.syncStates,
             reports: engine.reports, clockError: engine.clockError,
-            clock: engine.clockReading(now: now), hasDuplicate: engine.hasDuplicate(now),
+            clock: engine.clockReading(now: now), hasDuplicate: engine.hasClone(now),
             addresses: engine.addresses, gateway: engine.membership.gateway,
             successor: engine.successor(of: own), reusedTickets: engine.reusedTickets,
             unapproved: engine.approvals.waiting(now), locked: engine.lockedServers(now),

@@ -41,7 +41,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case ticketUsedTwice = "ticket_used_twice"
     case locked
     /// An escrowed storage key was sent to its owner.
-    case keyHanded = "key_handed"
+    case keyReturned = "key_handed"
     case unlockCodeIssued = "unlock_code_issued"
     case unlockCodeUsed = "unlock_code_used"
     case keySlotNotKept = "key_slot_not_kept"
@@ -114,7 +114,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .links
         case .rootChanged, .rootNotKept, .secretChanged, .secretRefused, .secretNotKept, .approved,
             .approvalRefused, .approvalNotKept, .approvalWanted, .revoked, .ticketUsedTwice,
-            .locked, .keyHanded, .unlockCodeIssued, .unlockCodeUsed, .keySlotNotKept:
+            .locked, .keyReturned, .unlockCodeIssued, .unlockCodeUsed, .keySlotNotKept:
             .trust
         case .gatewayBypassed, .gatewayRestored: .links
         case .addressCacheFailed, .keepAliveShortened, .peerOutdated: .links
@@ -146,7 +146,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .linkUp, .linkEnded, .memberChanged: .info
         case .unlockCodeIssued, .unlockCodeUsed: .notice
         case .keySlotNotKept: .error
-        case .rootChanged, .secretChanged, .approved, .approvalWanted, .locked, .keyHanded,
+        case .rootChanged, .secretChanged, .approved, .approvalWanted, .locked, .keyReturned,
             .clockCorrected, .addressTaken, .addressGiven, .releaseComplete, .releaseActive,
             .settingsRead:
             .notice
@@ -205,7 +205,7 @@ extension Notice {
         case .revoked: .revoked
         case .ticketUsedTwice: .ticketUsedTwice
         case .waitsForApproval: .approvalWanted
-        case .keyReleased: .keyHanded
+        case .keyReleased: .keyReturned
         case .gatewayBypassed: .gatewayBypassed
         case .gatewayRestored: .gatewayRestored
         case .keepAliveShortened: .keepAliveShortened

@@ -66,7 +66,7 @@ final class NodeCounters: Sendable {
 
 extension NodeSnapshot {
     /// Counter names with a count of zero, so that their metrics exist before the first event.
-    package static let zeros = [
+    package static let zeroedCounters = [
         Counters<NodeEvent>.zeros, Counters<ContentEvent>.zeros, EngineCounters.zeros,
         Counters<MembershipEvent>.zeros,
         Dictionary(

@@ -31,10 +31,10 @@ final class NodeParts: Sendable {
     let clients: ClientMonitor
     let content: ContentQueue
     let queryEngine: QueryEngine
-    let surveyor: FleetSurveyor
+    let sources: FleetSources
     let readiness: ReadinessCheck
     let fleet: FleetService
-    let partitions: PartitionService
+    let shards: ShardService
     let activity: ActivityService
 
     var store: Store { storage.store }
@@ -59,16 +59,16 @@ final class NodeParts: Sendable {
             lifecycle: lifecycle, counters: counters, logger: logger)
         disk = DiskMonitor(writer: store.writer, directory: configuration.directory, logger: logger)
         {
-            [engine] in engine.post(.host($0))
+            [engine] in engine.post(.hostState($0))
         }
         clients = ClientMonitor(store: store.reader, disk: disk, clock: clock)
         content = try ContentQueue(
             writer: store.writer, settings: configuration.content, logger: logger,
-            node: ContentQueue.Dependencies(
+            dependencies: ContentQueue.Dependencies(
                 connection: { [connections] in connections[LinkID($0)] },
                 now: { [clock] in clock.now }))
         queryEngine = QueryEngine(store.reader, directory: directory, hub: changeHub)
-        surveyor = FleetSurveyor(
+        sources = FleetSources(
             store: store.reader, engine: engine, isDiscovering: configuration.discovery,
             listenPort: configuration.listenPort)
         engine.post(.maintenance(.issuesPending))
@@ -80,13 +80,14 @@ final class NodeParts: Sendable {
             storage: storage, store: store.reader, disk: disk, health: health, engine: engine,
             clock: clock)
         fleet = FleetService(
-            surveyor: HealthSurveyor(
-                fleet: surveyor, monitor: health, journal: storage.journal,
-                notesFailure: storage.notesFailure, directory: directory, clock: clock,
+            sources: HealthSources(
+                fleet: sources, monitor: health, recovery: storage.recoveryStatus,
+                localStateFailure: storage.localStateFailure, dataDirectory: directory,
+                clock: clock,
                 clients: clients),
             readiness: readiness, writer: store.writer)
-        partitions = PartitionService(
-            store: store.reader, surveyor: surveyor,
+        shards = ShardService(
+            store: store.reader, sources: sources,
             handOver: HandOverReceiver(
                 store: store.reader, engine: engine, departure: departureState))
         activity = ActivityService(

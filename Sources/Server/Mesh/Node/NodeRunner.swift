@@ -48,8 +48,8 @@ struct NodeRunner: Sendable {
             throw error
         }
         updateStartLog {
-            parts.clients.note(
-                starts: try $0.append(UInt32(clamping: store.reader.milliseconds / 1000)))
+            parts.clients.record(
+                starts: try $0.append(UInt32(clamping: store.reader.nowMs / 1000)))
         }
         await withTaskGroup(of: Void.self) { tasks in
             let loop = parts.group.next()
@@ -94,7 +94,7 @@ struct NodeRunner: Sendable {
 
     /// Requests a restart if the local database needs a rebuild, or the remote database has failed.
     private func restarts(after error: StartupError) -> Bool {
-        guard store.reader.leased != nil else { return storageMonitor.restartIfCorrupt() }
+        guard store.reader.leasedStore != nil else { return storageMonitor.restartIfCorrupt() }
         logger.log(.leaseLost, "Restarting because the database failed during the start")
         parts.lifecycle.requestRestart()
         return true
@@ -130,7 +130,7 @@ struct NodeRunner: Sendable {
         discovery.publishNetworks()
         let links = LinkHandler(
             parts.connections, store: store.reader, engine: parts.engine, content: parts.content,
-            partitions: parts.partitions, discovery: discovery, configuration: configuration,
+            shards: parts.shards, discovery: discovery, configuration: configuration,
             counters: parts.counters, logger: logger)
         let (file, identity) = (
             AddressFile(configuration.directory, logger: logger), parts.identity
@@ -162,7 +162,7 @@ struct NodeRunner: Sendable {
         let driver = parts.runtime.makeDriver(settings) { .random(in: .min ... .max) }
         EngineLoop(
             handle: parts.engine, host: host, own: store.reader.identity.certificate,
-            content: parts.content, partitions: parts.partitions, counters: parts.counters,
+            content: parts.content, shards: parts.shards, counters: parts.counters,
             clock: parts.clock
         ).start(driver, on: loop, stopped: stopped)
     }
@@ -204,9 +204,9 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) {
             await parts.fleet.inquiries.respond(to: parts.changeHub)
         }
-        let reporter = IssueReporter(surveyor: parts.fleet.surveyor, readiness: parts.readiness)
+        let reporter = IssueReporter(sources: parts.fleet.sources, readiness: parts.readiness)
         tasks.addTask { await reporter.run() }
-        if let lease = store.reader.leased {
+        if let lease = store.reader.leasedStore {
             let monitor = LeaseMonitor(
                 lease: lease, store: store.reader, connections: parts.connections, engine: engine,
                 lifecycle: parts.lifecycle, logger: logger)

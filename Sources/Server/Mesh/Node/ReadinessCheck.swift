@@ -19,7 +19,7 @@ struct ReadinessCheck: Sendable {
 
     /// Why applications should use another server; nil if this one is ready.
     func unreadyReason() async -> String? {
-        if store.revoked.contains(store.fleet.certificate) {
+        if store.revoked.contains(store.fleetConfig.certificate) {
             let expulsion = Task(executorPreference: store.readers) {
                 RotationExpulsion.find(in: store)
             }
@@ -49,7 +49,7 @@ struct ReadinessCheck: Sendable {
     /// apply while peers may still supply records that a database rebuild lost (`awaitsRefill`).
     private func isCatchingUp() async -> Bool {
         let neighbours: Set<NodeID> = await engine.neighbours().linked
-        guard clock.uptime < Self.catchUpTimeout || storage.journal.awaitsRefill,
+        guard clock.uptime < Self.catchUpTimeout || storage.recoveryStatus.awaitsRefill,
             !neighbours.isEmpty
         else { return false }
         let states: [NodeID: PeerSyncState] = await engine.snapshot().syncStates

@@ -19,7 +19,7 @@ struct LiveRegistry: Sendable {
             var texts: [String] = query.page.cursor?.values.map(\.plainText) ?? []
             var uses: [FieldUse] = query.uses
             if let join = query.join {
-                texts += [join.key.head, join.key.tail]
+                texts += [join.key.prefix, join.key.suffix]
                 uses += join.condition.uses
             }
             for case .test(let test) in uses.map(\.purpose) {

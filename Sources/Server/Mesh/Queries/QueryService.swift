@@ -17,7 +17,7 @@ public struct QueryService: Sendable {
     package var metrics: [Metric] { queryEngine.live.metrics }
 
     /// The sites that a query covers unless it names others.
-    package var defaultSite: String { store.appSite }
+    package var defaultSite: String { store.defaultSite }
 
     /// Runs a query and decodes the JSON value of each match.
     ///

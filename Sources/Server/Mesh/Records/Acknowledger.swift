@@ -154,7 +154,7 @@ package struct Acknowledger: Sendable {
         }
         // The write is another server's, and only its author can collect acknowledgements. So just
         // two copies are known: the author's and this one.
-        let (ticket, own) = (names.ticket(of: author), store.fleet.certificate)
+        let (ticket, own) = (names.ticket(of: author), store.fleetConfig.certificate)
         let isMet =
             switch required.level {
             case .local: true

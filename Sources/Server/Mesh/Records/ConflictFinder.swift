@@ -35,7 +35,8 @@ package struct ConflictFinder: Sendable {
             try store.policies.all().filter { $0.policy.merge != .counter }.map(\.namespace))
         let scopes = try store.scopes().filter { scope in
             guard candidates.contains(scope.namespace), access.mayRead(scope.namespace),
-                wanted.isEmpty || wanted.contains(scope.namespace), !store.fleet.isWithdrawn(scope)
+                wanted.isEmpty || wanted.contains(scope.namespace),
+                !store.fleetConfig.isWithdrawn(scope)
             else { return false }
             if let start, scope < start.scope { return false }
             return site.map { scope.audience == .site($0) } ?? true

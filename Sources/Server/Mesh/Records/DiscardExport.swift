@@ -12,18 +12,20 @@ internal import MeshStore
 struct DiscardExport: Sendable {
     private let store: StoreReader
     /// The keys that are not rendered yet, in descending order.
-    private var keys: [(key: KeyName, value: [HeldVersion])]
+    private var keys: [(key: KeyName, value: [RecordVersion])]
     private var buffer: [UInt8] = []
 
     init(_ incident: String, namespace: String, from store: StoreReader) throws {
         self.store = store
         let records: [DiscardedRecord] = try DiscardedRecords(store).all(in: namespace).filter {
-            Incident(.discarded, of: $0.held.dot.author.node).id == incident
+            Incident(.discarded, of: $0.version.dot.author.node).id == incident
         }
-        keys = Dictionary(grouping: records) { KeyName(scope: $0.scope, key: $0.held.record.key) }
-            .mapValues { $0.map(\.held) }
-            .sorted { ($0.key.scope, $0.key.key) > ($1.key.scope, $1.key.key) }
-        let overflow: UInt64 = try DiscardedRecords(store).directory().overflow
+        keys = Dictionary(grouping: records) {
+            KeyName(scope: $0.scope, key: $0.version.record.key)
+        }
+        .mapValues { $0.map(\.version) }
+        .sorted { ($0.key.scope, $0.key.key) > ($1.key.scope, $1.key.key) }
+        let overflow: UInt64 = try DiscardedRecords(store).pageTable().overflowCount
         if overflow > 0 {
             try warn(
                 "the server's archive was full, so it did not keep \(overflow) records of this or other incidents"
@@ -48,28 +50,29 @@ struct DiscardExport: Sendable {
 
     /// Appends the lines for one key. An import replaces the whole value, so discarded fields are
     /// merged with the live fields that they do not overwrite.
-    private mutating func render(_ name: KeyName, _ versions: [HeldVersion]) throws {
+    private mutating func render(_ name: KeyName, _ versions: [RecordVersion]) throws {
         var seen: Set<Record> = []
-        let lost: [HeldVersion] = versions.filter {
+        let lost: [RecordVersion] = versions.filter {
             seen.insert($0.record).inserted
                 && store.purging.erasures[name.scope]?.covers($0.record, at: $0.dot) != true
         }
         if lost.isEmpty { return }
-        let live: [HeldVersion] = try store.read { try $0.versions(of: name) }.map(\.held).filter {
-            held in
-            held.merge == .counter
-                || (held.merge == .fields
-                    && !lost.contains {
-                        $0.record.part == held.record.part
-                            || ($0.record.part.isEmpty && $0.record.stamp > held.record.stamp)
-                    })
-        }
+        let live: [RecordVersion] = try store.read { try $0.versions(of: name) }.map(\.version)
+            .filter {
+                held in
+                held.merge == .counter
+                    || (held.merge == .fields
+                        && !lost.contains {
+                            $0.record.part == held.record.part
+                                || ($0.record.part.isEmpty && $0.record.stamp > held.record.stamp)
+                        })
+            }
         if lost.allSatisfy({ $0.merge == .counter }) {
             // Report only the lost amount, because importing a total would undo later increments.
             let amount: Int64 = Self.sum(lost + live) - Self.sum(live)
             return try warn("\(name.scope) \(name.key): increment by \(amount) to restore it")
         }
-        let state: KeyState = KeyState(name.key, held: (lost + live).map { ($0, .beginning) })
+        let state: KeyState = KeyState(name.key, positioned: (lost + live).map { ($0, .beginning) })
         if state.listed.isEmpty { try warn("\(name.scope) \(name.key): a deletion was discarded") }
         for version in state.listed {
             guard version.record.contentType != FileHead.contentType else {
@@ -83,7 +86,7 @@ struct DiscardExport: Sendable {
         }
     }
 
-    private static func sum(_ cells: [HeldVersion]) -> Int64 {
+    private static func sum(_ cells: [RecordVersion]) -> Int64 {
         CounterSum(cells.compactMap { held in held.cell.map { (held.dot.author.node, $0) } }).value
     }
 

@@ -15,7 +15,7 @@ package struct Namespaces: Sendable {
 
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
-    let partitions: PartitionService
+    let shards: ShardService
 
     package func list(where isVisible: (String) -> Bool) throws -> NamespacesView {
         NamespacesView(
@@ -65,7 +65,7 @@ package struct Namespaces: Sendable {
                     "a newer policy of '\(name)' exists, signed at \(known.document.created) ms since 1970; check the operators' clocks"
                 )
             }
-            try await PolicyReview(partitions: partitions).check(document)
+            try await PolicyReview(shards: shards).check(document)
         }
         let write = Write(
             .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,
@@ -80,7 +80,7 @@ package struct Namespaces: Sendable {
     {
         try access.requireReading(namespace, prefix)
         let scopes: [ScopesView.Entry] = try store.scopes()
-            .filter { $0.namespace == namespace && !store.fleet.isWithdrawn($0) }
+            .filter { $0.namespace == namespace && !store.fleetConfig.isWithdrawn($0) }
             .map { scope in
                 ScopesView.Entry(
                     scope: scope.description, records: try count(in: scope, prefix: prefix))
@@ -113,7 +113,7 @@ package struct Namespaces: Sendable {
         _ namespace: String, notes: [String: String]
     ) throws -> @Sendable (LineWriter) async throws -> Void {
         let scopes = try store.scopes().filter {
-            $0.namespace == namespace && !store.fleet.isWithdrawn($0)
+            $0.namespace == namespace && !store.fleetConfig.isWithdrawn($0)
         }
         guard !scopes.isEmpty else {
             _ = try ScopeResolver(store: store).scope(of: namespace, site: nil)

@@ -9,22 +9,22 @@ internal import MeshStore
 /// Refuses a new namespace policy that would make existing records invisible or unwritable in any
 /// partition (shard) of the centre. It reads the database.
 struct PolicyReview: Sendable {
-    let partitions: PartitionService
+    let shards: ShardService
 
-    private var store: StoreReader { partitions.surveyor.store }
+    private var store: StoreReader { shards.sources.store }
 
     /// - Throws: the objection of any partition, or a problem if one that might object is down.
     func check(_ document: PolicyDocument) async throws {
         guard let change = try change(to: document) else { return }
-        try await partitions.waitForMap()
+        try await shards.waitForMap()
         if let objection = try await objections(to: change, of: document.namespace).first {
             throw Problem(.policyConflict, objection)
         }
-        guard change.isStructural, partitions.isSharded else { return }
+        guard change.isStructural, shards.needsOtherShards else { return }
         let request: String = Hex.encode(document.encoded)
-        let (replies, missing) = await partitions.gather { partition -> [String] in
-            if partition == partitions.home { return [] }
-            return try await partitions.request(.policy, request, at: partition)
+        let (replies, missing) = await shards.gather { shard -> [String] in
+            if shard == shards.localShard { return [] }
+            return try await shards.request(.policy, request, at: shard)
         }
         if let objection = replies.values.joined().min() {
             throw Problem(.policyConflict, objection)
@@ -66,8 +66,8 @@ struct PolicyReview: Sendable {
                 "\(harm); create a namespace with another name, and copy them by export and import"
             ]
         }
-        let absent: [Member] = await partitions.surveyor.engine.snapshot().members.values.filter {
-            change.mustWait(for: $0) && ($0.isCentral || partitions.serves($0.site))
+        let absent: [Member] = await shards.sources.engine.snapshot().members.values.filter {
+            change.mustWait(for: $0) && ($0.isCentral || shards.serves($0.site))
         }
         guard let site = absent.map(\.site).min() else { return [] }
         return [

@@ -24,7 +24,7 @@ public struct RecordService: Sendable {
         acknowledger = Acknowledger(store: store, writes: writes)
         schemas = Schemas(writer: storeWriter)
         writer = RecordWriter(
-            writer: storeWriter, writes: writes, acknowledger: acknowledger, schemas: schemas)
+            writer: storeWriter, coordinator: writes, acknowledger: acknowledger, schemas: schemas)
         reader = RecordReader(store: store)
         conflicts = ConflictFinder(store: store)
         incidents = IncidentService(writer: storeWriter)

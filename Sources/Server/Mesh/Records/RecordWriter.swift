@@ -14,30 +14,33 @@ package final class PreparedWrite: Sendable {
     fileprivate let requirement: Acknowledger.Requirement
     /// For each write of a batch, the index of its result (receipt). The store returns receipts
     /// grouped by scope, so this is nil if there is only one scope.
-    fileprivate let order: [Int]?
+    fileprivate let receiptIndexes: [Int]?
 
     fileprivate init(
-        request: WriteRequest, requirement: Acknowledger.Requirement, order: [Int]? = nil
+        request: WriteRequest, requirement: Acknowledger.Requirement, receiptIndexes: [Int]? = nil
     ) {
-        (self.request, self.requirement, self.order) = (request, requirement, order)
+        (self.request, self.requirement, self.receiptIndexes) = (
+            request, requirement, receiptIndexes
+        )
     }
 
     /// Returns a write that fails if the server has since begun another writer generation.
     func pinned(to author: Author) -> PreparedWrite {
         var request: WriteRequest = request
         request.requiredAuthor = author
-        return PreparedWrite(request: request, requirement: requirement, order: order)
+        return PreparedWrite(
+            request: request, requirement: requirement, receiptIndexes: receiptIndexes)
     }
 }
 
 /// The one path by which applications write, whether over HTTP or in this process.
 package struct RecordWriter: Sendable {
-    package static let batchWritesMax = RuleLimits.batchWrites
+    package static let batchWritesMax = RuleLimits.batchWritesMax
     private static let batchNamespacesMax = 16
 
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
-    let writes: WriteCoordinator
+    let coordinator: WriteCoordinator
     let acknowledger: Acknowledger
     let schemas: Schemas
 
@@ -114,7 +117,7 @@ package struct RecordWriter: Sendable {
             request: request,
             requirement: try acknowledger.requirement(
                 options, for: parts.map(\.scope.namespace)),
-            order: parts.count == 1 ? nil : locations.map { starts[$0.part] + $0.index })
+            receiptIndexes: parts.count == 1 ? nil : locations.map { starts[$0.part] + $0.index })
     }
 
     /// Stores a write and waits for its acknowledgement level. Never blocks.
@@ -124,7 +127,7 @@ package struct RecordWriter: Sendable {
         _ write: PreparedWrite,
         done: @escaping @Sendable (Result<MeshWriteResult, MeshError>) -> Void
     ) {
-        writes.write(write.request, within: write.requirement.wait) {
+        coordinator.write(write.request, within: write.requirement.wait) {
             [acknowledger, store] result in
             switch result {
             case .failure(let error):
@@ -132,7 +135,7 @@ package struct RecordWriter: Sendable {
                     done(.failure($0.namingWrite(of: write.request, refusedWith: error)))
                 }
             case .success(let receipts):
-                let ordered = write.order.map { $0.map { receipts[$0] } } ?? receipts
+                let ordered = write.receiptIndexes.map { $0.map { receipts[$0] } } ?? receipts
                 acknowledger.wait(
                     for: receipts, of: write.request, until: write.requirement
                 ) { done(.success(MeshWriteResult(receipts: ordered, acknowledgement: $0))) }
@@ -157,7 +160,7 @@ package struct RecordWriter: Sendable {
         // The client may be sent this refusal, so go through the coordinator. Before it refuses a
         // retry, it makes the site's servers promise not to apply an earlier attempt.
         return try await receipts(of: trial) {
-            writes.write(trial, within: write.requirement.wait, reply: $0)
+            coordinator.write(trial, within: write.requirement.wait, reply: $0)
         }.isEmpty
     }
 
@@ -171,7 +174,7 @@ package struct RecordWriter: Sendable {
         trial.isDryRun = true
         _ = try await receipts(of: trial) { reply in
             writer.write(trial) { result in
-                guard case .failure(.floor(let shortage)) = result, !shortage.isSoldOut else {
+                guard case .failure(.floor(let shortage)) = result, !shortage.isValueTooLow else {
                     return reply(result)
                 }
                 reply(.failure(.outcomeUnknown(.rightsElsewhere(shortage))))
@@ -262,7 +265,7 @@ package struct RecordWriter: Sendable {
             }
             // An add-only token may not overwrite a key. A log namespace enforces that by itself.
             if try ScopeResolver(store: store).policy(of: namespace).merge != .log {
-                write.condition = .both(write.condition, .holdsNone)
+                write.condition = .both(write.condition, .hasNoValue)
             }
         case .read, nil: throw Self.denied(namespace)
         }

@@ -44,7 +44,7 @@ public struct RightsService: Sendable {
             // Also cancel any earlier release of this server's own rights. Otherwise two servers
             // that died in turn would both be released, and nobody could use their rights.
             let request: WriteRequest = try store.rights.request(
-                releasing: [try unreachableNeighbour(server)], restoring: [store.author.node])
+                releasing: [try unreachableNeighbour(server)], endingReleases: [store.author.node])
             _ = try await writer.write(request)
             return try survey()
         }
@@ -144,7 +144,7 @@ public struct RightsService: Sendable {
         let directory: RightsDirectory = store.rights.directory
         let members: [RightsDirectory.Server] = members(in: directory)
         let (counts, isComplete) = try store.rights.countCounters(
-            by: directory.blockers, examining: Self.examinedMax)
+            groupedBy: directory.blockerByOwner, examining: Self.examinedMax)
         let servers: [SiteRightsView.Server] = try members.map { server in
             let holder: NodeID = directory.custody(of: server.node).holder
             return SiteRightsView.Server(
@@ -156,6 +156,6 @@ public struct RightsService: Sendable {
         return SiteRightsView(
             servers: servers, heir: try directory.heir.map { try name(of: $0.node) },
             complete: isComplete,
-            catchingUp: directory.mayLackSales ? try name(of: store.author.node) : nil)
+            catchingUp: directory.mayLackDecrements ? try name(of: store.author.node) : nil)
     }
 }

@@ -15,8 +15,8 @@ struct ScopeResolver {
     func scope(of namespace: String, site: String?) throws -> Scope {
         let policy = try policy(of: namespace)
         try Self.validate(site: site)
-        let certificate = store.fleet.certificate
-        let scope = policy.scope(of: namespace, site: site ?? certificate.ticket.appSite)
+        let certificate = store.fleetConfig.certificate
+        let scope = policy.scope(of: namespace, site: site ?? certificate.ticket.defaultSite)
         guard certificate.allows(.read, scope) else {
             throw MeshError(
                 .forbidden, "this node does not hold \(scope); use a server of that site or group")
@@ -27,7 +27,7 @@ struct ScopeResolver {
     /// Refuses a site whose records this node does not hold.
     func requireHeld(site: String) throws {
         try Self.validate(site: site)
-        guard store.fleet.certificate.readableSites?.contains(site) == false else { return }
+        guard store.fleetConfig.certificate.readableSites?.contains(site) == false else { return }
         throw MeshError(
             .forbidden,
             "this node does not hold the records of site \(site); use a server of that site or the centre"
@@ -52,7 +52,7 @@ struct ScopeResolver {
         }
         // A request can name thousands of sites, so check only those that this node's ticket names
         // in a grant, plus one other site inside this shard's range and one outside it.
-        let ticket: Ticket = store.fleet.certificate.ticket
+        let ticket: Ticket = store.fleetConfig.certificate.ticket
         let granted: [Audience] = ticket.grants.compactMap(\.audience)
         var sample: [String] = sites.filter { granted.contains(.site($0)) }
         let others: [String] = sites.filter { !granted.contains(.site($0)) }
@@ -80,17 +80,18 @@ struct ScopeResolver {
     /// Whether a namespace belongs to a group that this node's site was removed from.
     func isWithdrawn(_ namespace: String) throws -> Bool {
         guard let policy = try store.policies.current(of: namespace) else { return false }
-        return store.fleet.isWithdrawn(policy.scope(of: namespace, site: store.site))
+        return store.fleetConfig.isWithdrawn(policy.scope(of: namespace, site: store.site))
     }
 
     /// Whether this node replicates a namespace, which may be that of another group.
     func holds(_ namespace: String) throws -> Bool {
         guard let policy = try store.policies.current(of: namespace) else { return false }
-        return store.fleet.certificate.allows(.read, policy.scope(of: namespace, site: store.site))
+        return store.fleetConfig.certificate.allows(
+            .read, policy.scope(of: namespace, site: store.site))
     }
 
     /// Refuses a withdrawn namespace, whose records are still on disk.
-    func refuseWithdrawn(_ namespace: String) throws {
+    func refuseIfGroupLeft(_ namespace: String) throws {
         if try isWithdrawn(namespace) { _ = try scope(of: namespace, site: nil) }
     }
 

@@ -60,8 +60,8 @@ extension MeshWrite {
                 switch item {
                 case .matches(let versions): .matches(versions)
                 case .differs(let versions): .differs(versions)
-                case .exists: .holdsValue
-                case .absent: .holdsNone
+                case .exists: .hasValue
+                case .absent: .hasNoValue
                 }
             return all == .none ? next : .both(all, next)
         }

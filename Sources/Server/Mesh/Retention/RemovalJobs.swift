@@ -17,7 +17,7 @@ struct RemovalJobs: Sendable {
     private static let clockInterval: Duration = .seconds(5)
     /// A shorter failure of expiry, such as a busy moment, is no health issue.
     private static let failureGrace: Duration = .seconds(3)
-    private static let saving: String = "save the progress of expiry"
+    private static let saveDescription: String = "save the progress of expiry"
 
     let scheduler: any JobScheduler
     let writer: StoreWriter
@@ -39,7 +39,7 @@ struct RemovalJobs: Sendable {
                 let isFailing = clock.now.since(failingSince ?? clock.now) >= Self.failureGrace
                 if isFailing != isReported { engine.post(.maintenance(.expiryFailing(isFailing))) }
                 isReported = isFailing
-                store.attempt(Self.saving) { try expirer.saveProgress(isStopping: false) }
+                store.attempt(Self.saveDescription) { try expirer.saveProgress(isStopping: false) }
             }
             let needsClock = expirer.hasTimers && expirer.confirmedClock == nil
             if expirer.hasWork || (needsClock && clock.now.since(lastRound) >= Self.clockInterval) {
@@ -50,7 +50,7 @@ struct RemovalJobs: Sendable {
         } onFailure: {
             log(.expiryFailed, "Could not expire records; trying again.", for: $0)
         }
-        store.attempt(Self.saving) { try expirer.saveProgress(isStopping: true) }
+        store.attempt(Self.saveDescription) { try expirer.saveProgress(isStopping: true) }
     }
 
     /// Works for one interval at most, so that the snapshot of the engine stays fresh.
@@ -62,10 +62,10 @@ struct RemovalJobs: Sendable {
         let isTrusted = reading.isCheckedByCentre || store.identity.certificate.ticket.isCentral
         expirer.confirmedClock =
             isTrusted && reading.status == .confirmed ? (reading.wall, reading.at) : nil
-        let duty = ExpiryDuty(
-            of: store, members: snapshot.members, exchanges: snapshot.syncStates,
+        let turns = ExpiryTurns(
+            of: store, members: snapshot.members, syncStates: snapshot.syncStates,
             uptime: clock.uptime, now: snapshot.at)
-        while !Task.isCancelled, try await expirer.step(duty) {
+        while !Task.isCancelled, try await expirer.step(turns) {
             if clock.now.since(snapshot.at) >= Self.interval { return }
             await Task.yield()
         }
@@ -76,7 +76,7 @@ struct RemovalJobs: Sendable {
         var purger = Purger(writer)
         await scheduler.run(every: Self.interval) {
             guard purger.isDue else { return }
-            try purger.run(await engine.purgeEvidence()) {
+            try purger.run(await engine.purgeConditions()) {
                 try Task.checkCancellation()
                 updateIndex()
             }
@@ -93,7 +93,7 @@ struct RemovalJobs: Sendable {
         job.withholdsReceipts = true
         await scheduler.run(every: Self.interval, .backoff(limit: .seconds(60))) {
             await store.attempt("scrub the query index") {
-                if job.withholdsReceipts { try await files.finishInherited() }
+                if job.withholdsReceipts { try await files.scrubIndexAfterTakeover() }
                 job.withholdsReceipts = false
             }
             guard job.begin(outcome: files.outcome) else { return }
@@ -103,7 +103,7 @@ struct RemovalJobs: Sendable {
                 case .updateIndex: updateIndex()
                 case .scrubFiles(let batch): try await files.run(for: batch)
                 case .announce(let scopes):
-                    files.noteConfirmed(scopes)
+                    files.recordCompleted(scopes)
                     for scope in scopes {
                         logger.log(.erasureDone, "Erased records", metadata: ["scope": "\(scope)"])
                     }

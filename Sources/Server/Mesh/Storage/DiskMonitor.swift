@@ -30,7 +30,9 @@ final class DiskMonitor: Sendable {
 
         var host: HostState {
             var host = HostState()
-            (host.program, host.disk, host.diskCondition) = (meshVersion, space, watch.condition)
+            (host.softwareVersion, host.disk, host.diskCondition) = (
+                meshVersion, space, watch.condition
+            )
             host.lacksDescriptors = descriptors.isExhausted
             return host
         }
@@ -62,10 +64,10 @@ final class DiskMonitor: Sendable {
         post: @escaping @Sendable (HostState) -> Void
     ) {
         (self.writer, self.logger, self.post) = (writer, logger, post)
-        probe = writer.reader.leased == nil ? DiskProbe(directory) : nil
+        probe = writer.reader.leasedStore == nil ? DiskProbe(directory) : nil
         var initial = State(refusal: writer.reader.suspension)
         if let refusal = initial.refusal {
-            initial.watch.noteRefusal(refusal == .diskFull ? .noInodes : .refused)
+            initial.watch.recordRefusal(refusal == .diskFull ? .noInodes : .refused)
         }
         state = Mutex(initial)
     }
@@ -115,7 +117,7 @@ final class DiskMonitor: Sendable {
     func confirmsRefusal() -> Bool {
         guard let result: DiskProbe.Result = probe?.testSync() else { return false }
         return state.withLock { state in
-            state.watch.noteRefusal(DiskWatch.Outcome(result))
+            state.watch.recordRefusal(DiskWatch.Outcome(result))
             state.refusal = state.refusal ?? StoreError(refusal: result)
             return state.refusal != nil
         }

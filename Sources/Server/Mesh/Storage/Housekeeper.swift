@@ -32,7 +32,7 @@ struct Housekeeper: Sendable {
         }
         defer { saveCursor() }
         var scrubDue: ContinuousClock.Instant = .now
-        var memory = MemoryRelease(transactions: store.writtenCount)
+        var memory = MemoryRelease(transactions: store.transactionCount)
         while !Task.isCancelled {
             disk.report(space: ServerReport.Disk(at: directory))
             await activity.sample()
@@ -44,7 +44,7 @@ struct Housekeeper: Sendable {
                 if isComplete { scrubDue = .now + Self.pauseBetweenScrubs }
             }
             if saved.at + Self.cursorSaveInterval <= .now { saveCursor() }
-            switch memory.step(transactions: store.writtenCount) {
+            switch memory.step(transactions: store.transactionCount) {
             case .dropPageCache: store.pages?.evictPages()
             case .returnToSystem: Allocator.trim()
             case nil: break

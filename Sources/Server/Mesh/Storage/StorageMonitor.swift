@@ -30,7 +30,8 @@ struct StorageMonitor {
             logger.log(
                 .databaseRebuilt, "The database was rebuilt",
                 metadata: [
-                    "records.salvaged": "\(salvaged)", "commits.resigned": "\(repairs.resigned)",
+                    "records.salvaged": "\(salvaged)",
+                    "commits.resigned": "\(repairs.commitsRebuilt)",
                 ])
         case .notesCorrupt(let cause, .success(let rows)):
             logger.log(
@@ -44,23 +45,25 @@ struct StorageMonitor {
     }
 
     func run(on scheduler: some JobScheduler) async {
-        var transactions = store.writtenCount
+        var transactions = store.transactionCount
         var nextRecount = ContinuousClock.now
         var unverified = 0
         await scheduler.run(every: Self.interval) {
             // Neither housekeeping nor a rebuild can succeed on a disk that accepts no writes.
             guard store.suspension == nil, !lifecycle.shouldStop else { return }
-            let upkeep = Result { try storage.maintain(isIdle: transactions == store.writtenCount) }
-            transactions = store.writtenCount
+            let upkeep = Result {
+                try storage.maintain(isIdle: transactions == store.transactionCount)
+            }
+            transactions = store.transactionCount
             if restartIfCorrupt() { return }
             index.maintain()
             writer.retries.reconcileDeferred()
             logUnverifiedRetries(since: &unverified)
-            storage.journal.dismissIfRemoved()
-            if storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now {
+            storage.recoveryStatus.dismissIfRemoved()
+            if storage.recoveryStatus.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now {
                 // If the disk fails here, the journal is unchanged and the next round tries again.
                 let losses = store.attempt("count what a rebuild lost") {
-                    try storage.journal.finishRefill(of: store)
+                    try storage.recoveryStatus.finishRefill(of: store)
                 }
                 if losses != nil { nextRecount = .now + Self.recountInterval }
                 for loss in losses ?? [] { logger.log(.writesLost, "After the rebuild, \(loss)") }
@@ -114,6 +117,6 @@ struct StorageMonitor {
                     == 1
         }
         return SyncedPeers(snapshot.peers, exchanges: snapshot.syncStates, site: store.site)
-            .areEnough
+            .sufficeForCatchUp
     }
 }

@@ -20,7 +20,7 @@ extension StorageBackend {
                 "the records in \(directory.path) are encrypted; the server must be unlocked first")
         }
         let lock = try directory.lock()
-        let runtime = configuration.runtimeDirectory.flatMap { StartMarkFile($0) }
+        let runtime = configuration.runtimeDirectory.flatMap { WatermarkFile($0) }
         if let folder = configuration.runtimeDirectory, runtime == nil {
             logger.log(
                 .folderUnused,
@@ -29,11 +29,11 @@ extension StorageBackend {
         }
         var request = StorageRequest(
             directory: directory, identity: identity, lock: lock, cipher: key?.cipher,
-            markStore: runtime,
+            watermarkStore: runtime,
             wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
         request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
-        storage.store.reader.repairs.enable(following: storage.journal)
+        storage.store.reader.repairs.enable(following: storage.recoveryStatus)
         do {
             try configuration.vmClockDevice.flatMap(VMClock.init).map(storage.store.attach)
         } catch {

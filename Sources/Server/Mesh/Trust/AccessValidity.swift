@@ -19,6 +19,6 @@ package struct AccessValidity: Sendable {
     package func isValid(for access: Access) -> Bool {
         guard validity.isValid, store.repairs.isIdle else { return false }
         guard case .token(let token) = access, token.expires != 0 else { return true }
-        return token.isValid(at: store.milliseconds)
+        return token.isValid(at: store.nowMs)
     }
 }

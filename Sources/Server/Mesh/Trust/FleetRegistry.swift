@@ -15,7 +15,7 @@ internal import MeshTrust
 package struct FleetRegistry: Sendable {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
-    let surveyor: FleetSurveyor
+    let sources: FleetSources
 
     /// Verifies and stores a change.
     ///
@@ -32,15 +32,15 @@ package struct FleetRegistry: Sendable {
         guard change.isValid(under: root) else {
             throw MeshError(.fleetChangeRefused, "the change is signed by a retired key")
         }
-        let request = try store.fleet.request(for: change)
+        let request = try store.fleetConfig.request(for: change)
         do { _ = try await writer.write(request) } catch StoreError.exists { return false }
         return true
     }
 
     /// All changes, and the progress of every member. Reads the database.
     package func overview() async throws -> FleetChangesView {
-        let state = store.fleet.state
-        let members = try await FleetSurvey(surveyor).servers.filter {
+        let state = store.fleetConfig.state
+        let members = try await FleetSnapshot(sources).servers.filter {
             ![.left, .revoked].contains($0.facts.status.state)
         }
         let changes = state.changes.sorted {
@@ -52,13 +52,13 @@ package struct FleetRegistry: Sendable {
     }
 
     private func progress(
-        of server: FleetSurvey.Server, _ state: FleetState
+        of server: FleetSnapshot.Server, _ state: FleetState
     ) throws -> FleetChangesView.Server {
         let ticket = server.certificate.ticket
         let expected = FleetReceipt(state, site: ticket.site)
-        let receipt = try store.fleet.receipt(of: server.certificate)
+        let receipt = try store.fleetConfig.receipt(of: server.certificate)
         let isOld = isTooOld(server)
-        let isVisible = store.fleet.certificate.allows(
+        let isVisible = store.fleetConfig.certificate.allows(
             .read, FleetChanges.receiptScope(of: ticket.site))
         func status(_ version: KeyPath<FleetReceipt, Digest>) -> FleetChangesView.Status {
             if expected[keyPath: version] == .zero { return .applied }
@@ -74,8 +74,8 @@ package struct FleetRegistry: Sendable {
     }
 
     /// False for a server whose version is not known.
-    private func isTooOld(_ server: FleetSurvey.Server) -> Bool {
-        if server.certificate.node == store.fleet.certificate.node { return false }
+    private func isTooOld(_ server: FleetSnapshot.Server) -> Bool {
+        if server.certificate.node == store.fleetConfig.certificate.node { return false }
         if let link = server.link {
             return link.wireVersion < LinkSpecification.fleetChangesVersion
         }

@@ -127,12 +127,12 @@ struct IdentityUpdater: Sendable {
 
     /// Reads what a standby would start with; nil if there is no standby or the read fails.
     private func identityForStandbys() -> Set<[UInt8]>? {
-        guard let leased = store.leased,
+        guard let leased = store.leasedStore,
             let count = store.attempt("count the standbys", { try leased.standbys() }),
             max(count.running, count.expected) > 0
         else { return nil }
         return store.attempt("read the shared identity") {
-            Set(try store.notes.all(.identity).map(\.value))
+            Set(try store.localState.all(.identity).map(\.value))
         }
     }
 }

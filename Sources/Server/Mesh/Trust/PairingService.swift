@@ -24,7 +24,7 @@ package final class PairingService: Sendable {
     private var store: StoreReader { writer.reader }
     private let registry: TokenRegistry
     private let clock: NodeClock
-    private let pending: Mutex<PendingLinks> = Mutex(PendingLinks())
+    private let pendingLinks: Mutex<PendingLinks> = Mutex(PendingLinks())
 
     init(writer: StoreWriter, clock: NodeClock) {
         (self.writer, self.clock) = (writer, clock)
@@ -35,13 +35,13 @@ package final class PairingService: Sendable {
 
     /// Creates a code. `links` builds the URLs that carry it, and `isPersistent` says whether the
     /// device's browser may store the session.
-    package func offer(
+    package func createCode(
         _ request: PairingRequest, by access: Access, isPersistent: Bool,
         links: (String) throws -> [PairingView.Link]
     ) throws -> PairingView {
         let terms = try SessionTerms(
             request, by: access, isPersistent: isPersistent, suffix: Hex.encode(Sodium.random(3)),
-            now: store.milliseconds)
+            now: store.nowMs)
         let seconds: Int = request.linkSeconds ?? Self.defaultLinkSeconds
         guard (1...Self.linkSecondsMax).contains(seconds) else {
             throw MeshError(.badTTL, "link_seconds must be 1 to \(Self.linkSecondsMax)")
@@ -52,11 +52,13 @@ package final class PairingService: Sendable {
             name: terms.name, allow: terms.grants.dropLast().map(\.text), expiresMs: terms.expires,
             pairedBy: terms.parent?.name, persistent: isPersistent)
         let view = PairingView(session: session, links: try links(code), linkSeconds: seconds)
-        let marks: [SessionMark] = try current(of: nil).compactMap { SessionMark(of: $0) }
-        try pending.withLock {
+        let existingSessions: [SessionMark] = try validTokens(ofSite: nil).compactMap {
+            SessionMark(of: $0)
+        }
+        try pendingLinks.withLock {
             try $0.add(
                 terms, as: Blake2b.hash(Array(code.utf8)), lasting: .seconds(seconds),
-                beside: marks, now: clock.uptime)
+                existingSessions: existingSessions, now: clock.uptime)
         }
         return view
     }
@@ -66,14 +68,14 @@ package final class PairingService: Sendable {
         let hash: Digest = Blake2b.hash(Array(code.utf8))
         let invalid = MeshError(
             .unauthorised, "the pairing link has expired, or was used or cancelled; get a new one")
-        guard let terms = pending.withLock({ $0.claim(hash, now: clock.uptime) }) else {
+        guard let terms = pendingLinks.withLock({ $0.claim(hash, now: clock.uptime) }) else {
             throw invalid
         }
-        defer { pending.withLock { $0.release(hash) } }
+        defer { pendingLinks.withLock { $0.release(hash) } }
         if let parent = terms.parent, try !tokens.isValid(parent) { throw invalid }
         let secret: String = try await tokens.create(
-            terms.name, terms.grants, expires: terms.expires, of: store.appSite, using: writer)
-        pending.withLock { $0.remove(hash) }
+            terms.name, terms.grants, expires: terms.expires, of: store.defaultSite, using: writer)
+        pendingLinks.withLock { $0.remove(hash) }
         guard let token = try tokens.token(withSecret: secret) else { throw invalid }
         let view = TokenView(
             name: token.name, allow: token.grants.map(\.text), expiresMs: token.expires,
@@ -83,14 +85,14 @@ package final class PairingService: Sendable {
 
     /// The sessions that the client may revoke.
     package func sessions(of site: String?, as access: Access) throws -> [SessionView] {
-        guard access.isAdmin || site == nil || site == store.appSite else {
+        guard access.isAdmin || site == nil || site == store.defaultSite else {
             throw MeshError(.forbidden, "only the admin socket manages another site's sessions")
         }
-        let all: [AppToken] = try current(of: site)
+        let all: [AppToken] = try validTokens(ofSite: site)
         let names: [String: String] = Dictionary(all.map { ($0.key, $0.name) }) { name, _ in name }
         return all.compactMap { token -> SessionView? in
             guard let mark = SessionMark(of: token),
-                access == .token(token) || Self.manages(access, pairedBy: mark.parentKey)
+                access == .token(token) || Self.mayManageSession(access, pairedBy: mark.parentKey)
             else { return nil }
             return SessionView(
                 name: token.name, allow: token.grants.dropLast().map(\.text),
@@ -101,8 +103,10 @@ package final class PairingService: Sendable {
 
     /// Revokes a session, or cancels the link that would start it.
     package func revoke(named name: String, of site: String?, as access: Access) async throws {
-        let wasPending: Bool = try pending.withLock { links in
-            try links.cancel { $0.name == name && Self.manages(access, pairedBy: $0.parent?.key) }
+        let wasPending: Bool = try pendingLinks.withLock { links in
+            try links.cancel {
+                $0.name == name && Self.mayManageSession(access, pairedBy: $0.parent?.key)
+            }
         }
         if try sessions(of: site, as: access).contains(where: { $0.name == name }) {
             try await registry.revoke(named: name, of: site)
@@ -111,13 +115,13 @@ package final class PairingService: Sendable {
         }
     }
 
-    private static func manages(_ access: Access, pairedBy parentKey: String?) -> Bool {
+    private static func mayManageSession(_ access: Access, pairedBy parentKey: String?) -> Bool {
         access.operatorRight == .write || (parentKey != nil && parentKey == access.appToken?.key)
     }
 
     /// A nil site means this server's default site.
-    private func current(of site: String?) throws -> [AppToken] {
+    private func validTokens(ofSite site: String?) throws -> [AppToken] {
         try tokens.all(of: try registry.resolve(site)).map(\.token)
-            .filter { $0.isValid(at: store.milliseconds) }
+            .filter { $0.isValid(at: store.nowMs) }
     }
 }

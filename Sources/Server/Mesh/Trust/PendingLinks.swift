@@ -23,7 +23,7 @@ struct PendingLinks: Sendable {
     /// - Parameter sessions: the site's current sessions.
     mutating func add(
         _ terms: SessionTerms, as hash: Digest, lasting lifetime: Duration,
-        beside sessions: [SessionMark], now: Duration
+        existingSessions sessions: [SessionMark], now: Duration
     ) throws {
         links = links.filter { now < $0.value.deadline }
         let parents: [String?] = sessions.map(\.parentKey) + links.values.map(\.terms.parent?.key)

@@ -58,7 +58,8 @@ package struct RevocationRegistry: Sendable {
         let neighbours = peers.filter { $0.site == site && $0.id != id && $0.state.isMember }
         return RevocationPlanView(
             node: server.ticket.node, id: id, site: site,
-            isSelf: server.node == store.fleet.certificate.node, neighbours: neighbours.map(\.node),
+            isSelf: server.node == store.fleetConfig.certificate.node,
+            neighbours: neighbours.map(\.node),
             absent: neighbours.filter { $0.state == .away || $0.state == .suspect }.map(\.node),
             unheld: unreadableGrants(of: server),
             logs: try writer.revocations.planCutoffs(of: server.node, before: since).map {
@@ -71,14 +72,14 @@ package struct RevocationRegistry: Sendable {
 
     /// The scopes that a server may write and this node does not hold.
     private func unreadableGrants(of server: Certificate) -> [String] {
-        let readGrants = store.fleet.certificate.ticket.grants.filter { $0.verb == .read }
-        let added = store.fleet.state.cumulative(server).groups.filter {
+        let readGrants = store.fleetConfig.certificate.ticket.grants.filter { $0.verb == .read }
+        let added = store.fleetConfig.state.withPastGroups(server).groups.filter {
             !server.ticket.groups.contains($0)
         }
         let grants = server.ticket.grants + added.map { Grant(.write, audience: .group($0)) }
         return grants.filter { $0.verb != .read }.filter { grant in
             if case .group(let name) = grant.audience,
-                let isMember = store.fleet.certificate.groupOverrides[name]
+                let isMember = store.fleetConfig.certificate.groupOverrides[name]
             {
                 return !isMember
             }

@@ -57,11 +57,11 @@ struct SiteTokens {
 
     /// A site's tokens with the servers that created them, ordered by name.
     func all(of site: String) throws -> [Entry] {
-        try site == store.appSite ? cached().tokens : readTokens(of: site).tokens
+        try site == store.defaultSite ? cached().tokens : readTokens(of: site).tokens
     }
 
     private func cached() throws -> Cached {
-        let site: String = store.appSite
+        let site: String = store.defaultSite
         return try store.cached(from: Self.scope(of: site)) { try readTokens(of: site) }
     }
 
@@ -93,7 +93,7 @@ struct SiteTokens {
             let unrevoked: AppTokens = try AppTokens(entries) { token in
                 let key = KeyName(scope: scope, key: try RecordKey(token.revocationKey))
                 let isRevoked: Bool =
-                    try store.permanent.revokes(token, in: scope)
+                    try store.permanentRecords.revokes(token, in: scope)
                     || !snapshot.versions(of: key).isEmpty
                 if isRevoked, token.isForApp, token.canWrite { revoked[token.hash] = token.name }
                 return isRevoked
@@ -113,7 +113,7 @@ struct SiteTokens {
         where Sodium.equal(entry.token.hash.array, hash.array) {
             found = entry
         }
-        guard let found, found.token.isValid(at: store.milliseconds),
+        guard let found, found.token.isValid(at: store.nowMs),
             try isTrusted(found.author, in: cached)
         else {
             return nil
@@ -135,7 +135,7 @@ struct SiteTokens {
         let cached: Cached = try cached()
         if let name = cached.revoked[hash] { return (.revoked(name), false) }
         let found: Entry? = cached.tokens.first { Sodium.equal($0.token.hash.array, hash.array) }
-        guard let token = found?.token, !token.isValid(at: store.milliseconds) else {
+        guard let token = found?.token, !token.isValid(at: store.nowMs) else {
             return (.unauthenticated, false)
         }
         return (token.isForApp ? .expired(token.name) : .unauthenticated, true)
@@ -151,7 +151,7 @@ struct SiteTokens {
         let isCovered = certificates.contains {
             // Any shard of the centre is trusted, because shards serve each other's requests.
             $0.ticket.hasGrants(of: own.ticket)
-                || (own.ticket.isCentral && $0.ticket.partition != nil)
+                || (own.ticket.isCentral && $0.ticket.shard != nil)
         }
         if isCovered { cached.trustedAuthors.withLock { _ = $0.insert(author) } }
         return isCovered
@@ -159,8 +159,8 @@ struct SiteTokens {
 
     /// Whether a token that was accepted earlier has neither expired nor been revoked.
     func isValid(_ token: AppToken) throws -> Bool {
-        try token.isValid(at: store.milliseconds)
-            && all(of: store.appSite).contains { $0.token == token }
+        try token.isValid(at: store.nowMs)
+            && all(of: store.defaultSite).contains { $0.token == token }
     }
 
     func requireCapacityForSession() throws {
@@ -178,7 +178,7 @@ struct SiteTokens {
         _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String,
         using writer: StoreWriter
     ) async throws -> String {
-        let known = try all(of: site).filter { $0.token.isValid(at: store.milliseconds) }
+        let known = try all(of: site).filter { $0.token.isValid(at: store.nowMs) }
         guard !known.contains(where: { $0.token.name == name }) else {
             throw StoreError.limit(
                 "a token named '\(name)' already exists; revoke it or choose another name")
@@ -206,7 +206,7 @@ struct SiteTokens {
         // Revoke the sessions explicitly, because older servers do not end them with their parent.
         let keys: [String?] = found.map { $0.key }
         let sessions: [AppToken] = tokens.filter {
-            $0.isValid(at: store.milliseconds) && keys.contains(SessionMark(of: $0)?.parentKey)
+            $0.isValid(at: store.nowMs) && keys.contains(SessionMark(of: $0)?.parentKey)
         }
         try await write((found + sessions).map { ($0.revocationKey, []) }, of: site, using: writer)
         return true

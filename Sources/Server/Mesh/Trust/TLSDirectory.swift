@@ -9,12 +9,12 @@ internal import MeshTrust
 
 /// Lists the TLS certificates that the sites' servers have published, for renewal at the centre.
 package struct TLSDirectory: Sendable {
-    let surveyor: FleetSurveyor
+    let sources: FleetSources
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
 
     /// Seconds since 1970, by the clock that this server's peers agree on.
-    package var now: Int64 { Int64(store.milliseconds / 1000) }
+    package var now: Int64 { Int64(store.nowMs / 1000) }
 
     package var own: TLSRecords { TLSRecords(writer: writer, site: store.site) }
 
@@ -26,26 +26,26 @@ package struct TLSDirectory: Sendable {
     /// One page of the certificates that current members have published. Reads the database, but
     /// not the renewals that were issued for those certificates.
     package func page(after: String?, limit: Int) async throws -> TLSCertificatesView {
-        guard store.fleet.certificate.ticket.isCentral else {
+        guard store.fleetConfig.certificate.ticket.isCentral else {
             throw Problem(.forbidden, "only a central server knows every site; run this there")
         }
-        let servers: [FleetSurvey.Server] = try await FleetSurvey(surveyor).servers
+        let servers: [FleetSnapshot.Server] = try await FleetSnapshot(sources).servers
         let members: [String: [Certificate]] = Dictionary(
             grouping: servers.filter(\.facts.isMember).map(\.certificate), by: \.ticket.site)
         let revoked: [(ticket: Ticket, time: UInt64)] = try revocations(among: servers)
-        let reader: Certificate = store.fleet.certificate
+        let reader: Certificate = store.fleetConfig.certificate
         let remaining: [TLSRecords] = members.keys.filter { $0 > after ?? "" }.sorted()
             .map { TLSRecords(writer: writer, site: $0) }.filter { reader.allows(.read, $0.scope) }
         let sites: [TLSCertificatesView.Site] = try remaining.prefix(limit).map {
             try Self.site($0, members: members[$0.site] ?? [], revoked: revoked)
         }
         return TLSCertificatesView(
-            nowMs: store.milliseconds, sites: sites,
+            nowMs: store.nowMs, sites: sites,
             next: remaining.count > sites.count ? sites.last?.site : nil)
     }
 
     /// The revoked servers, the most recent last.
-    private func revocations(among servers: [FleetSurvey.Server]) throws
+    private func revocations(among servers: [FleetSnapshot.Server]) throws
         -> [(ticket: Ticket, time: UInt64)]
     {
         let all: [Revocation] = try store.allRevocations()
@@ -64,7 +64,7 @@ package struct TLSDirectory: Sendable {
         _ records: TLSRecords, members: [Certificate], revoked: [(ticket: Ticket, time: UInt64)]
     ) throws -> TLSCertificatesView.Site {
         var view = TLSCertificatesView.Site(site: records.site)
-        view.centre = members.compactMap(\.ticket.partition?.centre).first
+        view.centre = members.compactMap(\.ticket.shard?.centre).first
         view.servers = try members.map { member in
             TLSCertificatesView.Server(
                 node: member.ticket.node,
@@ -73,7 +73,7 @@ package struct TLSDirectory: Sendable {
         }
         // The shards of a centre may share its certificate.
         let appSite: String = view.centre ?? records.site
-        if let (ticket, time) = revoked.last(where: { $0.ticket.appSite == appSite }) {
+        if let (ticket, time) = revoked.last(where: { $0.ticket.defaultSite == appSite }) {
             view.lastRevocation = .init(server: "\(ticket.site)/\(ticket.node)", createdMs: time)
         }
         return view

@@ -40,7 +40,7 @@ package struct TokenRegistry: Sendable {
 
     /// Returns nil if the token never expires.
     package func remainingSeconds(of token: AppToken) -> UInt64? {
-        token.expires == 0 ? nil : (token.expires - min(token.expires, store.milliseconds)) / 1000
+        token.expires == 0 ? nil : (token.expires - min(token.expires, store.nowMs)) / 1000
     }
 
     package func all(of site: String?) throws -> [TokenView] {
@@ -50,7 +50,7 @@ package struct TokenRegistry: Sendable {
             },
             uniquingKeysWith: { first, _ in first })
         let listed: [SiteTokens.Entry] = try SiteTokens(store: store).all(of: try resolve(site))
-            .filter { SessionMark(of: $0.token) == nil || $0.token.isValid(at: store.milliseconds) }
+            .filter { SessionMark(of: $0.token) == nil || $0.token.isValid(at: store.nowMs) }
         return listed.map { token, author in
             TokenView(
                 name: token.name, allow: token.grants.map(\.text),
@@ -92,6 +92,6 @@ package struct TokenRegistry: Sendable {
 
     func resolve(_ site: String?) throws -> String {
         if let site { try ScopeResolver(store: store).requireHeld(site: site) }
-        return site ?? store.appSite
+        return site ?? store.defaultSite
     }
 }

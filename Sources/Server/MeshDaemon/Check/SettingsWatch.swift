@@ -47,10 +47,10 @@ struct SettingsWatch: Sendable {
                     try await ReloadCheck.run(source)
                     valid = current
                 } catch {
-                    monitor.note(settingsError: location(of: "\(error)"))
+                    monitor.record(settingsError: location(of: "\(error)"))
                 }
             }
-            if current == valid { monitor.note(settingsError: nil) }
+            if current == valid { monitor.record(settingsError: nil) }
         }
     }
 

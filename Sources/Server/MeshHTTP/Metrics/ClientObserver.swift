@@ -23,21 +23,21 @@ struct ClientObserver: Sendable {
 
     let monitor: ClientMonitor
     var access: Access = .anonymous
-    var rejected: ClientMonitor.Caller = .unauthenticated
+    var anonymousCaller: ClientMonitor.Caller = .unauthenticated
 
     /// The caller to report; nil for a person at the console, who is not monitored.
     private var caller: ClientMonitor.Caller? {
         switch access {
         case .token(let token): token.isForApp ? .token(token.name) : nil
         case .local, .admin: .local
-        case .anonymous: rejected
+        case .anonymous: anonymousCaller
         }
     }
 
     /// Counts a response from the cache. To keep that path fast, each connection accumulates its
     /// hits and reports them once per monitoring period.
     func observeCacheHit(of peer: Peer) {
-        guard let count = peer.countReplay(in: monitor.period), access != .anonymous, let caller
+        guard let count = peer.countCacheHit(in: monitor.period), access != .anonymous, let caller
         else {
             return
         }
@@ -78,12 +78,12 @@ struct ClientObserver: Sendable {
             else { return nil }
         } else {
             // Slowness counts only for small requests that did not ask to wait, as for replication.
-            guard isInteractive, !response.hasWaited, request.body.count < Self.bulkBytes,
+            guard isInteractive, !response.wasAskedToWait, request.body.count < Self.bulkBytes,
                 request.parameter("ack") ?? "local" == "local"
             else { return nil }
         }
-        let name: String =
+        let namespace: String =
             isInteractive && access != .anonymous && path.count > 2 ? String(path[2]) : ""
-        return (response.errorCode, Name.isValid(name) ? name : nil)
+        return (response.errorCode, Name.isValid(namespace) ? namespace : nil)
     }
 }

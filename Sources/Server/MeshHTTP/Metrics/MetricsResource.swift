@@ -23,7 +23,8 @@ extension MetricsResource {
         Route(
             .GET, "/metrics",
             summary: "Get metrics in the Prometheus text format.",
-            permission: .readsMesh, placement: .local, disk: .diagnostics, traits: [.monitoring],
+            permission: .readsMeshNamespace, placement: .local, disk: .respondsDespiteFailure,
+            traits: [.monitoring],
             responses: [.status(200, "The metrics.", content: ["text/plain": .anyText])],
             handler: .task { api, _ in try await api.metrics.scrape() })
     ]

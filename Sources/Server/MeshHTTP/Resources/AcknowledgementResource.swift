@@ -19,7 +19,7 @@ struct AcknowledgementResource: Sendable {
     let isLegacy: Bool
 
     func get(_ call: Call) async throws -> Response {
-        var positions: Set = [try position(call.last, in: call.name)]
+        var positions: Set = [try position(call.lastPathVariable, in: call.name)]
         let others = (call.request.parameter("also") ?? "").split(separator: ",")
         for text in others {
             let parts = text.split(separator: ":", omittingEmptySubsequences: false)

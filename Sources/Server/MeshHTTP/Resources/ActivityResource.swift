@@ -18,13 +18,13 @@ extension ActivityResource {
         Route(
             .GET, "/v1/history",
             summary: "Get the last hour of lag, writes and disk space.",
-            permission: .readsMesh, placement: .local, disk: .diagnostics,
+            permission: .readsMeshNamespace, placement: .local, disk: .respondsDespiteFailure,
             responses: [.ok(ConsoleSchemas.history)],
             handler: .task { api, _ in try api.activity.history() }),
         Route(
             .GET, "/v1/events",
             summary: "List this server's recent events.",
-            permission: .readsMesh, placement: .local, disk: .diagnostics,
+            permission: .readsMeshNamespace, placement: .local, disk: .respondsDespiteFailure,
             responses: [.ok(ConsoleSchemas.events)],
             handler: .task { try $0.activity.events($1) }),
     ]

@@ -10,7 +10,7 @@ internal import NIOHTTP1
 
 /// `/v1/changes`: the change feed as server-sent events or as lines of JSON.
 struct ChangeResource: Sendable {
-    let changes: ChangeService
+    let service: ChangeService
     let feeds: Quota
     /// Whether to use the feed format of old clients, which has no checkpoints.
     let isLegacy: Bool
@@ -24,17 +24,17 @@ struct ChangeResource: Sendable {
         let filter = try ChangeFilter(
             namespaces: call.namespaces, site: call.site, prefix: request.parameter("prefix") ?? "",
             access: call.access)
-        let warning: String? = try changes.resolve(filter, awaitsNamespaces: follows)
+        let warning: String? = try service.checkSelection(filter, awaitsNamespaces: follows)
         let lastID: String? = request.headers[.lastEventID].flatMap { $0.isEmpty ? nil : $0 }
         var reader: ChangeReader
         var notice: ByteBuffer?
         do {
             let cursor: String? = lastID ?? request.parameter("since")
-            reader = try changes.reader(filter, since: cursor, follows: follows)
+            reader = try service.reader(filter, since: cursor, follows: follows)
         } catch let error as MeshError where error.code == .cursorGone {
             // A browser cannot read why it was refused, so it gets a notice and the whole feed.
             guard lastID != nil, !format.isNDJSON else { throw error }
-            reader = try changes.reader(filter, since: nil, follows: follows)
+            reader = try service.reader(filter, since: nil, follows: follows)
             notice = try format.gone(Problem(reporting: error))
         }
         return .feed(

@@ -14,12 +14,13 @@ internal import NIOHTTP1
 struct ChannelResource {
     let content: ContentService
     let fleet: FleetService
-    let partitions: PartitionService
+    let shards: ShardService
 
     func list() async throws -> Response {
         let assessed = try await fleet.content()
         let overview = assessed.overview
-        let ranges = partitions.isSharded ? partitions.map.ranges(ownedBy: partitions.home) : [.all]
+        let ranges =
+            shards.needsOtherShards ? shards.map.ranges(ownedBy: shards.localShard) : [.all]
         var view = ContentView(
             channels: overview.channels.compactMap { Self.view($0, assessed, counting: ranges) },
             freshSeconds: overview.heartbeatAge?.seconds)
@@ -77,7 +78,7 @@ extension ChannelResource {
         .polled(
             "/v1/content",
             summary: "List content channels.",
-            permission: .readsContent, placement: .gathered { try await $0.content() },
+            permission: .readsContent, placement: .allShards { try await $0.content() },
             responses: [.ok()],
             build: { api, _ in try await api.channels.list() }),
         Route(

@@ -12,7 +12,7 @@ enum DiscardResource {
         Route(
             .GET, "/v1/discarded/\(.namespace)/\(rest: .server)",
             summary: "Export the records that a server has discarded.",
-            permission: .adminSocket, placement: .inquiry,
+            permission: .adminSocket, placement: .serverOrCentral,
             parameters: [.query("incident", "The ID of the incident.", schema: .anyText)],
             responses: [
                 .status(
@@ -23,7 +23,7 @@ enum DiscardResource {
                 let export: DiscardTransfer.Body = try await DiscardTransfer(api.fleet.service)
                     .export(
                         call.request.parameter("incident") ?? "", namespace: call.name,
-                        from: try Call.subject(call.last))
+                        from: try Call.decodeSubject(call.lastPathVariable))
                 return Response(
                     status: .ok,
                     headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],

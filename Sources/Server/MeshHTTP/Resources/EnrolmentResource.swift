@@ -64,7 +64,7 @@ extension EnrolmentResource {
             .GET, "/v1/certificates",
             summary: "List all known certificates.",
             permission: .writes(Revocation.namespace),
-            placement: .gathered { try await $0.certificates() },
+            placement: .allShards { try await $0.certificates() },
             responses: [.ok()],
             handler: .task { api, _ in try api.enrolments.allCertificates() }),
         Route(
@@ -76,14 +76,14 @@ extension EnrolmentResource {
         Route(
             .GET, "/v1/enrolments",
             summary: "List servers that are waiting for approval.",
-            permission: .writesMesh, placement: .gathered { try await $0.enrolments() },
-            disk: .diagnostics,
+            permission: .writesMeshNamespace, placement: .allShards { try await $0.enrolments() },
+            disk: .respondsDespiteFailure,
             responses: [.ok()],
             handler: .task { api, _ in try await api.enrolments.list() }),
         Route(
             .POST, "/v1/enrolments",
             summary: "Submit a signed approval.",
-            permission: .writesMesh, placement: .gathered { try await $0.approval() },
+            permission: .writesMeshNamespace, placement: .allShards { try await $0.approval() },
             body: .binary(),
             responses: [.documentKnown, .documentAccepted()],
             handler: .task { try $0.enrolments.post($1) }),

@@ -14,7 +14,7 @@ struct FeedPageResource: Sendable {
     func post(_ call: Call) throws -> Response {
         let claim = try feeds.claimFeed(for: call.access)
         let (pager, warning) = try changes.pager(
-            for: call.request.body, access: call.access, share: call.share)
+            for: call.request.body, access: call.access, siteRange: call.siteRange)
         return .feed(
             "application/x-ndjson", follows: pager.connection.follows, claim: claim,
             warning: warning
@@ -26,7 +26,8 @@ struct FeedPageResource: Sendable {
 
     func backlog(_ call: Call) throws -> Response {
         try .json(
-            try changes.backlog(for: call.request.body, access: call.access, share: call.share))
+            try changes.backlog(
+                for: call.request.body, access: call.access, siteRange: call.siteRange))
     }
 }
 

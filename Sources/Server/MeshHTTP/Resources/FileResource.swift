@@ -82,7 +82,7 @@ extension FileResource {
 
     private static let fileKey: PathVariable = PathVariable(
         name: PathVariable.key.name, description: PathVariable.key.description,
-        schema: RecordSchemas.boundedKey(bytes: FilePart.ownerBytesMax))
+        schema: RecordSchemas.boundedKey(bytes: FilePart.fileKeyBytesMax))
     private static let readParameters: [Parameter] = [
         .site,
         .query(

@@ -23,13 +23,13 @@ extension FleetChangeResource {
         Route(
             .GET, "/v1/fleet-changes",
             summary: "List changes of groups and seeds, and their progress.",
-            permission: .readsMesh, placement: .gathered { try await $0.fleetChanges() },
+            permission: .readsMeshNamespace, placement: .allShards { try await $0.fleetChanges() },
             responses: [.ok()],
             handler: .task { api, _ in try await api.fleetChanges.list() }),
         Route(
             .POST, "/v1/fleet-changes",
             summary: "Submit a signed change of groups or seeds.",
-            permission: .writesMesh, placement: .replicated,
+            permission: .writesMeshNamespace, placement: .replicated,
             body: .binary(),
             responses: [.documentKnown, .documentAccepted()],
             handler: .task { try await $0.fleetChanges.post($1) }),

@@ -28,7 +28,7 @@ struct FleetResource: Sendable {
     func discovery() async throws -> Response { try .json(try await service.discovery()) }
 
     func diagnose(_ call: Call) async throws -> Response {
-        try .json(try await service.why(try Call.subject(call.last)))
+        try .json(try await service.why(try Call.decodeSubject(call.lastPathVariable)))
     }
 
     func digests(_ call: Call) throws -> Response {
@@ -37,14 +37,15 @@ struct FleetResource: Sendable {
 
     func queryRemote(_ call: Call) async throws -> Response {
         let reply = try await service.inquiries.ask(
-            try Call.subject(call.last), topic: call.request.parameter("question") ?? "status",
+            try Call.decodeSubject(call.lastPathVariable),
+            topic: call.request.parameter("question") ?? "status",
             subject: call.request.parameter("subject"))
         return Response(relaying: reply)
     }
 
     /// The certificate of the server that the rest of the path names.
     func server(_ call: Call) async throws -> Certificate {
-        try await service.certificate(of: try Call.subject(call.last))
+        try await service.certificate(of: try Call.decodeSubject(call.lastPathVariable))
     }
 
     func sync() -> Response {
@@ -80,14 +81,15 @@ extension FleetResource {
         .polled(
             "/v1/peers",
             summary: "List the servers of the mesh.",
-            permission: .readsMesh, placement: .gathered { try await $0.peers() },
+            permission: .readsMeshNamespace, placement: .allShards { try await $0.peers() },
             parameters: [.site],
             responses: [.ok(FleetSchemas.peers)],
             build: { try await $0.fleet.peers($1) }),
         Route(
             .POST, "/v1/ask/\(rest: .server)",
             summary: "Get the diagnostics of another server.",
-            permission: .operatorGrant(.read), placement: .inquiry, disk: .diagnostics,
+            permission: .operatorGrant(.read), placement: .serverOrCentral,
+            disk: .respondsDespiteFailure,
             traits: [.unaudited],
             parameters: [
                 .query(
@@ -104,31 +106,31 @@ extension FleetResource {
         .polled(
             "/v1/sites",
             summary: "List the sites, the least healthy first.",
-            permission: .readsMesh, placement: .gathered { try await $0.sites() },
+            permission: .readsMeshNamespace, placement: .allShards { try await $0.sites() },
             responses: [.ok(FleetSchemas.sites)],
             build: { api, _ in try await api.fleet.sites() }),
         .polled(
             "/v1/partitions",
             summary: "List the centre's shards.",
-            permission: .readsMesh, placement: .replicated,
-            responses: [.ok(PartitionSchemas.partitions)],
-            build: { api, _ in try .json(try await api.partitions.directory.list()) }),
+            permission: .readsMeshNamespace, placement: .replicated,
+            responses: [.ok(ShardSchemas.shards)],
+            build: { api, _ in try .json(try await api.shards.directory.list()) }),
         .polled(
             "/v1/status",
             summary: "Get the state and health of this server.",
-            permission: .readsMesh, placement: .local,
+            permission: .readsMeshNamespace, placement: .local,
             responses: [.ok(FleetSchemas.status)],
             build: { api, _ in try await api.fleet.status() }),
         Route(
             .GET, "/v1/discovery",
             summary: "Get the state of peer discovery.",
-            permission: .operatorGrant(.read), placement: .local, disk: .diagnostics,
+            permission: .operatorGrant(.read), placement: .local, disk: .respondsDespiteFailure,
             responses: [.ok(FleetSchemas.discovery)],
             handler: .task { api, _ in try await api.fleet.discovery() }),
         Route(
             .GET, "/v1/why/\(rest: subject)",
             summary: "Explain why a server, scope or address is not in sync.",
-            permission: .operatorGrant(.read), placement: .diagnosis, disk: .diagnostics,
+            permission: .operatorGrant(.read), placement: .diagnosis, disk: .respondsDespiteFailure,
             responses: [.ok(FleetSchemas.diagnosis)],
             handler: .task { try await $0.fleet.diagnose($1) }),
         Route(
@@ -139,7 +141,7 @@ extension FleetResource {
                 .query(
                     "force", "Whether to leave even if data could be lost.", schema: .trueOrFalse)
             ],
-            responses: [.json(200, "The server has left.", schema: FleetSchemas.left)],
+            responses: [.json(200, "The server has left.", schema: FleetSchemas.leaveResult)],
             handler: .task { try await $0.fleet.leave($1) }),
         Route(
             .POST, "/v1/sync",

@@ -13,16 +13,16 @@ enum IncidentResource {
     static let routes: [Route] = [
         Route(
             .GET, "/v1/incidents", summary: "List incidents.", permission: .operatorGrant(.read),
-            placement: .gathered { gather in
+            placement: .allShards { gather in
                 let parts = try await gather.parts(IncidentsView.self)
                 // Take each incident only from the shard that owns its site. Each shard's central
                 // servers also form a site, whose incidents come from that shard.
-                let all: [IncidentView] = parts.byPartition.flatMap { partition, view in
+                let all: [IncidentView] = parts.byShard.flatMap { shard, view in
                     view.incidents.filter { incident in
-                        let isPartition: Bool = parts.byPartition[incident.site] != nil
-                        return partition
-                            == (isPartition
-                                ? incident.site : parts.map.share(of: incident.site).owner)
+                        let isShard: Bool = parts.byShard[incident.site] != nil
+                        return shard
+                            == (isShard
+                                ? incident.site : parts.map.ownedRange(of: incident.site).owner)
                     }
                 }
                 return try .json(IncidentsView(all))

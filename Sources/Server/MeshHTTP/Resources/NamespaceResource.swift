@@ -36,10 +36,10 @@ struct NamespaceResource: Sendable {
     /// writes of offline sites. A saved file has no HTTP headers, so its first line says so too.
     func export(_ call: Call) async throws -> Response {
         let stale: StaleSites = try await freshness.staleSites(of: [call.name], as: call.access)
-        var notes: [String: String] = [:]
-        notes["partial"] = call.omission?.ranges
-        if stale.total > 0 { notes["warning"] = stale.message }
-        let export = try service.export(call.name, notes: notes)
+        var warnings: [String: String] = [:]
+        warnings["partial"] = call.omittedSites?.ranges
+        if stale.total > 0 { warnings["warning"] = stale.message }
+        let export = try service.export(call.name, notes: warnings)
         var response: Response = Response(
             status: .ok, headers: [.contentType: "application/x-ndjson"],
             body: .stream { writer in
@@ -55,26 +55,26 @@ extension NamespaceResource {
         Route(
             .GET, "/v1/namespaces",
             summary: "List namespaces.",
-            permission: .authenticated, placement: .replicated, disk: .diagnostics,
+            permission: .authenticated, placement: .replicated, disk: .respondsDespiteFailure,
             responses: [.ok(FleetSchemas.namespaces)],
             handler: .inline { api, call in .read { try api.namespaces.list(call) } }),
         Route(
             .PUT, "/v1/namespaces/\(.namespace)",
             summary: "Submit the signed policy of a namespace.",
-            permission: .writesMesh, placement: .replicated,
+            permission: .writesMeshNamespace, placement: .replicated,
             body: .binary(),
             responses: [.documentKnown, .documentAccepted()],
             handler: .task { try await $0.namespaces.define($1) }),
         Route(
             .GET, "/v1/scopes/\(.namespace)",
             summary: "List the scopes in which a namespace has records, in all shards.",
-            permission: .authenticated, placement: .gathered { try await $0.scopes() },
+            permission: .authenticated, placement: .allShards { try await $0.scopes() },
             parameters: [
                 .query(
                     "prefix", "Count only keys with this prefix, up to 1000 in each scope.",
                     schema: .anyText)
             ],
-            responses: [.ok(PartitionSchemas.scopes)],
+            responses: [.ok(ShardSchemas.scopes)],
             handler: .task { try await $0.namespaces.scopes($1) }),
         Route(
             .GET, "/v1/export/\(.namespace)",

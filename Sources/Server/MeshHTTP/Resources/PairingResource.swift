@@ -23,12 +23,12 @@ struct PairingResource: Sendable {
         try Self.refuseCookie(call)
         let request: PairingRequest = try call.request.json(
             PairingRequest.self, members: ["name", "allow", "days", "link_seconds", "url"])
-        let own = OwnAddresses(configuration: configuration, shared: sharedAddress)
-        let addresses = PairingAddresses(advertised: own.urls, names: configuration.hosts)
+        let own = OwnAddresses(configuration: configuration, virtualIP: sharedAddress)
+        let addresses = PairingAddresses(advertised: own.advertisedURLs, names: configuration.hosts)
         let page: String? = call.request.headers[.origin].flatMap {
             $0.hasSuffix("://" + call.request.authority) ? $0 : nil
         }
-        let view: PairingView = try service.offer(
+        let view: PairingView = try service.createCode(
             request, by: call.access, isPersistent: configuration.contentListen != nil
         ) { code in
             try addresses.origins(wanted: request.url, page: page).map { origin in

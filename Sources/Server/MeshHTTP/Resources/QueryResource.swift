@@ -16,7 +16,7 @@ struct QueryResource: Sendable {
     static let listParameters = QueryParameters.listNames
 
     let queries: QueryService
-    let feeds: Quota
+    let feedQuota: Quota
     let freshness: SiteFreshness
 
     /// Handles `GET /v1/records/NAMESPACE`: runs a query if the URL has filters or query options,
@@ -27,31 +27,31 @@ struct QueryResource: Sendable {
         let parameters = try call.request.parameters()
         // `site=lt.vilnius` is a filter only if `site` is an indexed field. Reading the index
         // definition blocks, so first rule out filters by their syntax alone.
-        let isPlain = parameters.allSatisfy {
+        let isSurelyListing = parameters.allSatisfy {
             Self.listParameters.contains($0.name) && !QueryParameters.resemblesFilter($0)
         }
-        if isPlain { return try list() }
+        if isSurelyListing { return try list() }
         return .blocking {
             let definition = try queries.indexes.definition(of: call.name)
-            let isList = parameters.allSatisfy {
+            let isListing = parameters.allSatisfy {
                 Self.listParameters.contains($0.name) && !QueryParameters.isFilter($0, definition)
             }
-            if isList { return try list() }
+            if isListing { return try list() }
             let query = try query(parameters, in: call.name, definition: definition)
-            return try answer(query, call)
+            return try run(query, call)
         }
     }
 
     func post(_ call: Call) async throws -> Response {
-        try await answer(try queries.parse(call.request.body, in: call.name), call).response()
+        try await run(try queries.parse(call.request.body, in: call.name), call).response()
     }
 
-    func namespaces(ofPosted call: Call) throws -> [String] {
+    func namespaces(inBodyOf call: Call) throws -> [String] {
         try queries.parse(call.request.body, in: call.name).namespaces
     }
 
     /// Runs a query. A result across all sites also names those whose data may be outdated.
-    private func answer(_ query: Query, _ call: Call) throws -> HandlerResult {
+    private func run(_ query: Query, _ call: Call) throws -> HandlerResult {
         let isScan: Bool = query.scan != nil && !call.accepts("text/event-stream")
         if query.sites != .all, !isScan { return .now(try respond(to: query, call)) }
         return .later {
@@ -80,10 +80,11 @@ struct QueryResource: Sendable {
         } catch QueryParameters.Failure.limit(let text) {
             throw Problem(.badLimit, "limit must be 1 to \(Query.limitMax), not '\(text)'")
         } catch QueryParameters.Failure.unknown(let name, let value) {
-            let known = (Self.listParameters + Self.parameters).sorted().joined(separator: ", ")
+            let validNames = (Self.listParameters + Self.parameters).sorted().joined(
+                separator: ", ")
             throw Problem(
                 .unknownParameter,
-                "'\(name)' is neither a filter, such as \(name)=eq.\(value), nor one of the parameters: \(known)"
+                "'\(name)' is neither a filter, such as \(name)=eq.\(value), nor one of the parameters: \(validNames)"
             )
         }
         return query
@@ -107,14 +108,14 @@ struct QueryResource: Sendable {
     /// Sends the result, then its changes for as long as the client stays.
     private func follow(_ query: Query, _ call: Call) throws -> Response {
         let live = try queries.follow(query, as: call.access)
-        let claim = try feeds.claimFeed(for: call.access)
-        let known = call.request.headers[.lastEventID]
+        let slot = try feedQuota.claimFeed(for: call.access)
+        let clientTag = call.request.headers[.lastEventID]
         var response = Response(
             status: .ok, headers: [.contentType: "text/event-stream", .cacheControl: "no-store"],
             body: .stream { writer in
-                defer { claim.release() }
+                defer { slot.release() }
                 var sent = live.first
-                if known != sent.tag { try await writer.write(Self.event(sent)) }
+                if clientTag != sent.tag { try await writer.write(Self.fullResultEvent(sent)) }
                 for await _ in live.wakeups {
                     guard try live.isAuthorized() else { return }
                     guard let next = try live.current() else { continue }
@@ -126,7 +127,7 @@ struct QueryResource: Sendable {
         return response
     }
 
-    private static func event(_ result: LiveResult) -> ByteBuffer {
+    private static func fullResultEvent(_ result: LiveResult) -> ByteBuffer {
         var buffer = ByteBuffer(string: "event: answer\nid: \(result.tag)\ndata: ")
         buffer.writeBytes(oneLine(result.json))
         buffer.writeString("\n\n")
@@ -141,7 +142,7 @@ struct QueryResource: Sendable {
     /// The changes between two results, or a heartbeat if there are none.
     private static func events(from old: LiveResult, to new: LiveResult) -> ByteBuffer {
         guard old.tag != new.tag else { return ByteBuffer(string: ":\n\n") }
-        guard let edits = old.edits(to: new) else { return event(new) }
+        guard let edits = old.edits(to: new) else { return fullResultEvent(new) }
         var buffer = ByteBuffer()
         func append(_ name: String, _ row: LiveResult.Row, at index: Int?) {
             buffer.writeString("event: \(name)\ndata: {")

@@ -43,7 +43,7 @@ struct ReleaseFilesResource {
             throw Problem(.badQuery, "offset must be a whole number from 0, not '\(offsetText)'")
         }
         let search: String = call.request.parameter("search")?.lowercased() ?? ""
-        let new: [Manifest.File] = try await files(call.last, of: call.name)
+        let new: [Manifest.File] = try await files(call.lastPathVariable, of: call.name)
         var old: [Manifest.File] = []
         if let base = call.request.parameter("base") { old = try await files(base, of: call.name) }
 

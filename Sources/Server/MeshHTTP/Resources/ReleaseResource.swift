@@ -28,7 +28,7 @@ struct ReleaseResource {
     }
 
     func release(_ call: Call) async throws -> Response {
-        let number: ReleaseNumber = try Self.number(call.last)
+        let number: ReleaseNumber = try Self.number(call.lastPathVariable)
         guard let signed = try await content.release(number, of: call.name) else {
             throw Problem.notFound("this server has no release \(number) of '\(call.name)'")
         }
@@ -140,7 +140,7 @@ extension ReleaseResource {
         Route(
             .GET, "/v1/content/latest/\(.channel)",
             summary: "Get the latest release of a channel.",
-            permission: .readsContent, placement: .selected,
+            permission: .readsContent, placement: .selectedShard,
             responses: [.binary],
             handler: .task { try await $0.releases.latest($1) }),
         Route(
@@ -181,7 +181,7 @@ extension ReleaseResource {
         Route(
             .POST, "/v1/content/prune/\(.channel)",
             summary: "Remove a channel's old releases from disk.",
-            permission: .operatorGrant(.write), placement: .selected,
+            permission: .operatorGrant(.write), placement: .selectedShard,
             parameters: [
                 .query(
                     "dry_run", "Whether only to report what would be done.", schema: .trueOrFalse)

@@ -29,7 +29,7 @@ struct RightsResource: Sendable {
 
     /// Releases the server named at the end of the path. The centre relays this to its site.
     func release(_ call: Call) async throws -> Response {
-        let server: String = try Call.subject(call.last)
+        let server: String = try Call.decodeSubject(call.lastPathVariable)
         if let reply = try await remote.release(server) { return Response(relaying: reply) }
         return try .json(try await service.release(server))
     }
@@ -52,7 +52,7 @@ extension RightsResource {
         Route(
             .POST, "/v1/rights-releases/\(rest: .server)",
             summary: "Release the counter rights of a server that is switched off.",
-            permission: .operatorGrant(.write), placement: .inquiryOrNeighbour,
+            permission: .operatorGrant(.write), placement: .serverIfQualified,
             responses: [.json(200, "The rights are released.", schema: siteSchema)],
             handler: .task { try await $0.rights.release($1) }),
         Route(

@@ -41,14 +41,14 @@ extension RootResource {
         Route(
             .GET, "/v1/root",
             summary: "Get the root document.",
-            permission: .readsMesh, placement: .replicated,
+            permission: .readsMeshNamespace, placement: .replicated,
             parameters: [prefer],
             responses: [.ok()],
             handler: .task { try $0.root.get($1) }),
         Route(
             .PUT, "/v1/root",
             summary: "Submit the next version of the root document.",
-            permission: .writesMesh, placement: .replicated,
+            permission: .writesMeshNamespace, placement: .replicated,
             parameters: [prefer],
             body: .binary(limit: .root),
             responses: [.documentKnown, .documentAccepted(202)],

@@ -11,7 +11,7 @@ internal import NIOHTTP1
 /// Read-only SQL over indexed fields, ad hoc (`/v1/sql`) or saved (`/v1/statements`).
 struct SQLResource: Sendable {
     let statements: SQLStatements
-    let directory: PartitionDirectory
+    let directory: ShardDirectory
     let freshness: SiteFreshness
     /// Whether `http.sql.partial` is set.
     let allowsPartial: Bool
@@ -55,25 +55,27 @@ struct SQLResource: Sendable {
 
     private func respond(to call: Call, with job: SQLStatements.Job) async throws -> Response {
         var job: SQLStatements.Job = job
-        if let omission = call.omission, !allowsPartial {
-            job.admit = { try refusePerSite($0, because: omission) }
+        if let omittedSites = call.omittedSites, !allowsPartial {
+            job.admit = { try refusePerSite($0, because: omittedSites) }
         }
         var (response, namespaces) = try await result(of: job, for: call)
         try response.markStale(try await freshness.staleSites(of: namespaces, as: call.access))
-        if let omission = call.omission, try namespaces.contains(where: directory.isPerSite) {
-            try response.markPartial(omission)
+        if let omittedSites = call.omittedSites, try namespaces.contains(where: directory.isPerSite)
+        {
+            try response.markPartial(omittedSites)
         }
         return response
     }
 
     /// Refuses SQL over per-site namespaces on one shard. A sum over some sites would look like the
     /// total, and CSV cannot carry a warning.
-    private func refusePerSite(_ namespaces: Set<String>, because omission: Omission) throws {
+    private func refusePerSite(_ namespaces: Set<String>, because omittedSites: OmittedSites) throws
+    {
         guard let name = try namespaces.sorted().first(where: directory.isPerSite) else { return }
         throw Problem(
             .partitionRequired,
             """
-            SQL cannot read all of '\(name)' here: \(omission.reason). Select one shard with \
+            SQL cannot read all of '\(name)' here: \(omittedSites.reason). Select one shard with \
             --partition NAME or the header Mesh-Partition, or query the tables of a PostgreSQL \
             sink of meshbridge, which hold all sites
             """)

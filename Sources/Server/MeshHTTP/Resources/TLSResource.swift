@@ -52,7 +52,7 @@ struct TLSResource: Sendable {
     /// Merges the shards' pages up to the earliest `next`, so that the next page skips no site.
     private static func merge(_ gather: ScatterGather) async throws -> Response {
         let parts = try await gather.parts(TLSCertificatesView.self)
-        let next: String? = parts.byPartition.values.compactMap(\.next).min()
+        let next: String? = parts.byShard.values.compactMap(\.next).min()
         let sites: [TLSCertificatesView.Site] = parts.owned(\.sites, site: \.site)
             .filter { $0.site <= next ?? $0.site }.sorted { $0.site < $1.site }
         return try .json(TLSCertificatesView(nowMs: parts.local.nowMs, sites: sites, next: next))
@@ -64,7 +64,7 @@ extension TLSResource {
         Route(
             .GET, "/v1/tls-certificates",
             summary: "List the servers' TLS certificates and their renewals, by site.",
-            permission: .adminSocket, placement: .gathered { try await merge($0) },
+            permission: .adminSocket, placement: .allShards { try await merge($0) },
             parameters: [
                 .query("after", "`next` of the previous page.", schema: .anyText),
                 .query(

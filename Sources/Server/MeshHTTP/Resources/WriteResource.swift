@@ -151,7 +151,7 @@ final class WriteResource: Sendable {
                 reply {
                     let written: MeshWriteResult = try result.get()
                     var response: Response = respond(written)
-                    response.hasWaited = written.acknowledgement.level != .local
+                    response.wasAskedToWait = written.acknowledgement.level != .local
                     return response
                 }
             }

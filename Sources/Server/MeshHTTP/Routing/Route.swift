@@ -25,15 +25,15 @@ final class Route: Sendable {
         case operatorGrant(AppGrant.Right)
         case adminSocket
 
-        static let readsMesh: Permission = .reads(NamespacePolicy.meshNamespace)
-        static let writesMesh: Permission = .writes(NamespacePolicy.meshNamespace)
+        static let readsMeshNamespace: Permission = .reads(NamespacePolicy.meshNamespace)
+        static let writesMeshNamespace: Permission = .writes(NamespacePolicy.meshNamespace)
     }
 
     /// What a route needs of the disk, which decides its response while the disk has failed.
     enum DiskUse {
         case writes, reads
         /// It tells operators what is wrong, so it must respond even then.
-        case diagnostics
+        case respondsDespiteFailure
     }
 
     enum Trait {

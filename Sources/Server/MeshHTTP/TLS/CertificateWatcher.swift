@@ -47,7 +47,7 @@ struct CertificateWatcher: Sendable {
                 }
             }
         } catch { failures.insert("Cannot read the TLS renewals: \(error)") }
-        monitor.note(certificateExpiry: UInt64(clamping: tls.expiry))
+        monitor.record(certificateExpiry: UInt64(clamping: tls.expiry))
         do { try renewable.save() } catch {
             failures.insert("Cannot save the TLS renewal: \(error)")
         }

@@ -38,13 +38,13 @@ struct PageSearch {
             throw QueryError("the page token belongs to a query with another sort order")
         }
         (self.sql, self.db, self.meter) = (sql, db, meter)
-        order = try SortOrder(of: sql.query, sql.own.tables)
+        order = try SortOrder(of: sql.query, sql.primary.tables)
     }
 
     /// Runs a query that has no join.
     func run() throws -> ([IndexRow], IndexUse?) {
         guard query.text == nil else { return (try plannedBySQLite(), nil) }
-        let plan = PagePlan(query, order: order, sql: sql.own)
+        let plan = PagePlan(query, order: order, sql: sql.primary)
         let composite: IndexKey? = plan.composite
         if let composite, try composite.exists(in: db) {
             return (try search(plan, plan.scan(of: composite)), .used(composite))

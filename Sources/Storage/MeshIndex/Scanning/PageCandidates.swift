@@ -12,7 +12,7 @@ internal import MeshStore
 ///
 /// The rows are kept in an in-memory database with the schema of an index. The same SQL filters and
 /// sorts both, so a scan cannot disagree with an index about types, collation or page tokens.
-struct Shortlist: Sendable {
+struct PageCandidates: Sendable {
     static let bytesMax: Int = 16 << 20
     private static let pageBytes: Int = 4096
 
@@ -22,7 +22,7 @@ struct Shortlist: Sendable {
     private let query: Query
     private let search: SubstringSearch
     /// The position of `_written_ms` among the fields.
-    private let writtenField: Int?
+    private let writeTimeField: Int?
 
     private(set) var matchCount: Int = 0
     /// The key of the row after the page, once there is one.
@@ -42,13 +42,13 @@ struct Shortlist: Sendable {
             number: 0, IndexDefinition(fields: fields, locale: declared?.locale), audience: audience
         )
         // `_written_ms` is the time of the write, unless the index declares a field of that name.
-        writtenField =
+        writeTimeField =
             declared?.kind(of: .written) == nil
             ? tables.extractor.fields.firstIndex { $0.path == .written } : nil
         search = try SubstringSearch(query.text ?? "")
-        var rest: Query = query
-        (rest.text, rest.wantsTotal) = (nil, false)
-        self.query = rest
+        var sqlQuery: Query = query
+        (sqlQuery.text, sqlQuery.wantsTotal) = (nil, false)
+        self.query = sqlQuery
         database = try Self.open()
         try database.write(tables.create)
     }
@@ -94,10 +94,10 @@ struct Shortlist: Sendable {
             for (entry, version) in state.listed.enumerated()
             where try search.matches(key: state.key, body: version.record.body) {
                 var extract: ExtractedFields = tables.extractor.extract(version.record.body)
-                if let writtenField {
+                if let writeTimeField {
                     let time = Int64(clamping: version.record.stamp.milliseconds)
-                    extract.fields[writtenField] = Cell(.integer(time), .plain)
-                    extract.members.removeAll { $0.field == writtenField }
+                    extract.fields[writeTimeField] = Cell(.integer(time), .plain)
+                    extract.implicitListValues.removeAll { $0.field == writeTimeField }
                 }
                 try writer.add(extract, of: KeyName(scope: scope, key: state.key), entry: entry)
             }
@@ -110,16 +110,17 @@ struct Shortlist: Sendable {
     private func prune(_ db: Database, countingAfter lastID: Int64, meter: StepMeter) throws
         -> (matches: Int, lastKey: [UInt8]?)
     {
-        var wanted: Query = query
-        (wanted.limit, wanted.page.offset) = (query.page.offset + query.limit, 0)
-        let own = ConditionSQL(
+        var throughPage: Query = query
+        (throughPage.limit, throughPage.page.offset) = (query.page.offset + query.limit, 0)
+        let primary = ConditionSQL(
             tables: tables, statistics: try tables.statistics(of: query.namespace, db), row: "d")
-        let sql = try QuerySQL(wanted, own: own, joined: nil)
+        let sql = try QuerySQL(throughPage, primary: primary, joined: nil)
         var bind = Bindings()
-        let matches: String = sql.matches(bind: &bind)
-        let rows: [IndexRow] = try PageSearch(sql, db: db, meter: meter).rows(from: matches, bind)
-        let counting = "SELECT count(*) \(matches) AND d.id > \(bind.add(.integer(lastID)))"
-        let count: Int = try db.rows(counting, list: bind.values) { Int(clamping: $0.int(0)) }[0]
+        let fromClause: String = sql.matches(bind: &bind)
+        let rows: [IndexRow] = try PageSearch(sql, db: db, meter: meter).rows(
+            from: fromClause, bind)
+        let countQuery = "SELECT count(*) \(fromClause) AND d.id > \(bind.add(.integer(lastID)))"
+        let count: Int = try db.rows(countQuery, list: bind.values) { Int(clamping: $0.int(0)) }[0]
 
         try db.run("DELETE FROM kept")
         for row in rows { try db.run("INSERT INTO kept VALUES(?)", row[0]) }
@@ -129,7 +130,8 @@ struct Shortlist: Sendable {
             try db.run("DELETE FROM \(table) WHERE doc NOT IN kept")
         }
         // Each row ends with the three tie-breakers: key, site and entry.
-        guard rows.count > wanted.limit, case .text(let key)? = rows.last?.suffix(3).first else {
+        guard rows.count > throughPage.limit, case .text(let key)? = rows.last?.suffix(3).first
+        else {
             return (count, nil)
         }
         return (count, key)

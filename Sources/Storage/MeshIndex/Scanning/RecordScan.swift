@@ -16,7 +16,7 @@ struct RecordScan: Sendable {
     private static let batchBytes: Int = 256 << 10
 
     /// The rows that would form the result page, among the records that were read so far.
-    private(set) var shortlist: Shortlist
+    private(set) var shortlist: PageCandidates
     private(set) var readCount: Int = 0
     /// The remaining scopes. `walk` is reading the first.
     private var scopes: ArraySlice<Scope>
@@ -31,7 +31,7 @@ struct RecordScan: Sendable {
             throw StoreError.unknownNamespace(query.namespace)
         }
         let audience: String = IndexTables.audience(
-            of: policy.scope(of: query.namespace, site: store.appSite))
+            of: policy.scope(of: query.namespace, site: store.defaultSite))
         switch query.sites {
         case .one(let site): scopes = [policy.scope(of: query.namespace, site: site)]
         case .all:
@@ -40,7 +40,7 @@ struct RecordScan: Sendable {
                 $0.namespace == query.namespace && IndexTables.audience(of: $0) == audience
             }[...]
         }
-        shortlist = try Shortlist(for: query, declared: declared, audience: audience)
+        shortlist = try PageCandidates(for: query, declared: declared, audience: audience)
         let order: Query.Order = query.orders.first ?? Query.Order(.key)
         stopsAtFullPage = order.path == .key && !query.wantsTotal
         range = KeyWalk(

@@ -42,32 +42,33 @@ final class Transaction {
 
     private let pool: ConnectionPool
     private let mode: Mode
-    private let entry: Guard?
+    private let openingCheck: Guard?
     private var connection: Connection?
     private var queued: [(statement: SQL, slot: Slot)] = []
     private var failure: (any Error)?
     /// Whether COMMIT was sent. If the connection failed after that, the outcome is unknown.
     private(set) var hasSentCommit = false
 
-    private init(_ pool: ConnectionPool, mode: Mode, entry: Guard?) {
-        (self.pool, self.mode, self.entry) = (pool, mode, entry)
+    private init(_ pool: ConnectionPool, mode: Mode, openingCheck: Guard?) {
+        (self.pool, self.mode, self.openingCheck) = (pool, mode, openingCheck)
     }
 
     /// Runs `body` in a transaction. A writing one is rolled back unless `body` commits it.
     static func run<T>(
-        _ mode: Mode, on pool: ConnectionPool, entry: Guard? = nil,
+        _ mode: Mode, on pool: ConnectionPool, openingCheck: Guard? = nil,
         body: (Transaction) throws -> T
     ) throws -> T {
         try pool.withPermit {
-            let transaction = Transaction(pool, mode: mode, entry: entry)
+            let transaction = Transaction(pool, mode: mode, openingCheck: openingCheck)
             defer { transaction.end() }
             return try body(transaction)
         }
     }
 
     /// A snapshot on a connection of its own, which lasts until the transaction is released.
-    static func snapshot(_ settings: PostgresSettings, entry: Guard) throws -> Transaction {
-        let transaction = Transaction(ConnectionPool(settings, size: 1), mode: .read, entry: entry)
+    static func snapshot(_ settings: PostgresSettings, openingCheck: Guard) throws -> Transaction {
+        let transaction = Transaction(
+            ConnectionPool(settings, size: 1), mode: .read, openingCheck: openingCheck)
         try transaction.start()
         return transaction
     }
@@ -115,7 +116,7 @@ final class Transaction {
         do {
             let statements = batch.map(\.statement)
             let results = try connection?.run(statements) ?? begin(with: statements)
-            for (entry, rows) in zip(batch, results) { entry.slot.rows = rows }
+            for (pending, rows) in zip(batch, results) { pending.slot.rows = rows }
         } catch {
             failure = error
             throw error
@@ -124,12 +125,12 @@ final class Transaction {
 
     private func begin(with statements: [SQL]) throws -> [[Row]] {
         let preamble: [SQL] = preamble
-        let opening: [SQL] = preamble + (entry?.statements ?? [])
+        let opening: [SQL] = preamble + (openingCheck?.statements ?? [])
         func start(on candidate: Connection) throws -> [[Row]] {
             connection = candidate
             let results = try candidate.run(
                 opening + statements, firstResultSeconds: pool.settings.failoverSeconds)
-            try entry?.check(Array(results[preamble.count..<opening.count]))
+            try openingCheck?.check(Array(results[preamble.count..<opening.count]))
             return Array(results.dropFirst(opening.count))
         }
         if let idle = pool.takeIdle() {

@@ -29,8 +29,8 @@ final class Lease: Sendable {
     init(_ settings: PostgresSettings) {
         self.settings = settings
         // PostgreSQL has no row at the physical address (0,0).
-        let unheld = LeaseRow(store: settings.store, token: [], address: "(0,0)", feedLimit: 0)
-        state = Mutex(LeaseState(row: unheld))
+        let placeholder = LeaseRow(store: settings.store, token: [], ctid: "(0,0)", feedLimit: 0)
+        state = Mutex(LeaseState(row: placeholder))
         writer = ConnectionPool(settings, size: 1)
         readers = ConnectionPool(settings, size: Self.readerCount)
     }
@@ -60,7 +60,7 @@ final class Lease: Sendable {
             }
             let counter = CommitCounter(rows)
             let row = LeaseRow(
-                store: settings.store, token: token, address: rows.first?.text(2) ?? "(0,0)",
+                store: settings.store, token: token, ctid: rows.first?.text(2) ?? "(0,0)",
                 feedLimit: counter.feedEnd)
             let isFirst = state.withLock { state in
                 defer { state = LeaseState(row: row, counter: counter) }
@@ -74,14 +74,15 @@ final class Lease: Sendable {
     /// Runs `body` on one snapshot, which has everything that this process has committed.
     func read<T>(_ body: (Transaction) throws -> T) throws -> T {
         let current = state.withLock { $0 }
-        if let loss = current.loss { throw StoreError.unavailable(loss) }
+        if let lossReason = current.lossReason { throw StoreError.unavailable(lossReason) }
         if let outage = current.outage, outage.isConnectionError { throw outage.storeError }
         if case .expired(let reason) = availability, current.outage == nil {
             throw recordFailure(PostgresFailure(.timedOut, reason), isOutage: false)
         }
-        let entry = fence(current, isLocking: false, accepted: current.counter.commits...Int.max)
+        let leaseCheck = fence(
+            current, isLocking: false, accepted: current.counter.commits...Int.max)
         do {
-            return try Transaction.run(.read, on: readers, entry: entry, body: body)
+            return try Transaction.run(.read, on: readers, openingCheck: leaseCheck, body: body)
         } catch let failure as PostgresFailure {
             throw recordFailure(failure, isOutage: false)
         }
@@ -91,8 +92,9 @@ final class Lease: Sendable {
     func snapshot() throws -> Transaction {
         if let error = availability.error { throw error }
         let current: LeaseState = state.withLock { $0 }
-        let entry = fence(current, isLocking: false, accepted: current.counter.commits...Int.max)
-        return try Transaction.snapshot(settings, entry: entry)
+        let leaseCheck = fence(
+            current, isLocking: false, accepted: current.counter.commits...Int.max)
+        return try Transaction.snapshot(settings, openingCheck: leaseCheck)
     }
 
     /// Runs `body` in a fenced transaction and commits it. `body` may run several times.
@@ -127,28 +129,30 @@ final class Lease: Sendable {
         feedEnd: KeyPath<T, UInt64>?, _ body: (Transaction) throws -> T
     ) throws -> T {
         let current: LeaseState = state.withLock { $0 }
-        let before: Int = current.counter.commits
-        var sent: T?
+        let commitsBefore: Int = current.counter.commits
+        var resultInDoubt: T?
         do {
-            let entry = fence(current, isLocking: true, accepted: before...before)
-            return try Transaction.run(.write, on: writer, entry: entry) { transaction in
+            let leaseCheck = fence(
+                current, isLocking: true, accepted: commitsBefore...commitsBefore)
+            return try Transaction.run(.write, on: writer, openingCheck: leaseCheck) {
+                transaction in
                 let result: T = try body(transaction)
                 // Bounded: the count grows by one per transaction, so it stays far below 2^63.
                 let counter = CommitCounter(
-                    commits: before + 1,
+                    commits: commitsBefore + 1,
                     feedEnd: feedEnd.map { result[keyPath: $0] } ?? current.counter.feedEnd)
                 counter.replace(current.counter, in: transaction)
                 // Back-to-back writes can starve the renewal timer, so a write renews too.
                 let renews: Bool =
                     counter.feedEnd > current.row.feedLimit
                     || current.isRenewalDue(lease: settings.lease, now: .now)
-                defer { if transaction.hasSentCommit { sent = result } }
+                defer { if transaction.hasSentCommit { resultInDoubt = result } }
                 try commit(transaction, at: counter, renewing: renews ? current.row : nil)
                 return result
             }
         } catch let failure as PostgresFailure where failure.isConnectionError {
-            guard let sent, try hasCommitted(after: before) else { throw failure }
-            return sent
+            guard let resultInDoubt, try hasCommitted(after: commitsBefore) else { throw failure }
+            return resultInDoubt
         }
     }
 
@@ -161,7 +165,7 @@ final class Lease: Sendable {
         let renewed: LeaseRow? = try pending?.get()
         state.withLock { state in
             state.counter = counter
-            if let renewed { (state.row, state.renewed, state.outage) = (renewed, sentAt, nil) }
+            if let renewed { (state.row, state.renewedAt, state.outage) = (renewed, sentAt, nil) }
         }
     }
 
@@ -169,11 +173,11 @@ final class Lease: Sendable {
     ///
     /// The renewal waits for the row lock of that transaction. It also commits after it, so with
     /// synchronous replication both are on the replica when it returns.
-    private func hasCommitted(after before: Int) throws -> Bool {
+    private func hasCommitted(after commitsBefore: Int) throws -> Bool {
         let deadline = ContinuousClock.now + settings.lease
         while true {
             do {
-                return try renew(accepted: before...before + 1) > before
+                return try renew(accepted: commitsBefore...commitsBefore + 1) > commitsBefore
             } catch let failure as PostgresFailure {
                 let error = recordFailure(failure, isOutage: true)
                 guard ContinuousClock.now < deadline, failure.kind != .missing else { throw error }
@@ -185,8 +189,8 @@ final class Lease: Sendable {
     /// Renews the lease, and returns the store's number of committed transactions.
     private func renew(accepted: ClosedRange<Int>) throws -> Int {
         let current: LeaseState = state.withLock { $0 }
-        let entry = fence(current, isLocking: true, accepted: accepted)
-        return try Transaction.run(.write, on: writer, entry: entry) { transaction in
+        let leaseCheck = fence(current, isLocking: true, accepted: accepted)
+        return try Transaction.run(.write, on: writer, openingCheck: leaseCheck) { transaction in
             let rows: Deferred<[Row]> = transaction.queue(
                 CommitCounter.query(store: settings.store))
             // A restore may have begun during the outage.
@@ -206,15 +210,17 @@ final class Lease: Sendable {
             current.row.ownershipQuery(isLocking: isLocking),
             CommitCounter.query(store: settings.store),
         ]) { results in
-            guard let held: Row = results[0].first, !held.isNull(0) else {
+            guard let ownership: Row = results[0].first, !ownership.isNull(0) else {
                 throw PostgresFailure.missing("the database has no store \(current.row.store)")
             }
-            let found: Int? = held.bool(0) ? CommitCounter(results[1]).commits : nil
-            let loss: String? = self.state.withLock { state in
-                state.loss = state.loss ?? LeaseState.loss(found: found, accepted: accepted)
-                return state.loss
+            let storedCommits: Int? = ownership.bool(0) ? CommitCounter(results[1]).commits : nil
+            let lossReason: String? = self.state.withLock { state in
+                state.lossReason =
+                    state.lossReason
+                    ?? LeaseState.lossReason(found: storedCommits, accepted: accepted)
+                return state.lossReason
             }
-            if let loss { throw StoreError.unavailable(loss) }
+            if let lossReason { throw StoreError.unavailable(lossReason) }
         }
     }
 
@@ -223,7 +229,7 @@ final class Lease: Sendable {
             if failure.kind != .diskFull { state.failureCount += 1 }
             if isOutage { state.outage = failure }
             // If the store was dropped, give up the lease. A restarted process waits for a restore.
-            if failure.kind == .missing { state.loss = state.loss ?? failure.message }
+            if failure.kind == .missing { state.lossReason = state.lossReason ?? failure.message }
         }
         return failure.storeError
     }
@@ -239,7 +245,7 @@ final class Lease: Sendable {
     private func renewIfDue() -> Bool {
         writeLock.withLock { _ in
             let current = state.withLock { $0 }
-            if current.isClosed || current.loss != nil { return false }
+            if current.isClosed || current.lossReason != nil { return false }
             guard current.outage != nil || current.isRenewalDue(lease: settings.lease, now: .now)
             else {
                 return true
@@ -273,7 +279,7 @@ final class Lease: Sendable {
                     """
                     UPDATE holdfast.store SET holder = NULL, beats = beats + 1
                     WHERE store = \(transaction.store) AND holder = \(current.row.token)
-                    AND lease_seconds < \(Overlay.leaseFlag)
+                    AND lease_seconds < \(HotRowOverlay.leaseFlag)
                     """)
                 try transaction.commit()
             }

@@ -11,7 +11,7 @@ struct LeaseRow: Sendable {
     let store: Int
     /// The random value that the row holds while this process has the lease.
     let token: [UInt8]
-    var address: String
+    var ctid: String
     /// An upper bound on change feed positions, stored in the column `arrival`. If version 0.2.0
     /// takes over, it continues the feed from here, because it does not read the `CommitCounter`.
     var feedLimit: UInt64
@@ -19,7 +19,7 @@ struct LeaseRow: Sendable {
     /// Selects true if this process holds the lease, false if not, and NULL without a row.
     func ownershipQuery(isLocking: Bool) -> SQL {
         """
-        SELECT CASE WHEN \(located(isLocking: isLocking)) IS NOT NULL THEN true
+        SELECT CASE WHEN \(currentCTID(isLocking: isLocking)) IS NOT NULL THEN true
         WHEN EXISTS (SELECT FROM holdfast.store WHERE store = \(store)) THEN false END
         """
     }
@@ -31,20 +31,20 @@ struct LeaseRow: Sendable {
         return transaction.queue(
             """
             UPDATE holdfast.store SET beats = beats + 1, commits = \(counter.commits),
-            arrival = \(limit) WHERE ctid = \(located(isLocking: false)) RETURNING ctid::text
+            arrival = \(limit) WHERE ctid = \(currentCTID(isLocking: false)) RETURNING ctid::text
             """
         ).map { rows in
             LeaseRow(
-                store: store, token: token, address: rows.first?.text(0) ?? address,
+                store: store, token: token, ctid: rows.first?.text(0) ?? ctid,
                 feedLimit: limit)
         }
     }
 
-    private func located(isLocking: Bool) -> SQL {
+    private func currentCTID(isLocking: Bool) -> SQL {
         let lock: SQL = isLocking ? "FOR NO KEY UPDATE" : ""
         let ownRow: SQL = "SELECT ctid FROM holdfast.store WHERE holder = \(token)"
         return """
-            coalesce((\(ownRow) AND ctid = \(address)::tid \(lock)),
+            coalesce((\(ownRow) AND ctid = \(ctid)::tid \(lock)),
                 (\(ownRow) AND store = \(store) \(lock)))
             """
     }

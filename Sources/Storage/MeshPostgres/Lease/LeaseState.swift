@@ -9,31 +9,31 @@ struct LeaseState {
     /// As of the last transaction that is known to have committed.
     var counter: CommitCounter = CommitCounter()
     /// When the last successful renewal was sent.
-    var renewed = ContinuousClock.now
+    var renewedAt = ContinuousClock.now
     /// Why the last attempt to write failed, until a renewal succeeds.
     var outage: PostgresFailure?
     /// Why this process must never write again.
-    var loss: String?
+    var lossReason: String?
     var failureCount = 0
     var isClosed = false
 
     func availability(lease: Duration, now: ContinuousClock.Instant) -> Availability {
-        if let loss { return .lost(loss) }
-        if now - renewed > lease {
+        if let lossReason { return .lost(lossReason) }
+        if now - renewedAt > lease {
             return .expired(outage?.message ?? "the lease was not renewed in time")
         }
         return outage.map { .interrupted($0.message) } ?? .available
     }
 
     func isRenewalDue(lease: Duration, now: ContinuousClock.Instant) -> Bool {
-        now - renewed >= lease / 5
+        now - renewedAt >= lease / 5
     }
 
     /// Compares the database with what this process has committed.
     ///
     /// - Parameter found: The database's commit count, or nil if the lease has another holder.
     /// - Returns: Why the process cannot continue, or nil if `found` is acceptable.
-    static func loss(found: Int?, accepted: ClosedRange<Int>) -> String? {
+    static func lossReason(found: Int?, accepted: ClosedRange<Int>) -> String? {
         guard let found else { return "another process has taken over the lease" }
         if found < accepted.lowerBound {
             return

@@ -16,7 +16,7 @@ struct ObservedLease: Equatable, Sendable {
         holder = row.cells[0]
         renewals = row.int(1)
         // `HotRowOverlay` may have set a flag in the column, above the bits of the seconds.
-        duration = .seconds(Int32(clamping: row.int(2) % Overlay.leaseFlag))
+        duration = .seconds(Int32(clamping: row.int(2) % HotRowOverlay.leaseFlag))
         term = row.int(3)
     }
 }

@@ -43,7 +43,8 @@ package struct Standby: Sendable {
             directory: directory, node: identity.certificate.node,
             pool: ConnectionPool(settings, size: 1))
         let reader = StandbyReader(
-            settings, identity: identity, cipher: NoteCipher(nodeKey: identity.nodeKey, warn: warn))
+            settings, identity: identity,
+            cipher: LocalStateCipher(nodeKey: identity.nodeKey, warn: warn))
         let lock = try directory.lock()
         defer { withExtendedLifetime(lock) {} }
         // libpq blocks, so this needs threads outside the cooperative pool.

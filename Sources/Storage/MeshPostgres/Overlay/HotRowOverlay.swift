@@ -13,7 +13,7 @@ internal import MeshCrypto
 ///
 /// The row `overlay` of `mark` holds the name prefix of all entries. Without it there are none. In
 /// all SQL fragments, `r` is a hot row, `o` is its entry, and `c` holds the values to write.
-struct Overlay {
+struct HotRowOverlay {
     /// Added to `lease_seconds` while an overlay exists. A standby of release 0.2.0 would ignore
     /// the overlay and read outdated rows, so the huge lease keeps it from taking over.
     static let leaseFlag: Int = 1 << 32
@@ -44,14 +44,16 @@ struct Overlay {
     }
 
     /// Decodes the first 8 bytes of the entry `o`: a log's frontier, or a change in a count.
-    private var number: SQL { "('x' || encode(substring(o.value FOR 8), 'hex'))::bit(64)::bigint" }
+    private var entryLeadingInteger: SQL {
+        "('x' || encode(substring(o.value FOR 8), 'hex'))::bit(64)::bigint"
+    }
 
     /// The table `log` with the overlay applied. Callers must filter it by store. An entry's value
     /// is the frontier (8 bytes), the head's hash (32), the signature (64) and the commit header.
     var logs: SQL {
         """
         (SELECT store, number, scope, author, root, o.ctid AS entry,
-        coalesce(\(number), frontier) AS frontier,
+        coalesce(\(entryLeadingInteger), frontier) AS frontier,
         coalesce(substring(o.value FROM 9 FOR 32), head) AS head,
         coalesce(substring(o.value FROM 41 FOR 64), signature) AS signature,
         coalesce(substring(o.value FROM 105), header) AS header
@@ -62,7 +64,7 @@ struct Overlay {
     /// The table `tally` with its current values. An entry holds the difference from its row.
     var liveCounts: SQL {
         """
-        (SELECT store, scope, o.ctid AS entry, live + coalesce(\(number), 0) AS live
+        (SELECT store, scope, o.ctid AS entry, live + coalesce(\(entryLeadingInteger), 0) AS live
         FROM holdfast.tally r \(joinEntry(of: liveCountKey)))
         """
     }
@@ -129,26 +131,26 @@ struct Overlay {
     }
 
     /// - Parameter inputRows: Rows with the columns of `log` from `number` to `head`.
-    func setHeads(_ batch: SQL) -> SQL {
+    func setHeads(_ inputRows: SQL) -> SQL {
         upsert(
-            "\(batch) r(number, frontier, scope, author, header, signature, head)", key: logKey,
+            "\(inputRows) r(number, frontier, scope, author, header, signature, head)", key: logKey,
             value: "int8send(frontier) || head || signature || header", table: "log",
             newRow: "number, frontier, scope, author, header, signature, head")
     }
 
     /// - Parameter inputRows: Rows of a difference and a scope.
-    func addToLiveCounts(_ batch: SQL) -> SQL {
+    func addToLiveCounts(_ inputRows: SQL) -> SQL {
         upsert(
-            "\(batch) r(difference, scope)", key: liveCountKey,
-            value: "int8send(coalesce(\(number), 0) + difference)", table: "tally",
+            "\(inputRows) r(difference, scope)", key: liveCountKey,
+            value: "int8send(coalesce(\(entryLeadingInteger), 0) + difference)", table: "tally",
             newRow: "0, scope")
     }
 
     /// Replaces entries. A first entry also creates the row through which readers find it.
-    private func upsert(_ batch: SQL, key: SQL, value: SQL, table: String, newRow: SQL) -> SQL {
+    private func upsert(_ inputRows: SQL, key: SQL, value: SQL, table: String, newRow: SQL) -> SQL {
         """
         WITH c AS (SELECT r.*, o.ctid AS entry, \(key) || int8send(txid_current()) AS name,
-            \(value) AS value FROM \(batch) \(joinEntry(of: key))),
+            \(value) AS value FROM \(inputRows) \(joinEntry(of: key))),
         replaced AS (UPDATE holdfast.mark m SET name = c.name, value = c.value
             FROM c WHERE m.ctid = c.entry),
         added AS (INSERT INTO holdfast.mark SELECT \(store), name, value FROM c WHERE entry IS NULL)
@@ -168,5 +170,5 @@ struct Overlay {
 }
 
 extension Transaction {
-    var overlay: Overlay { Overlay(transaction: self) }
+    var overlay: HotRowOverlay { HotRowOverlay(transaction: self) }
 }

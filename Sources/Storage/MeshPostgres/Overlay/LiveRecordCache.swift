@@ -23,7 +23,7 @@ struct LiveRecordCache: Sendable {
     }
 
     /// - Parameter versions: All live versions of each key, as just read.
-    mutating func remember(_ versions: [KeyName: [HeldVersion]]) {
+    mutating func remember(_ versions: [KeyName: [RecordVersion]]) {
         if max(slotCount, slots.count) > StoreLimits.cacheEntries { self = LiveRecordCache() }
         for (name, live) in versions where !live.isEmpty && self[name] == nil {
             slotCount += live.count
@@ -34,7 +34,7 @@ struct LiveRecordCache: Sendable {
         }
     }
 
-    mutating func note(_ slot: LogSlot, of key: [UInt8], isLive: Bool) {
+    mutating func update(_ slot: LogSlot, of key: [UInt8], isLive: Bool) {
         let key = Key(scope: slot.log.scope, bytes: key)
         guard var live: Set<LogSlot> = slots.removeValue(forKey: key) else { return }
         slotCount -= live.count

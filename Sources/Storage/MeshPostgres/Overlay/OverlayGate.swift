@@ -7,24 +7,24 @@ internal import Synchronization
 /// values of frequently updated rows, but exists only while a long-lived snapshot keeps PostgreSQL
 /// from removing old row versions. At other times, readers save that SQL join.
 final class OverlayGate: Sendable {
-    private let isJoinRequired: Mutex<Bool> = Mutex(false)
-    private let plainReaders: DispatchGroup = DispatchGroup()
+    private let isOverlayInUse: Mutex<Bool> = Mutex(false)
+    private let readersIgnoringOverlay: DispatchGroup = DispatchGroup()
 
     func read<T>(_ body: (_ mustJoin: Bool) throws -> T) rethrows -> T {
-        let mustJoin: Bool = isJoinRequired.withLock { isRequired in
-            if !isRequired { plainReaders.enter() }
+        let mustReadOverlay: Bool = isOverlayInUse.withLock { isRequired in
+            if !isRequired { readersIgnoringOverlay.enter() }
             return isRequired
         }
-        defer { if !mustJoin { plainReaders.leave() } }
-        return try body(mustJoin)
+        defer { if !mustReadOverlay { readersIgnoringOverlay.leave() } }
+        return try body(mustReadOverlay)
     }
 
     /// Waits for the reads that ignore the overlay to end.
-    func requireJoin() {
-        isJoinRequired.withLock { $0 = true }
-        plainReaders.wait()
+    func willBeginOverlay() {
+        isOverlayInUse.withLock { $0 = true }
+        readersIgnoringOverlay.wait()
     }
 
     /// Call once the transaction that merges the overlay back into the tables has committed.
-    func waiveJoin() { isJoinRequired.withLock { $0 = false } }
+    func didEndOverlay() { isOverlayInUse.withLock { $0 = false } }
 }

@@ -27,12 +27,12 @@ struct OverlayPolicy {
 
     var isCheckDue: Bool { isActive || commits >= Self.commitsPerCheck }
 
-    mutating func noteCommit(to changed: some Sequence<LogName>) {
+    mutating func didCommit(to changed: some Sequence<LogName>) {
         commits += 1
         if isActive { logs.formUnion(changed) }
     }
 
-    mutating func noteReset(isActive: Bool) { (self.isActive, logs) = (isActive, []) }
+    mutating func didReset(isActive: Bool) { (self.isActive, logs) = (isActive, []) }
 
     /// Returns true to begin or restart the overlay, false to end it, and nil to change nothing.
     mutating func check(horizon: Int?) -> Bool? {

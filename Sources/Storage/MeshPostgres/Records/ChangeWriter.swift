@@ -17,27 +17,29 @@ internal import MeshTrust
 /// `arrival` is a record's position in the change feed, and `life` is the writer generation.
 final class ChangeWriter {
     var state: WriterState
-    private(set) var dirty: Set<LogSlot> = []
+    private(set) var dirtyLeaves: Set<LogSlot> = []
     private(set) var recordsRevoked = 0
-    private(set) var losersDropped = 0
+    private(set) var losingCommitsDropped = 0
 
     private let session: Session
     private let wallMs: UInt64
-    private let expectsLeftovers: Bool
+    private let replacesCorruptRows: Bool
     private var records: RecordBuffer
     private var buffer = WriteBuffer()
 
     /// - Parameter replacesCorruptRows: Whether to look for a corrupt row at the primary key of
     ///   each new record. That costs a round trip, so only a retried transaction does it.
-    init(_ session: Session, state: consuming WriterState, wallMs: UInt64, expectsLeftovers: Bool) {
+    init(
+        _ session: Session, state: consuming WriterState, wallMs: UInt64, replacesCorruptRows: Bool
+    ) {
         self.session = session
         // During a long snapshot, log heads and counts go to separate rows; see `HotRowOverlay`.
         session.overlay = state.overlayPrefix.map {
-            Overlay(transaction: session.transaction, prefix: $0)
+            HotRowOverlay(transaction: session.transaction, prefix: $0)
         }
         self.state = state
         self.wallMs = wallMs
-        self.expectsLeftovers = expectsLeftovers
+        self.replacesCorruptRows = replacesCorruptRows
         records = RecordBuffer(session)
     }
 
@@ -59,12 +61,14 @@ final class ChangeWriter {
         case .supersede(let log, let sequence, _, _), .setSuccessor(let log, let sequence, _, _),
             .revive(let log, let sequence), .remove(let log, let sequence):
             LogSlot(log, sequence)
-        case .insert(let record): expectsLeftovers ? LogSlot(record.log, record.sequence) : nil
-        case .removePast, .commit, .removeCommit, .head, .removeLog, .repair, .hole, .unproven,
-            .filled,
-            .discard, .notice, .evidence, .forgetEvidence, .loser, .revocation, .idempotencyEntry,
-            .generation,
-            .epoch, .forgetLoser, .forgetNotices, .metadata:
+        case .insert(let record): replacesCorruptRows ? LogSlot(record.log, record.sequence) : nil
+        case .truncateLog, .storeCommit, .removeCommit, .setHead, .removeLog, .repairHash,
+            .markMissing, .markUnsigned,
+            .markRepaired,
+            .removeCorrupt, .reportKeyChange, .storeEvidence, .removeEvidence, .storeLosingCommit,
+            .storeRevocation, .storeIdempotencyEntry,
+            .beginGeneration,
+            .beginFeedEpoch, .removeLosingCommit, .removeFeedNotices, .setMetadata:
             nil
         }
     }
@@ -73,107 +77,110 @@ final class ChangeWriter {
         let (store, forks) = (session.store, ForkTables(session: session))
         switch change {
         case .insert(let record): try insert(record)
-        case .supersede(let log, let sequence, let by, let share),
-            .setSuccessor(let log, let sequence, let by, let share):
-            try update(LogSlot(log, sequence)) { $0.superseded = (nextPosition(), share, by) }
+        case .supersede(let log, let sequence, let by, let bucket),
+            .setSuccessor(let log, let sequence, let by, let bucket):
+            try update(LogSlot(log, sequence)) { $0.superseded = (nextPosition(), bucket, by) }
         case .revive(let log, let sequence):
             try update(LogSlot(log, sequence)) { entry in
                 if entry.superseded.take() != nil { entry.position = nextPosition() }
             }
         case .remove(let log, let sequence): try remove(LogSlot(log, sequence))
-        case .removePast(let log, let first): try truncate(log, from: first)
-        case .discard(let position):
+        case .truncateLog(let log, let first): try truncate(log, from: first)
+        case .removeCorrupt(let position):
             try remove(where: "store = \(store) AND arrival = \(position)")
-        case .repair(let log, let sequence, let id): try repair(LogSlot(log, sequence), id: id)
-        case .commit(let header, let signature, let proof, let parity):
-            buffer.commits[LogSlot(header.log, header.first)] = HeldCommit(
+        case .repairHash(let log, let sequence, let id): try repair(LogSlot(log, sequence), id: id)
+        case .storeCommit(let header, let signature, let proof, let parity):
+            buffer.commits[LogSlot(header.log, header.first)] = StoredCommit(
                 header: header, signature: signature, proof: proof, parity: parity, rows: [:])
-            if header.first == 1 { invalidateFamily(of: header.log) }
+            if header.first == 1 { dropCachedHeads(of: header.log) }
         case .removeCommit(let log, let first):
             buffer.commits[LogSlot(log, first)] = .some(nil)
-            if first == 1 { invalidateFamily(of: log) }
-        case .head(let log, let head, let header, let signature):
+            if first == 1 { dropCachedHeads(of: log) }
+        case .setHead(let log, let head, let header, let signature):
             setHead(of: log, to: head, signed: SignedHeader(header, signature))
         case .removeLog(let log): removeLog(log)
-        case .hole(let log, let sequence):
-            changeHoles(
+        case .markMissing(let log, let sequence):
+            updateRefetchList(
                 log, sequence...sequence,
                 by: """
                     INSERT INTO holdfast.hole
                     VALUES(\(store), \(sequence), \(log.scope), \(log.author)) ON CONFLICT DO NOTHING
                     """)
-        case .unproven(let log, let range):
+        case .markUnsigned(let log, let range):
             flush()
-            changeHoles(
+            updateRefetchList(
                 log, range,
                 by: """
                     INSERT INTO holdfast.hole SELECT store, sequence, scope, author
                     FROM holdfast.record WHERE \(within(log, range)) AND share IS NULL
                     ON CONFLICT DO NOTHING
                     """)
-        case .filled(let log, let range):
-            changeHoles(log, range, by: "DELETE FROM holdfast.hole WHERE \(within(log, range))")
-        case .notice(let name): addFeedNotice(name.key.utf8, in: name.scope)
-        case .evidence(let log, let headers):
+        case .markRepaired(let log, let range):
+            updateRefetchList(
+                log, range, by: "DELETE FROM holdfast.hole WHERE \(within(log, range))")
+        case .reportKeyChange(let name): addRemovalToFeed(name.key.utf8, in: name.scope)
+        case .storeEvidence(let log, let headers):
             try forks.addEvidence(headers, of: log)
-            invalidateFamily(of: log)
-        case .forgetEvidence(let log):
+            dropCachedHeads(of: log)
+        case .removeEvidence(let log):
             forks.removeEvidence(of: log)
-            invalidateFamily(of: log)
-        case .loser(let name, let node, let message):
-            losersDropped += try forks.addLoser(name, of: node, message: message)
-        case .forgetLoser(let name): forks.removeLoser(name)
-        case .forgetNotices(let last):
+            dropCachedHeads(of: log)
+        case .storeLosingCommit(let name, let node, let message):
+            losingCommitsDropped += try forks.addLosingCommit(name, of: node, message: message)
+        case .removeLosingCommit(let name): forks.removeLosingCommit(name)
+        case .removeFeedNotices(let last):
             flush()
-            FeedQueries(session: session).removeNotices(through: last)
-        case .metadata(let name, let value): MetadataTable(session: session).set(name, to: value)
-        case .revocation(let revocation): add(revocation)
-        case .idempotencyEntry(let name, let response): buffer.responses.append((name, response))
-        case .generation(let generation): setColumn("life = \(Int64(bitPattern: generation.value))")
-        case .epoch(let name): beginEpoch(name)
+            FeedQueries(session: session).deleteRemovals(through: last)
+        case .setMetadata(let name, let value): MetadataTable(session: session).set(name, to: value)
+        case .storeRevocation(let revocation): add(revocation)
+        case .storeIdempotencyEntry(let name, let response):
+            buffer.idempotencyEntries.append((name, response))
+        case .beginGeneration(let generation):
+            setColumn("life = \(Int64(bitPattern: generation.value))")
+        case .beginFeedEpoch(let name): beginFeedEpoch(name)
         }
     }
 
     /// Saves which Merkle tree leaves need rehashing.
     func finish() {
-        if state.families.count > StoreLimits.cacheEntries { state.families = [:] }
+        if state.logsByNode.count > StoreLimits.cacheEntries { state.logsByNode = [:] }
         session.queue(
-            for: dirty,
+            for: dirtyLeaves,
             """
             INSERT INTO holdfast.dirty SELECT \(session.store), number, scope, author
-            FROM \(SQL.batch(Array(dirty))) ON CONFLICT DO NOTHING
+            FROM \(SQL.inputTable(Array(dirtyLeaves))) ON CONFLICT DO NOTHING
             """)
     }
 
     // MARK: Records
 
     private func nextPosition() -> FeedPosition {
-        state.position = state.position.next(at: wallMs)
-        return state.position
+        state.feedEnd = state.feedEnd.next(at: wallMs)
+        return state.feedEnd
     }
 
     /// Adds a record to the counts (+1), or takes it out of them (-1).
-    private func count(_ entry: RecordBuffer.Entry, at slot: LogSlot, sign: Int) {
-        if let share = entry.superseded?.share {
-            state.undo.add(rows: sign, bytes: sign * entry.byteCount, to: share)
+    private func adjustCounts(_ entry: RecordBuffer.Entry, at slot: LogSlot, sign: Int) {
+        if let bucket = entry.superseded?.bucket {
+            state.undoLedger.add(rows: sign, bytes: sign * entry.byteCount, to: bucket)
         } else {
-            buffer.liveCounts[slot.log.scope, default: 0] += sign
-            state.liveRecords.note(slot, of: entry.key, isLive: sign > 0)
+            buffer.liveCountDeltas[slot.log.scope, default: 0] += sign
+            state.liveRecords.update(slot, of: entry.key, isLive: sign > 0)
             markDirty(slot.log, slot.number...slot.number)
         }
     }
 
     private func insert(_ record: NewRecord) throws {
         let slot = LogSlot(record.log, record.sequence)
-        if expectsLeftovers { try remove(slot) }
-        count(records.insert(record, at: nextPosition()), at: slot, sign: 1)
+        if replacesCorruptRows { try remove(slot) }
+        adjustCounts(records.insert(record, at: nextPosition()), at: slot, sign: 1)
     }
 
     private func update(_ slot: LogSlot, _ change: (inout RecordBuffer.Entry) -> Void) throws {
         guard var entry = try records.entry(at: slot) else { return }
-        count(entry, at: slot, sign: -1)
+        adjustCounts(entry, at: slot, sign: -1)
         change(&entry)
-        count(entry, at: slot, sign: 1)
+        adjustCounts(entry, at: slot, sign: 1)
         records.update(slot, to: entry)
     }
 
@@ -191,13 +198,13 @@ final class ChangeWriter {
     }
 
     private func didRemove(_ entry: RecordBuffer.Entry, at slot: LogSlot) {
-        count(entry, at: slot, sign: -1)
-        if entry.superseded == nil { addFeedNotice(entry.key, in: slot.log.scope) }
+        adjustCounts(entry, at: slot, sign: -1)
+        if entry.superseded == nil { addRemovalToFeed(entry.key, in: slot.log.scope) }
     }
 
-    private func addFeedNotice(_ key: [UInt8], in scope: Scope) {
+    private func addRemovalToFeed(_ key: [UInt8], in scope: Scope) {
         let position = nextPosition()
-        buffer.notices[WriteBuffer.Notice(scope: scope, key: key)] = position
+        buffer.feedRemovals[WriteBuffer.RemovedKey(scope: scope, key: key)] = position
     }
 
     /// Rewrites the hash and the key of a record whose bytes are intact.
@@ -228,27 +235,28 @@ final class ChangeWriter {
     private func markDirty(_ log: LogName, _ range: ClosedRange<UInt64>) {
         let first = DigestTree.leaf(of: max(range.lowerBound, 1))
         for leaf in first...DigestTree.leaf(of: max(range.upperBound, 1)) {
-            dirty.insert(LogSlot(log, leaf))
+            dirtyLeaves.insert(LogSlot(log, leaf))
         }
     }
 
-    private func invalidateFamily(of log: LogName) { state.families[log.family] = nil }
+    private func dropCachedHeads(of log: LogName) { state.logsByNode[log.nodeLogs] = nil }
 
     private func setHead(of log: LogName, to head: LogHead, signed: SignedHeader) {
         buffer.heads[log] = (head, signed)
-        if state.families[log.family]?.heads[log.author.generation] == nil {
-            invalidateFamily(of: log)
+        if state.logsByNode[log.nodeLogs]?.heads[log.author.generation] == nil {
+            dropCachedHeads(of: log)
         }
-        state.families[log.family]?.set(log.author.generation, head)
+        state.logsByNode[log.nodeLogs]?.set(log.author.generation, head)
         // The tree may have grown a level, even if no leaf has changed.
         markDirty(log, head.frontier...head.frontier)
     }
 
     /// Changes the table `hole`, which lists the records to refetch from peers after corruption.
-    private func changeHoles(_ log: LogName, _ range: ClosedRange<UInt64>, by statement: SQL) {
+    private func updateRefetchList(_ log: LogName, _ range: ClosedRange<UInt64>, by statement: SQL)
+    {
         session.queue(statement)
         markDirty(log, range)
-        invalidateFamily(of: log)
+        dropCachedHeads(of: log)
     }
 
     /// Deletes the revoked end of a log, including its commits (table `batch`).
@@ -258,7 +266,7 @@ final class ChangeWriter {
         session.queue(
             "DELETE FROM holdfast.batch WHERE \(session.within(log)) AND first >= \(first)")
         recordsRevoked += try remove(where: within(log, first...UInt64.max))
-        invalidateFamily(of: log)
+        dropCachedHeads(of: log)
     }
 
     private func removeLog(_ log: LogName) {
@@ -267,7 +275,7 @@ final class ChangeWriter {
         session.queue("DELETE FROM holdfast.log WHERE \(session.within(log))")
         ForkTables(session: session).removeEvidence(of: log)
         markDirty(log, 1...1)
-        invalidateFamily(of: log)
+        dropCachedHeads(of: log)
     }
 
     // MARK: The store
@@ -283,11 +291,11 @@ final class ChangeWriter {
     }
 
     /// Gives the change feed a new ID (epoch), which invalidates all earlier cursors.
-    private func beginEpoch(_ name: [UInt8]) {
+    private func beginFeedEpoch(_ epochID: [UInt8]) {
         session.queue("DELETE FROM holdfast.epoch WHERE store = \(session.store)")
         session.queue(
-            "INSERT INTO holdfast.epoch VALUES(\(session.store), \(name), \(state.position.column), 0)"
+            "INSERT INTO holdfast.epoch VALUES(\(session.store), \(epochID), \(state.feedEnd.column), 0)"
         )
-        setColumn("epoch = \(name)")
+        setColumn("epoch = \(epochID)")
     }
 }

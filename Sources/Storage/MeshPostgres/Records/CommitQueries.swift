@@ -19,17 +19,17 @@ struct CommitQueries {
         session.queue(
             for: spans,
             """
-            SELECT b.* FROM \(SQL.batch(spans)), LATERAL (
-                SELECT \(Self.columns) FROM holdfast.batch WHERE \(session.withinEach)
+            SELECT b.* FROM \(SQL.inputTable(spans)), LATERAL (
+                SELECT \(Self.columns) FROM holdfast.batch WHERE \(session.matchesInputLog)
                 AND first <= u.high AND last >= u.low AND first >= coalesce((
-                    SELECT first FROM holdfast.batch WHERE \(session.withinEach)
+                    SELECT first FROM holdfast.batch WHERE \(session.matchesInputLog)
                     AND first <= u.low ORDER BY first DESC LIMIT 1), u.low)
                 ORDER BY first LIMIT \(nullable: limit)) b
             """)
     }
 
     /// The commits that overlap spans, each once, ascending.
-    func overlapping(_ spans: [Span]) -> Deferred<[HeldCommit]> {
+    func overlapping(_ spans: [Span]) -> Deferred<[StoredCommit]> {
         rows(overlapping: spans).map { rows in
             var seen: Set<LogSlot> = []
             return try rows.filter { seen.insert(LogSlot(try $0.log(), $0.unsigned(2))).inserted }
@@ -39,7 +39,7 @@ struct CommitQueries {
 
     func page(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) throws -> (commits: [HeldCommit], next: UInt64?) {
+    ) throws -> (commits: [StoredCommit], next: UInt64?) {
         guard sequence < Dot.sequenceMax else { return ([], nil) }
         let span = Span(log: log, range: (sequence + 1)...Dot.sequenceMax)
         let rows = try rows(overlapping: [span], limit: limit).get()
@@ -48,15 +48,15 @@ struct CommitQueries {
     }
 
     /// The nearest commit that starts before each sequence number, or after it.
-    func nearest(to slots: [LogSlot], isBefore: Bool) -> Deferred<[LogSlot: HeldCommit]> {
+    func nearest(to slots: [LogSlot], isBefore: Bool) -> Deferred<[LogSlot: StoredCommit]> {
         let side: SQL =
             isBefore ? "first < u.number ORDER BY first DESC" : "first > u.number ORDER BY first"
         return session.queue(
             for: slots,
             """
-            SELECT b.*, u.number FROM \(SQL.batch(slots)), LATERAL (
+            SELECT b.*, u.number FROM \(SQL.inputTable(slots)), LATERAL (
                 SELECT \(Self.columns) FROM holdfast.batch
-                WHERE \(session.withinEach) AND \(side) LIMIT 1) b
+                WHERE \(session.matchesInputLog) AND \(side) LIMIT 1) b
             """
         ).map { rows in
             try rows.reduce(into: [:]) {
@@ -68,19 +68,19 @@ struct CommitQueries {
     /// The next commits of a scrub. The cursor holds a log's number and a sequence number.
     func page(
         after cursor: ScrubCursor, limit: Int
-    ) throws -> (commits: [HeldCommit], next: ScrubCursor?) {
+    ) throws -> (commits: [StoredCommit], next: ScrubCursor?) {
         guard cursor.numbers.count == 3 else { return ([], nil) }
         let (number, first) = (cursor.numbers[0], cursor.numbers[1])
         let rows = try session.rows(
             """
             SELECT b.*, u.number FROM holdfast.log u, LATERAL (
-                SELECT \(Self.columns) FROM holdfast.batch WHERE \(session.withinEach)
+                SELECT \(Self.columns) FROM holdfast.batch WHERE \(session.matchesInputLog)
                 AND first > CASE u.number WHEN \(number) THEN \(first) ELSE 0 END
                 ORDER BY first LIMIT \(limit)) b
             WHERE u.store = \(session.store) AND u.number >= \(number)
             ORDER BY u.number, b.first LIMIT \(limit)
             """)
-        var commits: [HeldCommit] = []
+        var commits: [StoredCommit] = []
         var records = 0
         for (index, row) in rows.enumerated() {
             if let commit = try verify(row) {
@@ -94,7 +94,7 @@ struct CommitQueries {
         return (commits, nil)
     }
 
-    private func verify(_ row: Row) throws -> HeldCommit? {
+    private func verify(_ row: Row) throws -> StoredCommit? {
         let (log, first, last) = (try row.log(), row.unsigned(2), row.unsigned(3))
         var reader = WireReader(row.bytes(6))
         guard let header = try? CommitHeader(decoding: row.bytes(4)), header.log == log,
@@ -106,7 +106,7 @@ struct CommitQueries {
             session.corruptItems.insert(.commit(log, first...max(first, min(last, furthest))))
             return nil
         }
-        return HeldCommit(
+        return StoredCommit(
             header: header, signature: signature, proof: proof, parity: parity, rows: [:])
     }
 }

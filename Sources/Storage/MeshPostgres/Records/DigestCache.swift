@@ -59,11 +59,11 @@ final class DigestCache: Sendable {
     }
 
     /// Records the outcome of refreshing `scopes`.
-    func update(_ summaries: [DigestTables.Summary], of scopes: [Scope]) {
+    func update(_ logDigests: [DigestTables.LogDigest], of scopes: [Scope]) {
         state.withLock { state in
             var shrunk: Set<Scope> = []
-            for summary in summaries {
-                switch summary {
+            for logDigest in logDigests {
+                switch logDigest {
                 case .log(let scope, let log): state.logs[scope, default: ComparedLogs()].set(log)
                 case .lineageSummary(let header):
                     // This header lists the ends of a node's earlier logs, and has no records.

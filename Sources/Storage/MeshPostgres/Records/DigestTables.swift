@@ -9,7 +9,7 @@ internal import MeshRules
 /// Each query joins its inputs as a table `u`, in which `number` is a leaf's index and `place` is a
 /// tree node's index within its level. `OFFSET 0` forces one index lookup per input.
 struct DigestTables {
-    struct Node: Hashable {
+    struct TreeNode: Hashable {
         let log: LogName
         let level: Int
         let index: UInt64
@@ -18,15 +18,15 @@ struct DigestTables {
             (self.log, self.level, self.index) = (log, level, index)
         }
 
-        var children: [Node] {
+        var children: [TreeNode] {
             (0..<DigestTree.fanOut).map {
-                Node(log, level - 1, at: index &* DigestTree.fanOut &+ $0)
+                TreeNode(log, level - 1, at: index &* DigestTree.fanOut &+ $0)
             }
         }
     }
 
     /// A log as anti-entropy compares it.
-    enum Summary: Sendable {
+    enum LogDigest: Sendable {
         case log(Scope, LogState)
         /// A log without records, whose header lists the ends of a node's earlier logs.
         case lineageSummary(CommitHeader)
@@ -36,7 +36,7 @@ struct DigestTables {
     let session: Session
 
     /// Every log with its stored root, which is stale if the log has dirty leaves.
-    func summaries() -> Deferred<[Summary]> {
+    func logDigests() -> Deferred<[LogDigest]> {
         session.queue(
             """
             SELECT scope, author, frontier, root, CASE WHEN \(LogQueries.isSummary) THEN header END
@@ -68,7 +68,7 @@ struct DigestTables {
         let span = DigestTree.leafSpan
         // Bounded: PostgreSQL does this arithmetic, on the leaves of valid sequence numbers.
         let inLeaf: SQL = """
-            \(session.withinEach) AND sequence BETWEEN u.number * \(span) + 1
+            \(session.matchesInputLog) AND sequence BETWEEN u.number * \(span) + 1
             AND u.number * \(span) + \(span)
             """
         return session.queue(
@@ -77,7 +77,7 @@ struct DigestTables {
             SELECT u.*, (SELECT string_agg(int8send(sequence) || id, '' ORDER BY sequence)
                 FROM holdfast.record WHERE \(inLeaf) AND share IS NULL
                 AND sequence NOT IN (SELECT sequence FROM holdfast.hole WHERE \(inLeaf)))
-            FROM \(SQL.batch(leaves))
+            FROM \(SQL.inputTable(leaves))
             """
         ).map { rows in
             try rows.reduce(into: [:]) { all, row in
@@ -94,25 +94,25 @@ struct DigestTables {
     }
 
     /// The stored children of nodes. Empty subtrees are absent.
-    func children(of parents: [Node]) -> Deferred<[Node: Digest]> {
+    func children(of parents: [TreeNode]) -> Deferred<[TreeNode: Digest]> {
         session.queue(
             for: parents,
             """
             SELECT d.* FROM unnest(\(Self.columns(of: parents))) u(level, place, scope, author),
             LATERAL (SELECT scope, author, level, place, hash FROM holdfast.digest
-                WHERE \(session.withinEach) AND level = u.level - 1
+                WHERE \(session.matchesInputLog) AND level = u.level - 1
                 AND place >= u.place * \(DigestTree.fanOut)
                 AND place < (u.place + 1) * \(DigestTree.fanOut) OFFSET 0) d
             """
         ).map { rows in
             try rows.reduce(into: [:]) {
-                $0[Node(try $1.log(), $1.int(2), at: $1.unsigned(3))] = $1.digest(4)
+                $0[TreeNode(try $1.log(), $1.int(2), at: $1.unsigned(3))] = $1.digest(4)
             }
         }
     }
 
     /// Recomputes the trees above the dirty leaves of scopes.
-    func refresh(_ scopes: [Scope]) throws -> [Summary] {
+    func refresh(_ scopes: [Scope]) throws -> [LogDigest] {
         let leaves = try session.rows(
             """
             DELETE FROM holdfast.dirty WHERE store = \(session.store)
@@ -120,31 +120,35 @@ struct DigestTables {
             """
         ).map { LogSlot(try $0.log(), $0.unsigned(2)) }
         let byLog = Dictionary(grouping: leaves, by: \.log)
-        let contents = records(in: leaves)
-        let ends = try LogQueries(session: session).ends(of: Array(byLog.keys)).get()
-        let frontiers = Dictionary(ends.map { ($0.log, $0.head.frontier) }) { first, _ in first }
+        let leafRecords = records(in: leaves)
+        let headRows = try LogQueries(session: session).headRows(of: Array(byLog.keys)).get()
+        let frontiers = Dictionary(headRows.map { ($0.log, $0.head.frontier) }) { first, _ in first
+        }
         let parents = byLog.flatMap { log, leaves in
             Self.ancestors(of: leaves.map(\.number), in: log, frontier: frontiers[log] ?? 0)
         }
         let stored = try children(of: parents).get()
-        var computed: [Node: Digest] = [:]
-        for (leaf, records) in try contents.get() {
-            computed[Node(leaf.log, 0, at: leaf.number)] =
+        var computed: [TreeNode: Digest] = [:]
+        for (leaf, records) in try leafRecords.get() {
+            computed[TreeNode(leaf.log, 0, at: leaf.number)] =
                 DigestTree.hash(leaf: leaf.number, records: records)
         }
-        func hash(_ node: Node) -> Digest { computed[node] ?? stored[node] ?? .zero }
+        func hash(_ node: TreeNode) -> Digest { computed[node] ?? stored[node] ?? .zero }
         for parent in parents {
             let children = parent.children.map(hash)
             computed[parent] = DigestTree.hash(index: parent.index, children: children)
         }
-        let roots = ends.map { hash(Node($0.log, DigestTree.height(of: $0.head.frontier), at: 0)) }
-        save(computed, roots: roots, of: ends.map(\.log))
-        let present: [Summary] = zip(ends, roots).map { end, root in
-            let state = LogState(author: end.log.author, frontier: end.head.frontier, root: root)
-            return end.log.author.generation.isSummary
-                ? .lineageSummary(end.signed.header) : .log(end.log.scope, state)
+        let roots = headRows.map {
+            hash(TreeNode($0.log, DigestTree.height(of: $0.head.frontier), at: 0))
         }
-        let removed = byLog.keys.filter { frontiers[$0] == nil }.map(Summary.removed)
+        save(computed, roots: roots, of: headRows.map(\.log))
+        let present: [LogDigest] = zip(headRows, roots).map { headRow, root in
+            let state = LogState(
+                author: headRow.log.author, frontier: headRow.head.frontier, root: root)
+            return headRow.log.author.generation.isSummary
+                ? .lineageSummary(headRow.signed.header) : .log(headRow.log.scope, state)
+        }
+        let removed = byLog.keys.filter { frontiers[$0] == nil }.map(LogDigest.removed)
         return removed + present
     }
 
@@ -152,17 +156,18 @@ struct DigestTables {
     ///
     /// The leftmost node of each level is always included, because the tree may have grown. Leaves
     /// beyond the log's frontier count too, as they are not marked dirty again when it advances.
-    private static func ancestors(of leaves: [UInt64], in log: LogName, frontier: UInt64) -> [Node]
+    private static func ancestors(of leaves: [UInt64], in log: LogName, frontier: UInt64)
+        -> [TreeNode]
     {
         let end = max(frontier, ((leaves.max() ?? 0) &+ 1) &* DigestTree.leafSpan)
         var indexes = Set(leaves + [0])
         return (1...max(1, DigestTree.height(of: end))).flatMap { level in
             indexes = Set(indexes.map { $0 / DigestTree.fanOut })
-            return indexes.map { Node(log, level, at: $0) }
+            return indexes.map { TreeNode(log, level, at: $0) }
         }
     }
 
-    private func save(_ hashes: [Node: Digest], roots: [Digest], of logs: [LogName]) {
+    private func save(_ hashes: [TreeNode: Digest], roots: [Digest], of logs: [LogName]) {
         let empty = hashes.filter { $0.value == .zero }.map(\.key)
         session.queue(
             for: empty,
@@ -172,12 +177,12 @@ struct DigestTables {
             WHERE d.store = \(session.store) AND d.scope = u.scope AND d.author = u.author
             AND d.level = u.level AND d.place = u.place
             """)
-        let others = hashes.filter { $0.value != .zero }
+        let nonEmpty = hashes.filter { $0.value != .zero }
         session.queue(
-            for: others,
+            for: nonEmpty,
             """
             INSERT INTO holdfast.digest AS d SELECT \(session.store), * FROM unnest(
-            \(Self.columns(of: Array(others.keys))), \(each: others.values.map(\.array)))
+            \(Self.columns(of: Array(nonEmpty.keys))), \(each: nonEmpty.values.map(\.array)))
             ON CONFLICT (store, scope, author, level, place)
             DO UPDATE SET hash = excluded.hash WHERE d.hash <> excluded.hash
             """)
@@ -190,7 +195,7 @@ struct DigestTables {
             """)
     }
 
-    private static func columns(of nodes: [Node]) -> SQL {
+    private static func columns(of nodes: [TreeNode]) -> SQL {
         """
         \(each: nodes.map(\.level)), \(each: nodes.map(\.index)),
         \(SQL.columns(of: nodes.map(\.log)))

@@ -26,17 +26,17 @@ struct FeedQueries {
             ) totals WHERE earlier < \(StoreLimits.pageBytes)
             """
         let pending = records.matching("arrival <= (\(lastThatFits)) AND \(live)")
-        let notices = try session.rows(
+        let removals = try session.rows(
             "SELECT scope, key, arrival FROM holdfast.notice WHERE store = \(session.store) AND \(next)"
         )
         let rows = try pending.get()
         var entries: [(key: KeyName, entry: FeedEntry)] = try rows.compactMap(records.verify).map {
             (
-                KeyName(scope: $0.log.scope, key: $0.held.record.key),
-                .added($0.log.scope, $0.held, at: $0.position)
+                KeyName(scope: $0.log.scope, key: $0.version.record.key),
+                .added($0.log.scope, $0.version, at: $0.position)
             )
         }
-        for row in notices {
+        for row in removals {
             guard let scope = Scope(row.text(0)), let key = try? RecordKey(validating: row.bytes(1))
             else { continue }
             let name = KeyName(scope: scope, key: key)
@@ -47,24 +47,24 @@ struct FeedQueries {
         // If either query hit its limit, end the page at its last row, so that no entry is skipped.
         let end = min(
             isFull ? rows.last?.unsigned(7) ?? 0 : .max,  // Column 7 is `arrival`.
-            notices.count == limit ? notices.last?.unsigned(2) ?? 0 : .max)
+            removals.count == limit ? removals.last?.unsigned(2) ?? 0 : .max)
         entries.removeAll { $0.entry.position.column > end }
         return Array(entries.sorted { $0.entry.position < $1.entry.position }.prefix(limit))
     }
 
-    private func notices(through position: FeedPosition) -> SQL {
+    private func removalRows(through position: FeedPosition) -> SQL {
         "holdfast.notice WHERE store = \(session.store) AND arrival <= \(position.column)"
     }
 
-    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
+    func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
         let oldest: SQL =
-            "SELECT arrival FROM \(notices(through: position)) ORDER BY arrival LIMIT \(limit)"
+            "SELECT arrival FROM \(removalRows(through: position)) ORDER BY arrival LIMIT \(limit)"
         let row = try session.rows("SELECT max(arrival) FROM (\(oldest)) n")[0]
         return row.isNull(0) ? nil : FeedPosition(column: row.unsigned(0))
     }
 
-    func removeNotices(through position: FeedPosition) {
-        session.queue("DELETE FROM \(notices(through: position))")
+    func deleteRemovals(through position: FeedPosition) {
+        session.queue("DELETE FROM \(removalRows(through: position))")
     }
 
     /// Whether a cursor lies in this store's history. See `RecordSnapshot.resume`.

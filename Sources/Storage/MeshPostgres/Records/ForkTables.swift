@@ -14,13 +14,14 @@ struct ForkTables {
     let session: Session
 
     func addEvidence(_ headers: [SignedHeader], of log: LogName) throws {
-        var all =
+        var candidates =
             try LogQueries(session: session).evidence(where: session.within(log)).get()[log] ?? []
-        for signed in headers where !all.contains(where: { $0.header == signed.header }) {
-            all.append(signed)
+        for signed in headers where !candidates.contains(where: { $0.header == signed.header }) {
+            candidates.append(signed)
         }
-        let wanted = RecordTransaction.evidence(all.map(\.header), in: session.mesh)
-        let retained = all.filter { wanted.contains($0.header) }
+        let headersToKeep = RecordTransaction.evidenceToRetain(
+            candidates.map(\.header), in: session.mesh)
+        let retained = candidates.filter { headersToKeep.contains($0.header) }
             .sorted { $0.header.first < $1.header.first }
         removeEvidence(of: log)
         session.queue(
@@ -38,17 +39,17 @@ struct ForkTables {
     }
 
     /// Looks up losing commits by hash. The value is nil where only the hash is stored.
-    func losers(named names: [Digest]) -> Deferred<[Digest: CommitsMessage?]> {
+    func losingCommits(withHashes hashes: [Digest]) -> Deferred<[Digest: CommitsMessage?]> {
         session.queue(
-            for: names,
+            for: hashes,
             """
             SELECT name, bytes FROM holdfast.loser
-            WHERE store = \(session.store) AND name = ANY(\(each: names.map(\.array)))
+            WHERE store = \(session.store) AND name = ANY(\(each: hashes.map(\.array)))
             """
         ).map { $0.reduce(into: [:]) { $0[$1.digest(0)] = .some(message(in: $1)) } }
     }
 
-    func losers(
+    func losingCommits(
         of node: NodeID, after number: UInt64, limit: Int
     ) throws -> [(number: UInt64, message: CommitsMessage?)] {
         try session.rows(
@@ -64,19 +65,19 @@ struct ForkTables {
     ///
     /// - Parameter message: Nil stores only `hash`, which is then that of a record. An author thus
     ///   remembers having rewritten the record. These small rows have a higher limit.
-    func addLoser(_ name: Digest, of node: NodeID, message: CommitsMessage?) throws -> Int {
-        let known = try losers(named: [name]).get()[name]
-        if known != nil, message == nil { return 0 }
-        let merged = message.map { known??.merging($0) ?? $0 }
+    func addLosingCommit(_ hash: Digest, of node: NodeID, message: CommitsMessage?) throws -> Int {
+        let existing = try losingCommits(withHashes: [hash]).get()[hash]
+        if existing != nil, message == nil { return 0 }
+        let merged = message.map { existing??.merging($0) ?? $0 }
         let ofNode: SQL = "store = \(session.store) AND node = \(node.array)"
         session.queue(
             """
             INSERT INTO holdfast.loser SELECT \(session.store), coalesce(max(number), 0) + 1,
-            \(name.array), \(node.array), \(nullable: merged.map { session.encrypted($0.encoded) })
+            \(hash.array), \(node.array), \(nullable: merged.map { session.encrypted($0.encoded) })
             FROM holdfast.loser WHERE \(ofNode) ON CONFLICT (store, name)
             DO UPDATE SET number = excluded.number, node = excluded.node, bytes = excluded.bytes
             """)
-        let limit = message == nil ? RuleLimits.savedLosers : RuleLimits.losers
+        let limit = message == nil ? RuleLimits.rescuedHashesMax : RuleLimits.losingCommitsMax
         let dropped = session.queue(
             """
             DELETE FROM holdfast.loser WHERE \(ofNode) AND number <= (
@@ -86,9 +87,9 @@ struct ForkTables {
         return message == nil ? 0 : try dropped.get().count
     }
 
-    func removeLoser(_ name: Digest) {
+    func removeLosingCommit(_ hash: Digest) {
         session.queue(
-            "DELETE FROM holdfast.loser WHERE store = \(session.store) AND name = \(name.array)")
+            "DELETE FROM holdfast.loser WHERE store = \(session.store) AND name = \(hash.array)")
     }
 
     private func message(in row: Row) -> CommitsMessage? {

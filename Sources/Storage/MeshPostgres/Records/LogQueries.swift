@@ -11,7 +11,7 @@ internal import MeshRules
 /// ID and the 8-byte little-endian generation. A query for many logs joins its inputs as a table
 /// `u`, and `LATERAL (… OFFSET 0)` forces one index lookup per input.
 struct LogQueries {
-    struct End {
+    struct HeadRow {
         let log: LogName
         /// The header of the log's last commit.
         let signed: SignedHeader
@@ -39,53 +39,53 @@ struct LogQueries {
             """
     }
 
-    func ends(where condition: SQL) -> Deferred<[End]> {
+    func headRows(where condition: SQL) -> Deferred<[HeadRow]> {
         session.queue(select(where: condition)).map { try $0.compactMap(verify) }
     }
 
-    func ends(of logs: [LogName]) -> Deferred<[End]> {
+    func headRows(of logs: [LogName]) -> Deferred<[HeadRow]> {
         session.queue(
             for: logs,
             """
-            SELECT e.* FROM \(SQL.batch(logs)),
-            LATERAL (\(select(where: session.withinEach)) OFFSET 0) e
+            SELECT e.* FROM \(SQL.inputTable(logs)),
+            LATERAL (\(select(where: session.matchesInputLog)) OFFSET 0) e
             """
         ).map { try $0.compactMap(verify) }
     }
 
     /// Reads the heads of all logs of each given node and scope. Every ID gets an entry.
-    func families(_ names: [LogFamilyID]) -> Deferred<[LogFamilyID: LogFamily]> {
-        let members: SQL =
+    func logsByNode(_ ids: [NodeLogsID]) -> Deferred<[NodeLogsID: NodeLogs]> {
+        let ofInputNode: SQL =
             "store = \(session.store) AND scope = u.scope AND author BETWEEN u.low AND u.high"
         let logs = session.queue(
-            for: names,
+            for: ids,
             """
-            SELECT e.* FROM \(SQL.batch(names)),
-            LATERAL (\(select(where: members, withFirstCommit: true)) OFFSET 0) e
+            SELECT e.* FROM \(SQL.inputTable(ids)),
+            LATERAL (\(select(where: ofInputNode, withFirstCommit: true)) OFFSET 0) e
             """)
         let evidence = session.queue(
-            for: names,
+            for: ids,
             """
-            SELECT e.* FROM \(SQL.batch(names)), LATERAL (\(selectEvidence(where: members))) e
+            SELECT e.* FROM \(SQL.inputTable(ids)), LATERAL (\(selectEvidence(where: ofInputNode))) e
             """)
         return Deferred {
-            var heads = Dictionary(names.map { ($0, [WriterGeneration: LogHead]()) }) { first, _ in
+            var heads = Dictionary(ids.map { ($0, [WriterGeneration: LogHead]()) }) { first, _ in
                 first
             }
             for row in try logs.get() {
-                guard var end = try verify(row) else { continue }
+                guard var headRow = try verify(row) else { continue }
                 // A log's first commit lists the earlier logs that it continues.
-                let last = end.signed.header
+                let last = headRow.signed.header
                 let first = last.first == 1 ? last : try? CommitHeader(decoding: row.bytes(7))
-                end.head.inherits = first?.inherits ?? []
-                end.head.hasFirstCommit = first != nil
-                heads[end.log.family]?[end.log.author.generation] = end.head
+                headRow.head.lineage = first?.inherits ?? []
+                headRow.head.hasFirstCommit = first != nil
+                heads[headRow.log.nodeLogs]?[headRow.log.author.generation] = headRow.head
             }
             for (log, headers) in try verifyEvidence(try evidence.get()) {
-                heads[log.family]?[log.author.generation, default: .none].evidence = forkEvidence(
+                heads[log.nodeLogs]?[log.author.generation, default: .none].evidence = forkEvidence(
                     by: headers)
             }
-            return heads.mapValues(LogFamily.init)
+            return heads.mapValues(NodeLogs.init)
         }
     }
 
@@ -124,7 +124,7 @@ struct LogQueries {
         }
     }
 
-    private func verify(_ row: Row) throws -> End? {
+    private func verify(_ row: Row) throws -> HeadRow? {
         let log = try row.log()
         guard let header = try? CommitHeader(decoding: row.bytes(3)), header.log == log,
             let signature = Signature(row.bytes(4))
@@ -133,12 +133,12 @@ struct LogQueries {
             return nil
         }
         let head = LogHead(
-            frontier: row.unsigned(2), id: row.digest(5), inherits: [],
-            firstHole: row.isNull(6) ? nil : max(row.unsigned(6), 1))
-        return End(log: log, signed: SignedHeader(header, signature), head: head)
+            frontier: row.unsigned(2), id: row.digest(5), lineage: [],
+            firstCorrupt: row.isNull(6) ? nil : max(row.unsigned(6), 1))
+        return HeadRow(log: log, signed: SignedHeader(header, signature), head: head)
     }
 }
 
 extension LogName {
-    var family: LogFamilyID { LogFamilyID(scope: scope, node: author.node) }
+    var nodeLogs: NodeLogsID { NodeLogsID(scope: scope, node: author.node) }
 }

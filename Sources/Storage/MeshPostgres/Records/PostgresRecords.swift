@@ -22,16 +22,16 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         /// The number of the current `WriterLease`.
         var term: UInt64?
         var state: WriterState?
-        var overlay: OverlayPolicy = OverlayPolicy()
+        var overlayPolicy: OverlayPolicy = OverlayPolicy()
     }
 
     private struct Outcome {
         let committed: CommittedTransaction
         let state: WriterState
         let revoked: RevokedLogs
-        let dirty: Set<LogSlot>
+        let dirtyLeaves: Set<LogSlot>
 
-        var feedEnd: UInt64 { state.position.column }
+        var feedEnd: UInt64 { state.feedEnd.column }
     }
 
     /// Above this, digests are refreshed without waiting for anti-entropy to ask.
@@ -45,7 +45,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     private let node: NodeID
     private let trust: TrustDirectory
     private let cipher: StorageCipher?
-    private let expected: ObservedLease?
+    private let expectedLease: ObservedLease?
     private let queue = DispatchQueue(label: "mesh.store.writer")
     private let writer = Mutex(Writer())
     private let overlayGate: OverlayGate = OverlayGate()
@@ -54,13 +54,13 @@ package final class PostgresRecords: RecordStore, LeasedStore {
 
     init(
         _ settings: PostgresSettings, identity: DataDirectory.Identity, cipher: StorageCipher?,
-        replacing expected: ObservedLease?
+        replacing expectedLease: ObservedLease?
     ) {
         lease = Lease(settings)
         node = identity.certificate.node
-        trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        trust = TrustDirectory(root: identity.root, ownCertificate: identity.certificate)
         self.cipher = cipher
-        self.expected = expected
+        self.expectedLease = expectedLease
     }
 
     /// Migrates the schema. `acquireLease` then takes the lease at once, whoever holds it.
@@ -98,26 +98,26 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     }
 
     package func acquireLease(
-        _ start: @escaping @Sendable (StoredStart?) -> StartDecision
+        _ decideStart: @escaping @Sendable (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         try writer.withLock { writer in
-            let (granted, summaries, dirty, revoked) = try PostgresFailure.translating {
+            let (granted, logDigests, dirtyLeaves, revoked) = try PostgresFailure.translating {
                 try lease.acquire { transaction in
                     let session = session(transaction)
                     let granted = try Takeover(
                         session: session, node: node, settings: lease.settings, keyID: cipher?.keyID
-                    ).run(replacing: expected, start: start)
+                    ).run(replacing: expectedLease, decideStart: decideStart)
                     let tables = DigestTables(session: session)
-                    let (summaries, dirty) = (tables.summaries(), tables.dirtyLeaves())
+                    let (logDigests, dirtyLeaves) = (tables.logDigests(), tables.dirtyLeaves())
                     let revoked = try trust.revokedLogs(TrustTables(session: session))
-                    return (granted, try summaries.get(), try dirty.get(), revoked)
+                    return (granted, try logDigests.get(), try dirtyLeaves.get(), revoked)
                 }
             }
             writer = Writer(term: granted.number)
             self.revoked.withLock { $0 = revoked }
             digests.reset()
-            digests.update(summaries, of: [])
-            digests.markDirty(dirty)
+            digests.update(logDigests, of: [])
+            digests.markDirty(dirtyLeaves)
             return granted
         }
     }
@@ -135,7 +135,9 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         }
     }
 
-    private func commit(_ rules: RecordTransaction, term: UInt64) throws -> CommittedTransaction {
+    private func commit(_ recordTransaction: RecordTransaction, term: UInt64) throws
+        -> CommittedTransaction
+    {
         try writer.withLock { writer in
             guard writer.term == term else { throw StoreError.leaseLost }
             var state = writer.state.take()
@@ -147,13 +149,14 @@ package final class PostgresRecords: RecordStore, LeasedStore {
                     let session = session(transaction)
                     let changes = ChangeWriter(
                         session, state: try state.take() ?? WriterState(loading: session),
-                        wallMs: rules.input.wall, expectsLeftovers: attempts > 1)
-                    return try run(rules, changes, in: session)
+                        wallMs: recordTransaction.input.wallMilliseconds,
+                        replacesCorruptRows: attempts > 1)
+                    return try run(recordTransaction, changes, in: session)
                 }
                 writer.state = outcome.state
-                writer.overlay.noteCommit(to: outcome.dirty.lazy.map(\.log))
+                writer.overlayPolicy.didCommit(to: outcome.dirtyLeaves.lazy.map(\.log))
                 revoked.withLock { $0 = outcome.revoked }
-                digests.markDirty(outcome.dirty)
+                digests.markDirty(outcome.dirtyLeaves)
                 return outcome.committed
             } catch {
                 trust.forgetRevocations()
@@ -163,33 +166,33 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     }
 
     private func run(
-        _ rules: RecordTransaction, _ changes: ChangeWriter, in session: Session
+        _ recordTransaction: RecordTransaction, _ changes: ChangeWriter, in session: Session
     ) throws -> Outcome {
-        var rules = rules
-        var reads = rules.begin()
+        var recordTransaction = recordTransaction
+        var reads = recordTransaction.begin()
         var corruptItems: Set<CorruptItem> = []
-        let start = changes.state.position
+        let start = changes.state.feedEnd
         while true {
             let loaded = try load(reads, state: &changes.state, in: session)
             corruptItems.formUnion(loaded.corruption)
-            switch rules.resume(loaded) {
-            case .more(let list, let more):
-                try changes.apply(list)
-                reads = more
-            case .done(let list, var result):
-                try changes.apply(list)
+            switch recordTransaction.resume(loaded) {
+            case .more(let stepChanges, let nextReads):
+                try changes.apply(stepChanges)
+                reads = nextReads
+            case .done(let stepChanges, var result):
+                try changes.apply(stepChanges)
                 changes.finish()
                 result.counts.recordsRevoked = changes.recordsRevoked
-                result.counts.losersDropped = changes.losersDropped
-                let end = changes.state.position
+                result.counts.losingCommitsDropped = changes.losingCommitsDropped
+                let end = changes.state.feedEnd
                 return Outcome(
                     committed: CommittedTransaction(
-                        outcome: result, feed: end,
-                        hasChanged: end != start || result.epoch != nil,
+                        outcome: result, feedEnd: end,
+                        hasChanged: end != start || result.newFeedEpoch != nil,
                         corruptItems: corruptItems),
                     state: changes.state,
                     revoked: try trust.revokedLogs(TrustTables(session: session)),
-                    dirty: changes.dirty)
+                    dirtyLeaves: changes.dirtyLeaves)
             }
         }
     }
@@ -200,17 +203,17 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         let rows = TrustTables(session: session)
         session.corruptItems = []
         var loaded = try ReadSetLoader(session, liveRecords: state.liveRecords)
-            .load(reads, families: &state.families)
+            .load(reads, logsByNode: &state.logsByNode)
         if state.overlayPrefix != nil, session.corruptItems.isEmpty {
             state.liveRecords.remember(loaded.keys)
         }
-        loaded.revoked = try trust.revokedLogs(rows)
+        loaded.revokedLogs = try trust.revokedLogs(rows)
         for node in reads.certificates {
             loaded.certificates[node] = try trust.certificates(of: node, rows)
         }
-        loaded.undoUsage = state.undo.classes
-        if reads.undoShares { loaded.undoShares = state.undo.shares }
-        try PostgresSnapshot(session, revoked: loaded.revoked, digests: digests)
+        loaded.undoClassUsage = state.undoLedger.byClass
+        if reads.undoBucketUsage { loaded.undoBucketUsage = state.undoLedger.byBucket }
+        try PostgresSnapshot(session, revoked: loaded.revokedLogs, digests: digests)
             .addInventories(reads, &loaded)
         loaded.corruption = session.corruptItems
         return loaded
@@ -218,10 +221,10 @@ package final class PostgresRecords: RecordStore, LeasedStore {
 
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         let revoked = revoked.withLock { $0 }
-        return try overlayGate.read { mustJoin in
+        return try overlayGate.read { mustReadOverlay in
             try lease.read { transaction in
                 let session: Session = session(transaction)
-                if !mustJoin { session.overlay = nil }
+                if !mustReadOverlay { session.overlay = nil }
                 return try body(PostgresSnapshot(session, revoked: revoked, digests: digests))
             }
         }
@@ -234,10 +237,10 @@ package final class PostgresRecords: RecordStore, LeasedStore {
 
     func refreshDigests(of scopes: [Scope]) throws {
         try writer.withLock { _ in
-            let summaries = try lease.write {
+            let logDigests = try lease.write {
                 try DigestTables(session: session($0)).refresh(scopes)
             }
-            digests.update(summaries, of: scopes)
+            digests.update(logDigests, of: scopes)
         }
     }
 
@@ -247,26 +250,28 @@ package final class PostgresRecords: RecordStore, LeasedStore {
 
     /// Starts or ends the overlay as old snapshots come and go. Call about once a second.
     func adaptToSnapshots() throws {
-        guard availability == .available, writer.withLock({ $0.overlay.isCheckDue }) else { return }
+        guard availability == .available, writer.withLock({ $0.overlayPolicy.isCheckDue }) else {
+            return
+        }
         let horizon: Int? = try lease.read { try $0.rows(OverlayPolicy.horizonQuery).first?.int(0) }
-        if let isActive: Bool = writer.withLock({ $0.overlay.check(horizon: horizon) }) {
+        if let isActive: Bool = writer.withLock({ $0.overlayPolicy.check(horizon: horizon) }) {
             try resetOverlay(isActive: isActive)
         }
     }
 
     /// Merges the overlay into its tables, and restarts it if `isActive`. Calls must not overlap.
     package func resetOverlay(isActive: Bool) throws {
-        if isActive { overlayGate.requireJoin() }
+        if isActive { overlayGate.willBeginOverlay() }
         try writer.withLock { writer in
             let prefix: [UInt8]? = try lease.write { (transaction: Transaction) -> [UInt8]? in
                 try transaction.overlay.merge()
                 return isActive ? transaction.overlay.begin() : nil
             }
-            writer.overlay.noteReset(isActive: isActive)
+            writer.overlayPolicy.didReset(isActive: isActive)
             writer.state?.overlayPrefix = prefix
             if !isActive { writer.state?.liveRecords = LiveRecordCache() }
         }
-        if !isActive { overlayGate.waiveJoin() }
+        if !isActive { overlayGate.didEndOverlay() }
     }
 
     package func save(_ certificate: Certificate) throws {
@@ -278,7 +283,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     package func close() {
         queue.sync {}
         // If this fails, the next holder merges the overlay.
-        if writer.withLock({ $0.overlay.isActive }) { try? resetOverlay(isActive: false) }
+        if writer.withLock({ $0.overlayPolicy.isActive }) { try? resetOverlay(isActive: false) }
         lease.release()
     }
 }

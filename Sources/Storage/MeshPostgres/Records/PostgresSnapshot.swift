@@ -42,14 +42,16 @@ final class PostgresSnapshot: RecordSnapshot {
     }
 
     func fetch(_ reads: ReadSet) throws -> ReadResults {
-        var families: [LogFamilyID: LogFamily] = [:]
-        var loaded = try ReadSetLoader(session).load(reads, families: &families)
-        loaded.revoked = revoked
+        var logsByNode: [NodeLogsID: NodeLogs] = [:]
+        var loaded = try ReadSetLoader(session).load(reads, logsByNode: &logsByNode)
+        loaded.revokedLogs = revoked
         // Uncached: an old snapshot must not fill the cache that the writer relies on.
         for node in reads.certificates {
             loaded.certificates[node] = try session.trust.storedCertificates(of: node, trustRows)
         }
-        if reads.undoShares { loaded.undoShares = try UndoLedger.load(session).get().shares }
+        if reads.undoBucketUsage {
+            loaded.undoBucketUsage = try UndoLedger.load(session).get().byBucket
+        }
         try addInventories(reads, &loaded)
         loaded.corruption = corruptItems
         return loaded
@@ -57,8 +59,8 @@ final class PostgresSnapshot: RecordSnapshot {
 
     // MARK: Keys
 
-    func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)] {
-        try readAhead.versions(of: key).map(\.positioned)
+    func versions(of key: KeyName) throws -> [(version: RecordVersion, position: FeedPosition)] {
+        try readAhead.versions(of: key).map(\.withPosition)
     }
 
     func keys(
@@ -71,7 +73,7 @@ final class PostgresSnapshot: RecordSnapshot {
             AND \(bound) ORDER BY key LIMIT \(limit)
             """
         ).map { $0.bytes(0) }
-        expect(keys, in: scope)
+        expectLookups(keys, in: scope)
         return keys
     }
 
@@ -82,7 +84,7 @@ final class PostgresSnapshot: RecordSnapshot {
             AND key < \(end) ORDER BY key DESC LIMIT \(limit)
             """
         ).map { $0.bytes(0) }
-        expect(keys, in: scope)
+        expectLookups(keys, in: scope)
         return keys
     }
 
@@ -96,11 +98,11 @@ final class PostgresSnapshot: RecordSnapshot {
             """)
         let page = rows.prefix(limit)
         let keys = page.filter { $0.int(1) > 1 }.map { $0.bytes(0) }
-        expect(keys, in: scope)
+        expectLookups(keys, in: scope)
         return (keys, rows.count > limit ? page.last?.bytes(0) : nil)
     }
 
-    private func expect(_ keys: [[UInt8]], in scope: Scope) {
+    private func expectLookups(_ keys: [[UInt8]], in scope: Scope) {
         readAhead.expect(
             keys.compactMap { try? KeyName(scope: scope, key: RecordKey(validating: $0)) })
     }
@@ -111,26 +113,28 @@ final class PostgresSnapshot: RecordSnapshot {
     /// the summaries themselves, which are logs that only record where a node's old logs end.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         let pending = logs.evidence(where: within(scope))
-        let ends = try logs.ends(where: "\(within(scope)) ORDER BY number DESC").get()
+        let headRows = try logs.headRows(where: "\(within(scope)) ORDER BY number DESC").get()
         let generations = ScopeGenerations(
-            summaries: ends.filter(\.log.author.generation.isSummary).map(\.signed.header))
-        let listed = ends.filter {
+            summaries: headRows.filter(\.log.author.generation.isSummary).map(\.signed.header))
+        let summarised = headRows.filter {
             generations.isSummarised($0.log.author, through: $0.head.frontier)
         }
-        let emptyLogs = try records.empty(among: listed.map(\.log), liveOnly: true).get()
+        let emptyLogs = try records.emptyLogs(among: summarised.map(\.log), liveOnly: true).get()
         let evidence = try pending.get()
-        return ends.filter { !$0.log.author.generation.isSummary && !emptyLogs.contains($0.log) }
-            .prefix(limit)
-            .map { end in
-                var head = end.head
-                head.evidence = logs.forkEvidence(by: evidence[end.log])
-                return (end.log, head)
-            }
+        return headRows.filter {
+            !$0.log.author.generation.isSummary && !emptyLogs.contains($0.log)
+        }
+        .prefix(limit)
+        .map { headRow in
+            var head = headRow.head
+            head.evidence = logs.forkEvidence(by: evidence[headRow.log])
+            return (headRow.log, head)
+        }
     }
 
     func head(of log: LogName) throws -> LogHead {
         let evidence = logs.evidence(where: session.within(log))
-        guard var head = try logs.ends(where: session.within(log)).get().first?.head else {
+        guard var head = try logs.headRows(where: session.within(log)).get().first?.head else {
             return .none
         }
         head.evidence = logs.forkEvidence(by: try evidence.get()[log])
@@ -140,19 +144,19 @@ final class PostgresSnapshot: RecordSnapshot {
     func end(
         of log: LogName
     ) throws -> (frontier: UInt64, header: CommitHeader, signature: Signature)? {
-        try logs.ends(where: session.within(log)).get().first
+        try logs.headRows(where: session.within(log)).get().first
             .map { ($0.head.frontier, $0.signed.header, $0.signed.signature) }
     }
 
     private func summaries(in scope: Scope?) -> Deferred<[CommitHeader]> {
-        logs.ends(where: "\(within(scope)) AND \(LogQueries.isSummary)").map {
+        logs.headRows(where: "\(within(scope)) AND \(LogQueries.isSummary)").map {
             $0.map(\.signed.header)
         }
     }
 
     func summarisedLogs(in scope: Scope) throws -> [Author: UInt64] {
-        let listed = try summaries(in: scope).get().flatMap(\.inheritedEnds)
-        return Dictionary(listed.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
+        let listedEnds = try summaries(in: scope).get().flatMap(\.inheritedEnds)
+        return Dictionary(listedEnds.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
     }
 
     /// How many records each scope has ever had, including those of deleted logs.
@@ -166,10 +170,10 @@ final class PostgresSnapshot: RecordSnapshot {
             ends[log.scope, default: []].append(Dot(author: log.author, sequence: row.unsigned(2)))
         }
         let summaries = Dictionary(grouping: try pending.get(), by: \.scope)
-        return ends.reduce(into: [:]) { known, entry in
+        return ends.reduce(into: [:]) { counts, entry in
             let count = ComparedLogs.knownCount(
                 ends: entry.value, summaries: summaries[entry.key] ?? [])
-            if count > 0 { known[entry.key] = count }
+            if count > 0 { counts[entry.key] = count }
         }
     }
 
@@ -177,10 +181,10 @@ final class PostgresSnapshot: RecordSnapshot {
 
     func liveRecords(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) throws -> [(held: HeldVersion, position: FeedPosition)] {
+    ) throws -> [(version: RecordVersion, position: FeedPosition)] {
         let rows = try records.verified(where: live(in: log, after: sequence, limit: limit)).get()
-        readAhead.expect(rows.map { KeyName(scope: log.scope, key: $0.held.record.key) })
-        return rows.map(\.positioned)
+        readAhead.expect(rows.map { KeyName(scope: log.scope, key: $0.version.record.key) })
+        return rows.map(\.withPosition)
     }
 
     func firstFeedPosition(
@@ -204,7 +208,7 @@ final class PostgresSnapshot: RecordSnapshot {
     func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow] {
         try readAhead.records(of: log, in: range).map {
             StoredRow(
-                $0.held, bytes: $0.bytes, isLive: $0.share == nil,
+                $0.version, bytes: $0.bytes, isLive: $0.undoBucket == nil,
                 position: $0.supersededAt ?? $0.position)
         }
     }
@@ -214,23 +218,23 @@ final class PostgresSnapshot: RecordSnapshot {
     }
 
     func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
-        try FeedQueries(session: session).lastNotice(through: position, limit: limit)
+        try FeedQueries(session: session).lastRemoval(through: position, limit: limit)
     }
 
     func commits(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) throws -> (commits: [HeldCommit], next: UInt64?) {
+    ) throws -> (commits: [StoredCommit], next: UInt64?) {
         try CommitQueries(session: session).page(of: log, after: sequence, limit: limit)
     }
 
-    func commit(of log: LogName, containing sequence: UInt64) throws -> HeldCommit? {
+    func commit(of log: LogName, containing sequence: UInt64) throws -> StoredCommit? {
         let span = Span(log: log, range: sequence...sequence)
         return try CommitQueries(session: session).overlapping([span]).get().first
     }
 
     func commits(
         afterScrub cursor: ScrubCursor, limit: Int
-    ) throws -> (commits: [HeldCommit], next: ScrubCursor?) {
+    ) throws -> (commits: [StoredCommit], next: ScrubCursor?) {
         try CommitQueries(session: session).page(after: cursor, limit: limit)
     }
 
@@ -256,7 +260,7 @@ final class PostgresSnapshot: RecordSnapshot {
     }
 
     /// How many records must be refetched from peers because of corruption.
-    func holeCount(in scope: Scope?) throws -> Int {
+    func lostRecordCount(in scope: Scope?) throws -> Int {
         try session.rows("SELECT count(*) FROM holdfast.hole WHERE \(within(scope))")[0].int(0)
     }
 
@@ -283,16 +287,16 @@ final class PostgresSnapshot: RecordSnapshot {
             ?? []
     }
 
-    func nodesWithLosers() throws -> [NodeID] {
+    func nodesWithLosingCommits() throws -> [NodeID] {
         try session.rows(
             "SELECT DISTINCT node FROM holdfast.loser WHERE store = \(store) AND bytes IS NOT NULL"
         ).compactMap { NodeID($0.bytes(0)) }
     }
 
-    func losers(
+    func losingCommits(
         of node: NodeID, after number: UInt64, limit: Int
     ) throws -> [(number: UInt64, message: CommitsMessage?)] {
-        try ForkTables(session: session).losers(of: node, after: number, limit: limit)
+        try ForkTables(session: session).losingCommits(of: node, after: number, limit: limit)
     }
 
     func certificates() throws -> [Certificate] {
@@ -315,7 +319,7 @@ final class PostgresSnapshot: RecordSnapshot {
 
     func children(of author: Author, in scope: Scope, level: Int, index: UInt64) throws -> [Digest]
     {
-        let parent = DigestTables.Node(LogName(scope: scope, author: author), level, at: index)
+        let parent = DigestTables.TreeNode(LogName(scope: scope, author: author), level, at: index)
         let stored = try DigestTables(session: session).children(of: [parent]).get()
         return parent.children.map { stored[$0] ?? .zero }
     }

@@ -19,7 +19,7 @@ struct ReadAhead {
     mutating func expect(_ keys: [KeyName]) { expected = keys }
 
     mutating func versions(of key: KeyName) throws -> [RecordRow] {
-        if let known = versions[key] { return known }
+        if let cached = versions[key] { return cached }
         var batch: Set = [key]
         if let index = expected.firstIndex(of: key) {
             batch.formUnion(expected[index...].prefix(Self.keysAtOnce))
@@ -30,12 +30,14 @@ struct ReadAhead {
 
     /// Reads further than asked once a reader walks along a log.
     mutating func records(of log: LogName, in range: ClosedRange<UInt64>) throws -> [RecordRow] {
-        let known = window.flatMap { $0.span.log == log ? $0.span.range : nil }
-        if known?.contains(range.lowerBound) != true || known?.contains(range.upperBound) != true {
-            let ahead = known == nil ? 0 : range.lowerBound &+ Self.recordsAtOnce
+        let cachedRange = window.flatMap { $0.span.log == log ? $0.span.range : nil }
+        if cachedRange?.contains(range.lowerBound) != true
+            || cachedRange?.contains(range.upperBound) != true
+        {
+            let ahead = cachedRange == nil ? 0 : range.lowerBound &+ Self.recordsAtOnce
             let span = Span(log: log, range: range.lowerBound...max(range.upperBound, ahead))
             window = (span, try queries.records(in: [span]).get()[log] ?? [])
         }
-        return window?.rows.filter { range.contains($0.held.dot.sequence) } ?? []
+        return window?.rows.filter { range.contains($0.version.dot.sequence) } ?? []
     }
 }

@@ -9,7 +9,7 @@ internal import MeshRules
 /// Queries are queued first and sent together. Each has a `Collector`, which copies its result into
 /// `ReadResults`. `ReadSet` documents the kinds of read; add a new one to `queueIndependent`.
 struct ReadSetLoader {
-    private typealias Step = (inout ReadResults) throws -> Void
+    private typealias Collector = (inout ReadResults) throws -> Void
 
     private let session: Session
     private let records: RecordQueries
@@ -28,79 +28,95 @@ struct ReadSetLoader {
     /// Leaves out what the callers have cached: certificates, revocations and quota usage.
     ///
     /// - Parameter logsByNode: The cache of log heads. Receives those that were read.
-    func load(_ reads: ReadSet, families: inout [LogFamilyID: LogFamily]) throws -> ReadResults {
+    func load(_ reads: ReadSet, logsByNode: inout [NodeLogsID: NodeLogs]) throws -> ReadResults {
         var loaded = ReadResults()
-        let named = logs.families(reads.families.filter { families[$0] == nil })
-        for step in queueIndependent(reads) + queueCommits(reads) { try step(&loaded) }
-        families.merge(try named.get()) { $1 }
+        let requestedHeads = logs.logsByNode(reads.logsByNode.filter { logsByNode[$0] == nil })
+        for collect in queueIndependent(reads) + queueCommits(reads) { try collect(&loaded) }
+        logsByNode.merge(try requestedHeads.get()) { $1 }
 
         // The second round trip: what the first results refer to.
-        let wanted = reads.families.union(Self.families(namedBy: loaded.keys))
-        let referenced = logs.families(wanted.filter { families[$0] == nil })
-        let commitsWithoutRows = reads.commits.keys.filter { reads.proofs[$0] == nil }
+        let neededIDs = reads.logsByNode.union(Self.nodeLogsIDs(referencedBy: loaded.keys))
+        let referencedHeads = logs.logsByNode(neededIDs.filter { logsByNode[$0] == nil })
+        let commitsNeedingRows = reads.commits.keys.filter { reads.commitsWithoutRows[$0] == nil }
             .flatMap { loaded.commits[$0] ?? [] }
-        let withRows = records.withRows(commitsWithoutRows)
+        let withRows = records.withRows(commitsNeedingRows)
         let ranges = records.records(in: Self.recordSpans(reads, loaded))
-        families.merge(try referenced.get()) { $1 }
-        for name in wanted { loaded.families[name] = families[name] }
+        logsByNode.merge(try referencedHeads.get()) { $1 }
+        for id in neededIDs { loaded.logsByNode[id] = logsByNode[id] }
         loaded.commits.merge(Dictionary(grouping: try withRows.get(), by: \.header.log)) { $1 }
-        let found = try ranges.get()
+        let recordsByLog = try ranges.get()
         for log in reads.records.keys {
             // The flag means "is live": only a superseded record has an undo bucket.
-            loaded.records[log] = (found[log] ?? []).map { ($0.held, $0.share == nil) }
+            loaded.records[log] = (recordsByLog[log] ?? []).map {
+                ($0.version, $0.undoBucket == nil)
+            }
         }
         return loaded
     }
 
-    private func step<Value>(
+    private func collector<Value>(
         _ result: Deferred<Value>, into path: WritableKeyPath<ReadResults, Value>
-    ) -> Step {
+    ) -> Collector {
         { $0[keyPath: path] = try result.get() }
     }
 
-    private func queueIndependent(_ reads: ReadSet) -> [Step] {
+    private func queueIndependent(_ reads: ReadSet) -> [Collector] {
         let responses = ResponseTable(session: session)
         let versions = records.versions(of: Array(reads.keys), cache: liveRecords)
-        let losers = ForkTables(session: session).losers(named: Array(reads.losers))
-        var steps: [Step] = [
-            step(versions.map { $0.mapValues { $0.map(\.held) } }, into: \.keys),
-            step(records.empty(among: Array(reads.emptyLogs), liveOnly: false), into: \.emptyLogs),
-            step(responses.responses(to: Array(reads.idempotency)), into: \.idempotency),
-            step(losers.map { $0.mapValues { $0?.presentOffsets ?? [] } }, into: \.losers),
+        let losingCommits = ForkTables(session: session).losingCommits(
+            withHashes: Array(reads.losingCommits))
+        var collectors: [Collector] = [
+            collector(versions.map { $0.mapValues { $0.map(\.version) } }, into: \.keys),
+            collector(
+                records.emptyLogs(among: Array(reads.emptyLogs), liveOnly: false), into: \.emptyLogs
+            ),
+            collector(
+                responses.responses(to: Array(reads.idempotencyEntries)), into: \.idempotencyEntries
+            ),
+            collector(
+                losingCommits.map { $0.mapValues { $0?.presentOffsets ?? [] } },
+                into: \.losingCommits),
         ]
-        for node in reads.logsOf {
-            steps.append(step(logs.frontiers(of: node).map { $0 }, into: \.logsOf[node]))
+        for node in reads.allLogsOfNodes {
+            collectors.append(
+                collector(logs.frontiers(of: node).map { $0 }, into: \.allLogsOfNodes[node]))
         }
-        for (log, range) in reads.undo {
+        for (log, range) in reads.supersededByRange {
             let rows = records.superseded(by: log, range)
-            steps.append(step(rows.map { $0.map(\.scoped) }, into: \.undo[log]))
+            collectors.append(
+                collector(rows.map { $0.map(\.withScope) }, into: \.supersededByRange[log]))
         }
-        for name in reads.superseded {
+        for name in reads.supersededOfNode {
             let rows = records.superseded(of: name)
-            steps.append(step(rows.map { $0.map(\.scoped) }, into: \.superseded[name]))
+            collectors.append(
+                collector(rows.map { $0.map(\.withScope) }, into: \.supersededOfNode[name]))
         }
-        for (share, count) in reads.oldest.sorted(by: { $0.key.number < $1.key.number }) {
-            let oldest = records.oldest(of: share, limit: count)
-            steps.append { $0.oldest += try oldest.get() }
+        for (bucket, count) in reads.oldestSuperseded.sorted(by: { $0.key.number < $1.key.number })
+        {
+            let oldest = records.oldest(of: bucket, limit: count)
+            collectors.append { $0.oldestSuperseded += try oldest.get() }
         }
-        if reads.unproven > 0 {
-            let rows = records.unproven(limit: reads.unproven)
-            steps.append(step(rows.map { $0.map(\.scoped) }, into: \.unproven))
+        if reads.unsignedRecordsMax > 0 {
+            let rows = records.recordsWithLostCommit(limit: reads.unsignedRecordsMax)
+            collectors.append(collector(rows.map { $0.map(\.withScope) }, into: \.unsignedRecords))
         }
         for name in reads.metadata {
-            steps.append(
-                step(MetadataTable(session: session).queueValue(of: name), into: \.metadata[name]))
+            collectors.append(
+                collector(
+                    MetadataTable(session: session).queueValue(of: name), into: \.metadata[name]))
         }
-        if reads.oldestOwnEntry { steps.append(step(responses.oldest(), into: \.oldestOwnEntry)) }
-        return steps
+        if reads.oldestIdempotencyEntry {
+            collectors.append(collector(responses.oldest(), into: \.oldestIdempotencyEntry))
+        }
+        return collectors
     }
 
-    private func queueCommits(_ reads: ReadSet) -> [Step] {
-        let ranges = reads.commits.merging(reads.proofs) { $1 }
+    private func queueCommits(_ reads: ReadSet) -> [Collector] {
+        let ranges = reads.commits.merging(reads.commitsWithoutRows) { $1 }
         let overlapping = commits.overlapping(Span.all(ranges))
         let last = commits.nearest(to: reads.lastCommits.map { LogSlot($0, .max) }, isBefore: true)
-        let ends = logs.ends(of: Array(reads.lastCommits))
-        let gaps = reads.gaps.flatMap { log, sequences in
+        let headRows = logs.headRows(of: Array(reads.lastCommits))
+        let gaps = reads.commitGaps.flatMap { log, sequences in
             sequences.sorted().map { LogSlot(log, $0) }
         }
         let before = commits.nearest(to: gaps, isBefore: true)
@@ -114,24 +130,26 @@ struct ReadSetLoader {
             },
             { loaded in
                 for (slot, commit) in try last.get() { loaded.lastCommits[slot.log] = commit }
-                for end in try ends.get() {
-                    loaded.ends[end.log] = (end.signed.header, end.signed.signature)
+                for headRow in try headRows.get() {
+                    loaded.lastHeaders[headRow.log] = (
+                        headRow.signed.header, headRow.signed.signature
+                    )
                 }
             },
             { loaded in
                 let (before, after) = (try before.get(), try after.get())
                 for slot in gaps {
-                    loaded.gaps[slot.log, default: []].append(
+                    loaded.commitGaps[slot.log, default: []].append(
                         CommitGap(before: before[slot]?.header, after: after[slot]?.header))
                 }
             },
         ]
     }
 
-    private static func families(namedBy keys: [KeyName: [HeldVersion]]) -> [LogFamilyID] {
+    private static func nodeLogsIDs(referencedBy keys: [KeyName: [RecordVersion]]) -> [NodeLogsID] {
         keys.flatMap { name, versions in
             versions.flatMap { [$0.dot] + $0.record.context.dots }
-                .map { LogFamilyID(scope: name.scope, node: $0.author.node) }
+                .map { NodeLogsID(scope: name.scope, node: $0.author.node) }
         }
     }
 
@@ -140,9 +158,9 @@ struct ReadSetLoader {
         reads.records.flatMap { log, ranges in
             let headers =
                 (loaded.commits[log] ?? []).map(\.header)
-                + [loaded.ends[log]?.header].compactMap(\.self)
-            let reaching = headers.map(\.range).filter { ranges.contains(where: $0.overlaps) }
-            return Set(ranges + reaching).map { Span(log: log, range: $0) }
+                + [loaded.lastHeaders[log]?.header].compactMap(\.self)
+            let overlapping = headers.map(\.range).filter { ranges.contains(where: $0.overlaps) }
+            return Set(ranges + overlapping).map { Span(log: log, range: $0) }
         }
     }
 }

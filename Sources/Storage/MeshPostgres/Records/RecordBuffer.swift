@@ -15,7 +15,7 @@ struct RecordBuffer {
         var position: FeedPosition
         /// Nil while the record is live. Otherwise the feed position at which it was superseded
         /// (the column `gone`), the quota under which the old row is retained, and its successor.
-        var superseded: (at: FeedPosition, share: UndoShare, by: Dot)?
+        var superseded: (at: FeedPosition, bucket: UndoBucket, by: Dot)?
     }
 
     private static let columns: SQL = """
@@ -38,8 +38,8 @@ struct RecordBuffer {
         let rows = try session.queue(
             for: missing,
             """
-            SELECT r.* FROM \(SQL.batch(missing)), LATERAL (SELECT \(Self.columns)
-            FROM holdfast.record WHERE \(session.withinEach) AND sequence = u.number OFFSET 0) r
+            SELECT r.* FROM \(SQL.inputTable(missing)), LATERAL (SELECT \(Self.columns)
+            FROM holdfast.record WHERE \(session.matchesInputLog) AND sequence = u.number OFFSET 0) r
             """
         ).get()
         for slot in missing { entries[slot] = .some(nil) }
@@ -93,7 +93,7 @@ struct RecordBuffer {
             """
         session.queue(
             for: deleted,
-            "DELETE FROM holdfast.record r USING \(SQL.batch(Array(deleted))) WHERE \(isSame)")
+            "DELETE FROM holdfast.record r USING \(SQL.inputTable(Array(deleted))) WHERE \(isSame)")
         session.queue(
             for: updated,
             """
@@ -126,7 +126,7 @@ struct RecordBuffer {
         return """
             \(SQL.columns(of: rows.map(\.slot.log))), \(each: rows.map(\.slot.number)),
             \(each: rows.map(\.entry.position.column)), \(each: superseded.map { $0?.at.column }),
-            \(each: superseded.map { $0?.share.number }), \(each: superseded.map { $0?.by.author }),
+            \(each: superseded.map { $0?.bucket.number }), \(each: superseded.map { $0?.by.author }),
             \(each: superseded.map { $0?.by.sequence })
             """
     }
@@ -139,7 +139,7 @@ struct RecordBuffer {
         if !row.isNull(6) {
             var reader = WireReader(row.bytes(8))
             entry.superseded = (
-                FeedPosition(column: row.unsigned(7)), UndoShare(number: Int64(row.int(6))),
+                FeedPosition(column: row.unsigned(7)), UndoBucket(number: Int64(row.int(6))),
                 Dot(author: try reader.author(), sequence: row.unsigned(9))
             )
         }

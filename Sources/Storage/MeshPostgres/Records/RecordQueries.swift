@@ -7,17 +7,17 @@ internal import MeshRules
 /// A record whose bytes match its hash.
 struct RecordRow {
     let log: LogName
-    let held: HeldVersion
+    let version: RecordVersion
     let bytes: [UInt8]
     let storedByteCount: Int
     let position: FeedPosition
     /// A superseded record is kept under this quota, in case its successor is revoked; nil if live.
-    let share: UndoShare?
+    let undoBucket: UndoBucket?
     /// Nil if the record is live.
     let supersededAt: FeedPosition?
 
-    var positioned: (held: HeldVersion, position: FeedPosition) { (held, position) }
-    var scoped: ScopedVersion { ScopedVersion(scope: log.scope, held: held) }
+    var withPosition: (version: RecordVersion, position: FeedPosition) { (version, position) }
+    var withScope: ScopedVersion { ScopedVersion(scope: log.scope, version: version) }
 }
 
 /// Reads and verifies records. To look up many at once, a query joins its inputs as a table `u`,
@@ -40,12 +40,12 @@ struct RecordQueries {
     }
 
     private func lookUp(
-        _ entries: some Collection, as batch: @autoclosure () -> SQL, where condition: SQL
+        _ entries: some Collection, as inputTable: @autoclosure () -> SQL, where condition: SQL
     ) -> Deferred<[Row]> {
         session.queue(
             for: entries,
             """
-            SELECT r.* FROM \(batch()), LATERAL (
+            SELECT r.* FROM \(inputTable()), LATERAL (
                 SELECT \(Self.columns) FROM holdfast.record WHERE \(condition) OFFSET 0) r
             """)
     }
@@ -56,18 +56,19 @@ struct RecordQueries {
     ) -> Deferred<[KeyName: [RecordRow]]> {
         let slots: [LogSlot] = names.flatMap { Array(cache[$0] ?? []) }
         let cached: Deferred<[Row]> = lookUp(
-            slots, as: .batch(slots), where: "\(session.withinEach) AND sequence = u.number")
-        let others: [KeyName] = names.filter { cache[$0] == nil }
+            slots, as: .inputTable(slots),
+            where: "\(session.matchesInputLog) AND sequence = u.number")
+        let uncached: [KeyName] = names.filter { cache[$0] == nil }
         return lookUp(
-            others,
+            uncached,
             as:
-                "unnest(\(each: others.map(\.scope)), \(each: others.map(\.key.utf8))) u(scope, key)",
+                "unnest(\(each: uncached.map(\.scope)), \(each: uncached.map(\.key.utf8))) u(scope, key)",
             where: "store = \(session.store) AND scope = u.scope AND key = u.key AND gone IS NULL"
-        ).map { found in
-            let rows: [Row] = try found + cached.get()
+        ).map { uncachedRows in
+            let rows: [Row] = try uncachedRows + cached.get()
             var versions = Dictionary(names.map { ($0, [RecordRow]()) }) { first, _ in first }
             for row in try rows.compactMap(verify).sorted(by: { $0.position < $1.position }) {
-                versions[KeyName(scope: row.log.scope, key: row.held.record.key)]?.append(row)
+                versions[KeyName(scope: row.log.scope, key: row.version.record.key)]?.append(row)
             }
             return versions
         }
@@ -75,8 +76,8 @@ struct RecordQueries {
 
     private func rows(in spans: [Span]) -> Deferred<[Row]> {
         lookUp(
-            spans, as: .batch(spans),
-            where: "\(session.withinEach) AND sequence BETWEEN u.low AND u.high")
+            spans, as: .inputTable(spans),
+            where: "\(session.matchesInputLog) AND sequence BETWEEN u.low AND u.high")
     }
 
     /// The live and superseded records in spans that may overlap, ascending for each log.
@@ -92,20 +93,20 @@ struct RecordQueries {
     }
 
     /// Adds the state of their records to commits.
-    func withRows(_ commits: [HeldCommit]) -> Deferred<[HeldCommit]> {
+    func withRows(_ commits: [StoredCommit]) -> Deferred<[StoredCommit]> {
         rows(in: commits.map { Span(log: $0.header.log, range: $0.header.range) }).map { rows in
-            var states: [LogSlot: HeldCommit.Row] = [:]
+            var states: [LogSlot: StoredCommit.Row] = [:]
             for row in rows {
                 let hash = Record.id(of: session.decrypted(row.bytes(4)), in: session.mesh)
-                states[LogSlot(try row.log(), row.unsigned(2))] = HeldCommit.Row(
+                states[LogSlot(try row.log(), row.unsigned(2))] = StoredCommit.Row(
                     id: row.digest(3), isLive: row.isNull(8), isIntact: hash == row.digest(3))
             }
             return commits.map { commit in
-                var rows: [UInt64: HeldCommit.Row] = [:]
+                var rows: [UInt64: StoredCommit.Row] = [:]
                 for sequence in commit.header.range {
                     rows[sequence] = states[LogSlot(commit.header.log, sequence)]
                 }
-                return HeldCommit(
+                return StoredCommit(
                     header: commit.header, signature: commit.signature, proof: commit.proof,
                     parity: commit.parity, rows: rows)
             }
@@ -122,35 +123,36 @@ struct RecordQueries {
                 """)
     }
 
-    func superseded(of family: LogFamilyID) -> Deferred<[RecordRow]> {
+    func superseded(of nodeLogs: NodeLogsID) -> Deferred<[RecordRow]> {
         verified(
             where: """
-                store = \(session.store) AND scope = \(family.scope) AND share IS NOT NULL
-                AND author BETWEEN \(Author(node: family.node, generation: WriterGeneration(0)))
-                AND \(Author(node: family.node, generation: WriterGeneration(.max))) ORDER BY author, sequence
+                store = \(session.store) AND scope = \(nodeLogs.scope) AND share IS NOT NULL
+                AND author BETWEEN \(Author(node: nodeLogs.node, generation: WriterGeneration(0)))
+                AND \(Author(node: nodeLogs.node, generation: WriterGeneration(.max))) ORDER BY author, sequence
                 """)
     }
 
-    func oldest(of share: UndoShare, limit: Int) -> Deferred<[SupersededRow]> {
+    func oldest(of bucket: UndoBucket, limit: Int) -> Deferred<[SupersededRow]> {
         verified(
             where: """
-                store = \(session.store) AND share = \(share.number) ORDER BY gone LIMIT \(limit)
+                store = \(session.store) AND share = \(bucket.number) ORDER BY gone LIMIT \(limit)
                 """
         ).map { rows in
             rows.map {
                 SupersededRow(
-                    log: $0.log, sequence: $0.held.dot.sequence, id: $0.held.id, share: share,
-                    byteCount: $0.storedByteCount, stamp: $0.held.record.stamp)
+                    log: $0.log, sequence: $0.version.dot.sequence, id: $0.version.id,
+                    bucket: bucket,
+                    byteCount: $0.storedByteCount, stamp: $0.version.record.stamp)
             }
         }
     }
 
     /// Finds live records, other than counters, that the table `hole` lists for refetching.
-    func unproven(limit: Int) -> Deferred<[RecordRow]> {
+    func recordsWithLostCommit(limit: Int) -> Deferred<[RecordRow]> {
         session.queue(
             """
             SELECT r.* FROM holdfast.hole u, LATERAL (
-                SELECT \(Self.columns) FROM holdfast.record WHERE \(session.withinEach)
+                SELECT \(Self.columns) FROM holdfast.record WHERE \(session.matchesInputLog)
                 AND sequence = u.sequence AND share IS NULL
                 AND merge <> \(Int(MergeKind.counter.rawValue)) OFFSET 0) r
             WHERE u.store = \(session.store) LIMIT \(limit)
@@ -159,13 +161,13 @@ struct RecordQueries {
     }
 
     /// The logs that have no record; with `liveOnly`, no live record.
-    func empty(among logs: [LogName], liveOnly: Bool) -> Deferred<Set<LogName>> {
+    func emptyLogs(among logs: [LogName], liveOnly: Bool) -> Deferred<Set<LogName>> {
         let filter: SQL = liveOnly ? "AND share IS NULL" : ""
         return session.queue(
             for: logs,
             """
-            SELECT u.* FROM \(SQL.batch(logs)) WHERE NOT EXISTS (
-                SELECT FROM holdfast.record WHERE \(session.withinEach) \(filter) OFFSET 0)
+            SELECT u.* FROM \(SQL.inputTable(logs)) WHERE NOT EXISTS (
+                SELECT FROM holdfast.record WHERE \(session.matchesInputLog) \(filter) OFFSET 0)
             """
         ).map { Set(try $0.map { try $0.log() }) }
     }
@@ -183,10 +185,10 @@ struct RecordQueries {
         }
         let dot = Dot(author: log.author, sequence: sequence)
         return RecordRow(
-            log: log, held: HeldVersion(dot: dot, id: id, record: record, merge: merge),
+            log: log, version: RecordVersion(dot: dot, id: id, record: record, merge: merge),
             bytes: bytes, storedByteCount: row.bytes(4).count,
             position: FeedPosition(column: row.unsigned(7)),
-            share: row.isNull(8) ? nil : UndoShare(number: Int64(row.int(8))),
+            undoBucket: row.isNull(8) ? nil : UndoBucket(number: Int64(row.int(8))),
             supersededAt: row.isNull(9) ? nil : FeedPosition(column: row.unsigned(9)))
     }
 }

@@ -20,7 +20,7 @@ struct ResponseTable {
 
     private enum Flag {
         static let isNew: UInt8 = 1
-        static let hasNumber: UInt8 = 2
+        static let hasSerialNumber: UInt8 = 2
     }
 
     let session: Session
@@ -104,18 +104,19 @@ struct ResponseTable {
                 writer.u64(dot.sequence)
             }
         }
-        writer.append(response.request)
-        writer.u8(response.trace == nil ? 0 : 1)
-        if let trace = response.trace {
+        writer.append(response.requestHash)
+        writer.u8(response.attempts == nil ? 0 : 1)
+        if let trace = response.attempts {
             writer.u64(trace.fingerprint.bits)
-            writer.u64(trace.origin.value)
-            write(trace.anchors)
+            writer.u64(trace.firstStamp.value)
+            write(trace.startDots)
         }
         for receipt in response.receipts {
             write(receipt.dot.map { [$0] } ?? [])
             write(receipt.live)
             writer.u8(
-                (receipt.isNew ? Flag.isNew : 0) | (receipt.number == nil ? 0 : Flag.hasNumber))
+                (receipt.isNew ? Flag.isNew : 0)
+                    | (receipt.number == nil ? 0 : Flag.hasSerialNumber))
             writer.u8(receipt.value == nil ? 0 : 1)
             if let value = receipt.value { writer.signed(value) }
             writer.short((receipt.etag == EntityTag.of(receipt.live) ? "" : receipt.etag).utf8)
@@ -134,24 +135,26 @@ struct ResponseTable {
         }
         do {
             let request: Digest = try reader.bytes32()
-            let trace: RequestTrace? =
+            let trace: RequestAttempts? =
                 try reader.u8() == 0
                 ? nil
-                : RequestTrace(
+                : RequestAttempts(
                     fingerprint: RequestFingerprint(bits: try reader.u64()),
-                    origin: HybridTime(try reader.u64()), anchors: try dots())
+                    firstStamp: HybridTime(try reader.u64()), startDots: try dots())
             var receipts: [Receipt] = []
             while reader.left > 0 {
-                let (own, live, flags) = (try dots(), try dots(), try reader.u8())
+                let (newDots, live, flags) = (try dots(), try dots(), try reader.u8())
                 let value = try reader.u8() == 0 ? nil : try reader.signed()
                 let tag = String(decoding: try reader.short(), as: UTF8.self)
-                let number = flags & Flag.hasNumber == 0 ? nil : try SerialNumber(from: &reader)
+                let number =
+                    flags & Flag.hasSerialNumber == 0 ? nil : try SerialNumber(from: &reader)
                 receipts.append(
                     Receipt(
-                        dot: own.first, live: live, isNew: flags & Flag.isNew != 0, value: value,
+                        dot: newDots.first, live: live, isNew: flags & Flag.isNew != 0,
+                        value: value,
                         tag: tag.isEmpty ? nil : tag, number: number))
             }
-            return IdempotencyEntry(request: request, receipts: receipts, trace: trace)
+            return IdempotencyEntry(requestHash: request, receipts: receipts, attempts: trace)
         } catch { return nil }
     }
 }

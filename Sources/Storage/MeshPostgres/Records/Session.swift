@@ -15,7 +15,7 @@ final class Session {
     var corruptItems: Set<CorruptItem> = []
     /// Log heads and record counts that are newer than their table rows; nil if the store is known
     /// to have none.
-    var overlay: Overlay?
+    var overlay: HotRowOverlay?
 
     init(_ transaction: Transaction, trust: TrustDirectory, cipher: StorageCipher?) {
         self.transaction = transaction
@@ -35,8 +35,9 @@ final class Session {
 
     /// Queues a statement, unless it has no inputs.
     @discardableResult
-    func queue(for batch: some Collection, _ statement: @autoclosure () -> SQL) -> Deferred<[Row]> {
-        batch.isEmpty ? Deferred { [] } : queue(statement())
+    func queue(for inputs: some Collection, _ statement: @autoclosure () -> SQL) -> Deferred<[Row]>
+    {
+        inputs.isEmpty ? Deferred { [] } : queue(statement())
     }
 
     func rows(_ statement: SQL) throws -> [Row] { try transaction.rows(statement) }
@@ -46,7 +47,7 @@ final class Session {
         "store = \(store) AND scope = \(log.scope) AND author = \(log.author)"
     }
 
-    var withinEach: SQL { "store = \(store) AND scope = u.scope AND author = u.author" }
+    var matchesInputLog: SQL { "store = \(store) AND scope = u.scope AND author = u.author" }
 
     func encrypted(_ bytes: [UInt8]) -> [UInt8] { cipher?.encrypt(bytes) ?? bytes }
 
@@ -78,16 +79,18 @@ extension SQL {
         "\(each: logs.map(\.scope)), \(each: logs.map(\.author))"
     }
 
-    static func batch(_ logs: [LogName]) -> SQL { "unnest(\(columns(of: logs))) u(scope, author)" }
+    static func inputTable(_ logs: [LogName]) -> SQL {
+        "unnest(\(columns(of: logs))) u(scope, author)"
+    }
 
-    static func batch(_ slots: [LogSlot]) -> SQL {
+    static func inputTable(_ slots: [LogSlot]) -> SQL {
         """
         unnest(\(columns(of: slots.map(\.log))), \(each: slots.map(\.number)))
         u(scope, author, number)
         """
     }
 
-    static func batch(_ spans: [Span]) -> SQL {
+    static func inputTable(_ spans: [Span]) -> SQL {
         """
         unnest(\(columns(of: spans.map(\.log))), \(each: spans.map(\.range.lowerBound)),
         \(each: spans.map(\.range.upperBound))) u(scope, author, low, high)
@@ -95,11 +98,11 @@ extension SQL {
     }
 
     /// The authors of all logs of one node lie between `low` and `high`.
-    static func batch(_ families: [LogFamilyID]) -> SQL {
+    static func inputTable(_ logsByNode: [NodeLogsID]) -> SQL {
         """
-        unnest(\(each: families.map(\.scope)),
-        \(each: families.map { Author(node: $0.node, generation: WriterGeneration(0)) }),
-        \(each: families.map { Author(node: $0.node, generation: WriterGeneration(.max)) })) u(scope, low, high)
+        unnest(\(each: logsByNode.map(\.scope)),
+        \(each: logsByNode.map { Author(node: $0.node, generation: WriterGeneration(0)) }),
+        \(each: logsByNode.map { Author(node: $0.node, generation: WriterGeneration(.max)) })) u(scope, low, high)
         """
     }
 }

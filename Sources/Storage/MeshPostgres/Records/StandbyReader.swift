@@ -15,14 +15,14 @@ final class StandbyReader: StandbyStore {
     private let pool: ConnectionPool
     private let node: NodeID
     private let trust: TrustDirectory
-    private let cipher: NoteCipher
+    private let cipher: LocalStateCipher
     private let confirmed: Mutex<ErasureMarks> = Mutex([:])
 
-    init(_ settings: PostgresSettings, identity: DataDirectory.Identity, cipher: NoteCipher) {
+    init(_ settings: PostgresSettings, identity: DataDirectory.Identity, cipher: LocalStateCipher) {
         site = identity.certificate.ticket.site
         pool = ConnectionPool(settings, size: 1)
         node = identity.certificate.node
-        trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        trust = TrustDirectory(root: identity.root, ownCertificate: identity.certificate)
         self.cipher = cipher
     }
 
@@ -56,10 +56,10 @@ final class StandbyReader: StandbyStore {
     }
 
     func root() throws -> RootDocument {
-        let notes = try run {
-            try cipher.read(.identity, limit: StoreLimits.notesPerPrefix, in: $0)
+        let identityRows = try run {
+            try cipher.read(.identity, limit: StoreLimits.localRowsPerPrefix, in: $0)
         }
-        return SharedIdentity.root(in: notes, of: trust.root.meshID) ?? trust.root
+        return SharedIdentity.root(in: identityRows, of: trust.root.meshID) ?? trust.root
     }
 
     func erasureMarks() throws -> ErasureMarks { try run(MetadataTable.erasures) }

@@ -16,7 +16,7 @@ struct Takeover {
     ///
     /// - Parameter expected: The state in which the lease must still be; nil takes it regardless.
     func run(
-        replacing expected: ObservedLease?, start: (StoredStart?) -> StartDecision
+        replacing expected: ObservedLease?, decideStart: (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         let store = session.store
         session.queue(
@@ -48,14 +48,16 @@ struct Takeover {
             column: CommitCounter.feedEnd(
                 try counterRows.get(), term: row.int(1), arrival: row.unsigned(5)))
         let generation = WriterGeneration(row.bits(2))
-        let stored = StoredStart(
+        let previousState = StoredStart(
             node: node, generation: generation, incarnation: Incarnation(row.bits(3)),
             epoch: row.bytes(4),
             position: position,
-            written: try frontiers.get().filter { $0.key.author.generation == generation }.values
+            recordsWritten: try frontiers.get().filter { $0.key.author.generation == generation }
+                .values
                 .reduce(0, &+))
         let lease = WriterLease(
-            number: row.unsigned(1) + 1, start: start(row.isNull(2) ? nil : stored), feed: position)
+            number: row.unsigned(1) + 1, start: decideStart(row.isNull(2) ? nil : previousState),
+            feedEnd: position)
         save(lease, commits: max(counter.commits, row.int(6)))
         return lease
     }
@@ -67,14 +69,14 @@ struct Takeover {
         session.queue(
             """
             UPDATE holdfast.store SET term = \(lease.number), epoch = \(start.epoch),
-            arrival = \(lease.feed.column), commits = \(commits),
+            arrival = \(lease.feedEnd.column), commits = \(commits),
             life = \(Int64(bitPattern: start.generation.value)),
             incarnation = \(Int64(bitPattern: start.incarnation.value)) WHERE store = \(store)
             """)
         session.queue(
             """
             INSERT INTO holdfast.epoch
-            VALUES(\(store), \(start.epoch), \(lease.feed.column), \(lease.number))
+            VALUES(\(store), \(start.epoch), \(lease.feedEnd.column), \(lease.number))
             ON CONFLICT DO NOTHING
             """)
         session.queue(

@@ -7,11 +7,11 @@ internal import MeshRules
 /// A transaction takes the state and hands it back only if it commits. After a failure the next
 /// transaction loads it again, so nothing has to be undone.
 struct WriterState: Sendable {
-    var position: FeedPosition
-    var logNumber: Int
-    var responses: ResponseTable.Counters
-    var undo: UndoLedger
-    var families: [LogFamilyID: LogFamily] = [:]  // Cached log heads, by node and scope.
+    var feedEnd: FeedPosition
+    var lastLogNumber: Int
+    var responseCounters: ResponseTable.Counters
+    var undoLedger: UndoLedger
+    var logsByNode: [NodeLogsID: NodeLogs] = [:]  // Cached log heads, by node and scope.
     /// While a long snapshot is open, PostgreSQL is slow to update hot rows, so `HotRowOverlay`
     /// stores their values in other rows. This prefixes those rows' names; nil at other times.
     var overlayPrefix: [UInt8]?
@@ -19,18 +19,18 @@ struct WriterState: Sendable {
     var liveRecords: LiveRecordCache = LiveRecordCache()
 
     init(loading session: Session) throws {
-        let (responses, undo) = (
+        let (responseCounters, undoLedger) = (
             ResponseTable(session: session).counters(), UndoLedger.load(session)
         )
         let counter: Deferred<CommitCounter> = session.transaction.commitCounter()
         let prefix: Deferred<[UInt8]?> = session.transaction.overlay.storedPrefix()
-        logNumber = try session.rows(
+        lastLogNumber = try session.rows(
             "SELECT max(number) FROM holdfast.log WHERE store = \(session.store) AND number > 0"
         )[0].int(0)
-        position = FeedPosition(column: try counter.get().feedEnd)
+        feedEnd = FeedPosition(column: try counter.get().feedEnd)
         overlayPrefix = try prefix.get()
-        self.responses = try responses.get()
-        self.undo = try undo.get()
+        self.responseCounters = try responseCounters.get()
+        self.undoLedger = try undoLedger.get()
     }
 }
 
@@ -41,8 +41,8 @@ struct WriterState: Sendable {
 /// that another node overwrote, and for system records. Within a class, each pair of author and
 /// overwriting node has a bucket (column `share`). A full class trims its largest buckets.
 struct UndoLedger: Sendable {
-    private(set) var shares: [UndoShare: UndoUsage] = [:]
-    private(set) var classes: [UndoClass: UndoUsage] = [:]
+    private(set) var byBucket: [UndoBucket: UndoUsage] = [:]
+    private(set) var byClass: [UndoClass: UndoUsage] = [:]
 
     static func load(_ session: Session) -> Deferred<UndoLedger> {
         session.queue(
@@ -52,17 +52,17 @@ struct UndoLedger: Sendable {
             """
         ).map { rows in
             rows.reduce(into: UndoLedger()) {
-                $0.add(rows: $1.int(1), bytes: $1.int(2), to: UndoShare(number: Int64($1.int(0))))
+                $0.add(rows: $1.int(1), bytes: $1.int(2), to: UndoBucket(number: Int64($1.int(0))))
             }
         }
     }
 
-    mutating func add(rows: Int, bytes: Int, to share: UndoShare) {
+    mutating func add(rows: Int, bytes: Int, to bucket: UndoBucket) {
         func adding(_ usage: UndoUsage?) -> UndoUsage {
             UndoUsage(rows: (usage?.rows ?? 0) + rows, bytes: (usage?.bytes ?? 0) + bytes)
         }
-        let usage = adding(shares[share])
-        shares[share] = usage.rows == 0 ? nil : usage
-        classes[share.undo] = adding(classes[share.undo])
+        let usage = adding(byBucket[bucket])
+        byBucket[bucket] = usage.rows == 0 ? nil : usage
+        byClass[bucket.undoClass] = adding(byClass[bucket.undoClass])
     }
 }

@@ -8,13 +8,13 @@ internal import Synchronization
 struct DatabaseSnapshot: BackupSource {
     let files: DatabaseFiles
     let records: SQLiteRecords
-    let notes: SQLiteNotes
+    let localState: SQLiteLocalState
     let corruptionGuard: CorruptionGuard
 
     func snapshot() throws -> StorageSnapshot? {
         if let corruption = corruptionGuard.corruption { throw corruption.error }
         // Copy the local state first, so that it is never newer than the database.
-        let notes = try notes.serialized()
+        let localState = try localState.serialized()
         guard let pages = try records.afterFullCheckpoint({ try corruptionGuard.beginSnapshot() })
         else {
             return nil
@@ -26,7 +26,7 @@ struct DatabaseSnapshot: BackupSource {
             let page = verifier.withLock { $0.firstCorruptPage(in: bytes, at: range.lowerBound) }
             guard let page else { return bytes }
             let error = Corruption(cause: "page \(page) fails its checksum").error
-            corruptionGuard.note(error)
+            corruptionGuard.reportIfCorruption(error)
             throw error
         }
         // The journal reports recent rebuilds of a corrupt database. A server that is restored from
@@ -35,7 +35,7 @@ struct DatabaseSnapshot: BackupSource {
             SnapshotFile(
                 name: name + DatabaseFiles.journalSuffix, bytes: try $0.read($0.size, at: 0))
         }
-        let notesFile = SnapshotFile(name: name + "-notes", bytes: notes)
+        let notesFile = SnapshotFile(name: name + "-notes", bytes: localState)
         return .files([database, notesFile, journal].compactMap(\.self))
     }
 }

@@ -22,7 +22,7 @@ enum ExternalCopy {
     /// Corruption must not receive valid checksums, so this needs a trace that only copying leaves:
     /// `VACUUM INTO` turns WAL mode off, and `.backup` restarts the schema cookie.
     static func adoptIfPresent(in files: DatabaseFiles) throws {
-        guard !ChecksumVFS.isMonitoring(files.database), files.logSize == 0,
+        guard !ChecksumVFS.isMonitoring(files.database), files.walSize == 0,
             let header = try LocalFile(files.database)?.read(pageSize, at: 0),
             header.starts(with: magic), !PageChecksum.matches(header, number: 1),
             PageChecksum.corrected(header, number: 1) == nil,
@@ -30,7 +30,7 @@ enum ExternalCopy {
                 || header.bigEndian(at: cookieOffset) < ownCookieMin,
             (try? check(files.database)) != nil
         else { return }
-        try files.removeLogMetadata()
+        try files.removeSidecarFiles()
         try SQLiteRestore.markRestored(files.database)
         try writeChecksums(files.database)
     }

@@ -22,7 +22,8 @@ package enum SQLiteRestore {
         }
         guard verifiesRecords else { return }
         let records = try SQLiteRecords(
-            path: path, trust: TrustDirectory(root: identity.root, own: identity.certificate))
+            path: path,
+            trust: TrustDirectory(root: identity.root, ownCertificate: identity.certificate))
         defer { records.close() }
         var next: FeedPosition? = .beginning
         while let position = next {
@@ -63,8 +64,8 @@ package enum SQLiteRestore {
     /// state.
     package static func removeRemains(of path: String) throws {
         let files = DatabaseFiles(database: path, disk: LocalDisk())
-        try files.discardDraft()
-        try files.removeLogMetadata()
+        try files.discardUnfinishedRebuild()
+        try files.removeSidecarFiles()
     }
 
     static func open<T>(_ path: String, _ body: (Database) throws -> T) throws -> T {

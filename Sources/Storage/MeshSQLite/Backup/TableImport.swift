@@ -28,7 +28,7 @@ package struct TableImport {
     /// Creates the database of `directory` from its restored tables, which must not be encrypted.
     package static func run(in directory: DataDirectory, namespace: String) throws {
         let identity: DataDirectory.Identity = try directory.identity()
-        let trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        let trust = TrustDirectory(root: identity.root, ownCertificate: identity.certificate)
         try SQLiteRecords(path: directory.database, trust: trust).close()
         try SQLiteRestore.open(directory.database) { db in
             let target = TableImport(db: db, namespace: namespace)

@@ -138,7 +138,7 @@ private func kind(_ name: UnsafePointer<CChar>?, _ flags: Int32) -> PageFile.Kin
         let monitor = PageMonitor.find(String(cString: sqlite3_filename_database(name)))
     else { return .other }
     if flags & SQLITE_OPEN_MAIN_DB != 0 { return .pages(monitor) }
-    let index: WALIndex? = handle(sqlite3_database_file_object(name))?.index
+    let index: WALIndex? = handle(sqlite3_database_file_object(name))?.walIndex
     let frames = WALFrames(monitor, index: index)
     index?.log = frames
     return .log(frames)
@@ -221,17 +221,17 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
     }
     methods.pointee.xShmMap = { file, index, size, extends, out in
         guard let handle = handle(file) else { return SQLITE_IOERR }
-        if handle.index.mode == .unshared {
-            out?.pointee = handle.index.region(Int(index), size: Int(size))
+        if handle.walIndex.mode == .unshared {
+            out?.pointee = handle.walIndex.region(Int(index), size: Int(size))
             return SQLITE_OK
         }
         let code: Int32? = handle.forward { $0.xShmMap?($1, index, size, extends, out) }
-        if index == 0, code == SQLITE_OK { handle.index.header = UnsafeRawPointer(out?.pointee) }
+        if index == 0, code == SQLITE_OK { handle.walIndex.header = UnsafeRawPointer(out?.pointee) }
         return code ?? SQLITE_IOERR
     }
     methods.pointee.xShmLock = { file, offset, count, flags in
         guard let handle = handle(file) else { return SQLITE_IOERR }
-        return handle.index.lock(offset..<offset + count, flags: flags) {
+        return handle.walIndex.lock(offset..<offset + count, flags: flags) {
             handle.forward { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
         }
     }
@@ -242,7 +242,7 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         }
     }
     methods.pointee.xShmUnmap = { file, deletes in
-        handle(file)?.index.unmap()
+        handle(file)?.walIndex.unmap()
         return handle(file)?.forward { $0.xShmUnmap?($1, deletes) } ?? SQLITE_IOERR
     }
 }

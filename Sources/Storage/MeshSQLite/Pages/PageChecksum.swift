@@ -45,7 +45,7 @@ enum PageChecksum {
 
     static func matches(_ page: [UInt8], number: Int) -> Bool {
         page.withUnsafeBytes { stored(in: $0) == of($0, number: Int64(number)) }
-            || PageGap.hasInterimChecksum(page, number: number)
+            || PageGap.isBeingCleared(page, number: number)
     }
 
     /// Corrects a single flipped bit; nil if the page has other corruption.

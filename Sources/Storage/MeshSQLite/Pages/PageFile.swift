@@ -17,8 +17,8 @@ final class PageFile {
     private let memory: UnsafeMutableRawPointer
     private let kind: Kind
     /// Counts the reads and writes in progress, so that a hung disk is noticed.
-    private let calls: DiskCalls?
-    let index: WALIndex
+    private let diskActivity: DiskCalls?
+    let walIndex: WALIndex
     /// Whether SQLite must do without a write-ahead log, because it could not create one.
     let isImmutable: Bool
 
@@ -32,15 +32,15 @@ final class PageFile {
         self.kind = kind
         switch kind {
         case .pages(let monitor):
-            calls = monitor.calls
+            diskActivity = monitor.calls
             if case .readOnly(let hasLog) = monitor.medium {
-                (index, isImmutable) = (WALIndex(.unshared), !hasLog)
+                (walIndex, isImmutable) = (WALIndex(.unshared), !hasLog)
             } else {
-                (index, isImmutable) = (WALIndex(isReadOnly ? .sharedReadOnly : .shared), false)
+                (walIndex, isImmutable) = (WALIndex(isReadOnly ? .sharedReadOnly : .shared), false)
             }
         case .log(let frames):
-            (calls, index, isImmutable) = (frames.monitor.calls, WALIndex(.shared), false)
-        case .other: (calls, index, isImmutable) = (nil, WALIndex(.shared), false)
+            (diskActivity, walIndex, isImmutable) = (frames.monitor.calls, WALIndex(.shared), false)
+        case .other: (diskActivity, walIndex, isImmutable) = (nil, WALIndex(.shared), false)
         }
     }
 
@@ -59,7 +59,9 @@ final class PageFile {
     func read(_ target: UnsafeMutableRawBufferPointer, _ offset: Int64) -> Int32 {
         // SQLite 3.45 and later read overflow pages in parts, bypassing their page cache. The
         // header on page 1 is exempt because it is read without a lock.
-        if case .pages = kind, target.count < PageChecksum.pageByteCount, Self.number(offset) > 1 {
+        if case .pages = kind, target.count < PageChecksum.pageByteCount,
+            Self.pageNumber(offset) > 1
+        {
             return readPart(target, offset)
         }
         guard target.count == PageChecksum.pageByteCount else { return rawRead(target, offset) }
@@ -98,7 +100,7 @@ final class PageFile {
         case .pages where source.count == PageChecksum.pageByteCount:
             var page = [UInt8](source)
             return page.withUnsafeMutableBytes { page in
-                let number = Self.number(offset)
+                let number = Self.pageNumber(offset)
                 let checksum = PageChecksum.of(UnsafeRawBufferPointer(page), number: number)
                 page.storeBytes(
                     of: checksum.littleEndian, toByteOffset: PageChecksum.offset, as: UInt64.self)
@@ -116,12 +118,12 @@ final class PageFile {
         willChange(Int(size)..<Int.max)
         let code: Int32 = flush()
         if case .log(let frames) = kind { frames.buffer.noteTruncation(to: size) }
-        return code == SQLITE_OK ? writing({ $0.xTruncate?($1, size) }) : code
+        return code == SQLITE_OK ? forwardWrite({ $0.xTruncate?($1, size) }) : code
     }
 
     func sync(flags: Int32) -> Int32 {
         let code: Int32 = flush()
-        return code == SQLITE_OK ? writing({ $0.xSync?($1, flags) }) : code
+        return code == SQLITE_OK ? forwardWrite({ $0.xSync?($1, flags) }) : code
     }
 
     private func flush(_ range: Range<Int64> = 0..<Int64.max) -> Int32 {
@@ -131,11 +133,11 @@ final class PageFile {
         }
     }
 
-    private func writing(
+    private func forwardWrite(
         _ call: (sqlite3_io_methods, UnsafeMutablePointer<sqlite3_file>) -> Int32?
     ) -> Int32 {
-        guard let calls else { return forward(call) ?? SQLITE_IOERR }
-        return calls.writing { forward(call) } ?? SQLITE_IOERR
+        guard let diskActivity else { return forward(call) ?? SQLITE_IOERR }
+        return diskActivity.writing { forward(call) } ?? SQLITE_IOERR
     }
 
     /// Lets running backups copy the old bytes first (copy-on-write).
@@ -150,22 +152,22 @@ final class PageFile {
         }
         let code: Int32 = flush(offset..<offset + Int64(target.count))
         if code != SQLITE_OK { return code }
-        return calls?.reading(call) ?? call()
+        return diskActivity?.reading(call) ?? call()
     }
 
     private func rawWrite(_ source: UnsafeRawBufferPointer, _ offset: Int64) -> Int32 {
-        writing { $0.xWrite?($1, source.baseAddress, Int32(source.count), offset) }
+        forwardWrite { $0.xWrite?($1, source.baseAddress, Int32(source.count), offset) }
     }
 
-    private static func number(_ offset: Int64) -> Int64 {
+    private static func pageNumber(_ offset: Int64) -> Int64 {
         offset / Int64(PageChecksum.pageByteCount) + 1
     }
 
     private static func isIntact(_ page: UnsafeRawBufferPointer, at offset: Int64) -> Bool {
         // A page that SQLite skipped while the file grew is all zeros. While erasure zeroes a
         // page's unused space, the page has a temporary checksum that ignores that space.
-        PageChecksum.stored(in: page) == PageChecksum.of(page, number: number(offset))
+        PageChecksum.stored(in: page) == PageChecksum.of(page, number: pageNumber(offset))
             || page.allSatisfy { $0 == 0 }
-            || PageGap.hasInterimChecksum(Array(page), number: Int(number(offset)))
+            || PageGap.isBeingCleared(Array(page), number: Int(pageNumber(offset)))
     }
 }

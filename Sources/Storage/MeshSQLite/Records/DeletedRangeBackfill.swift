@@ -9,19 +9,19 @@ internal import MeshSQL
 /// The table goes stale if a rebuild or an older release writes records without updating it. To
 /// detect this, the saved progress is tagged with two numbers that every start changes (`lease` and
 /// `incarnation`). This release renews the tag as it starts, and an older one leaves a mismatch.
-struct TombstoneBackfill {
-    private static let name = "tombstone runs"
-    private static let stepRows = 1024
+struct DeletedRangeBackfill {
+    private static let metadataKey = "tombstone runs"
+    private static let rowsPerTransaction = 1024
 
     /// The feed positions (column `arrival`) left to examine: above `after`, up to `through`.
     private var (after, through): (UInt64, UInt64)
 
     /// Returns nil if the table cannot be trusted.
     init?(_ db: Database) throws {
-        guard let stored = try Meta.get(db, Self.name) else { return nil }
+        guard let stored = try Meta.get(db, Self.metadataKey) else { return nil }
         var reader = WireReader(stored)
         guard let after = try? reader.u64(), let through = try? reader.u64(),
-            try stored.dropFirst(16).elementsEqual(Self.currentStart(db)),
+            try stored.dropFirst(16).elementsEqual(Self.processTag(db)),
             try db.first(
                 "SELECT 1 FROM sqlite_master WHERE name = 'tombstone_run'", map: { _ in true })
                 != nil
@@ -31,7 +31,7 @@ struct TombstoneBackfill {
 
     /// Replaces the table with an empty one, and schedules every record.
     init(resetting db: Database) throws {
-        try db.execute(sql: "DROP TABLE IF EXISTS tombstone_run; \(TombstoneRuns.table)")
+        try db.execute(sql: "DROP TABLE IF EXISTS tombstone_run; \(DeletedRanges.table)")
         after = 0
         through = try db.first("SELECT max(arrival) FROM record") { $0.sequence(0) } ?? 0
     }
@@ -42,7 +42,7 @@ struct TombstoneBackfill {
         var writer = WireWriter()
         writer.u64(after)
         writer.u64(through)
-        try Meta.set(db, Self.name, value: writer.bytes + Self.currentStart(db))
+        try Meta.set(db, Self.metadataKey, value: writer.bytes + Self.processTag(db))
     }
 
     /// Adds the live (`gone IS NULL`) tombstones among the next rows, except in append-only logs.
@@ -54,23 +54,25 @@ struct TombstoneBackfill {
             WHERE arrival > ? ORDER BY arrival LIMIT ?
             """,
             list: [
-                .int(Int64(MergeKind.log.rawValue)), .sequence(after), .int(Int64(Self.stepRows)),
+                .int(Int64(MergeKind.log.rawValue)), .sequence(after),
+                .int(Int64(Self.rowsPerTransaction)),
             ]
         ) { row in
             (count, after) = (count + 1, max(after, row.sequence(0)))
             if row.int(3) != 0,
                 ChangedKeys.Event(adding: changes.cipher.decrypted(row.bytes(4))) == .tombstoneAdded
             {
-                try changes.keys.note(.tombstoneAdded, key: row.bytes(2), in: row.int(1), db)
+                try changes.changedKeys.track(
+                    .tombstoneAdded, key: row.bytes(2), in: row.int(1), db)
             }
             return true
         }
-        if count < Self.stepRows { after = through }
-        try changes.updateTombstoneRuns(db)
+        if count < Self.rowsPerTransaction { after = through }
+        try changes.updateDeletedRanges(db)
         try save(db)
     }
 
-    private static func currentStart(_ db: Database) throws -> [UInt8] {
+    private static func processTag(_ db: Database) throws -> [UInt8] {
         try ["lease", "incarnation"].flatMap { try Meta.get(db, $0) ?? [] }
     }
 }

@@ -8,8 +8,8 @@ internal import MeshSQL
 /// A range never covers a key that holds a value, and it starts and ends at keys that exist. A
 /// missing range only costs time, so the table is derived data outside the schema version: an older
 /// release ignores it, and `DeletedRangeBackfill` refills it afterwards.
-struct TombstoneRuns {
-    struct Run {
+struct DeletedRanges {
+    struct KeyRange {
         let first: [UInt8]
         let last: [UInt8]
     }
@@ -34,16 +34,16 @@ struct TombstoneRuns {
     }
 
     /// Ignores a row that fails its checksum.
-    func run(containing key: [UInt8]) throws -> Run? {
+    func range(containing key: [UInt8]) throws -> KeyRange? {
         try db.first(
             """
             SELECT first, last, sum FROM tombstone_run WHERE scope = ? AND first <= ?
             ORDER BY first DESC LIMIT 1
             """, .int(scope), .text(key)
         ) { row in
-            let run = Run(first: row.bytes(0), last: row.bytes(1))
-            return checksum(of: run) == row.bits(2) && !run.last.lexicographicallyPrecedes(key)
-                ? run : nil
+            let range = KeyRange(first: row.bytes(0), last: row.bytes(1))
+            return checksum(of: range) == row.bits(2) && !range.last.lexicographicallyPrecedes(key)
+                ? range : nil
         }.flatMap(\.self)
     }
 
@@ -62,21 +62,21 @@ struct TombstoneRuns {
             ORDER BY key LIMIT 1
             """, of: key)
         let left = try previous.flatMap { key in
-            try run(containing: key).map { Run(first: $0.first, last: key) }
+            try range(containing: key).map { KeyRange(first: $0.first, last: key) }
         }
         let right = try next.flatMap { key in
-            try run(containing: key).map { Run(first: key, last: $0.last) }
+            try range(containing: key).map { KeyRange(first: key, last: $0.last) }
         }
         // SQLite sorts a blob after every text.
         try db.run(
             "DELETE FROM tombstone_run WHERE scope = ? AND first BETWEEN ? AND ?", .int(scope),
             .text(left?.first ?? previous ?? []), next.map { .text($0) } ?? .bytes([]))
-        let middle = content == .tombstones ? Run(first: key, last: key) : nil
+        let middle = content == .tombstones ? KeyRange(first: key, last: key) : nil
         let parts = [left, middle, right].compactMap(\.self)
         if content == .value {
             for part in parts { try insert(part) }
         } else if let first = parts.first?.first, let last = parts.last?.last {
-            try insert(Run(first: first, last: last))
+            try insert(KeyRange(first: first, last: last))
         }
     }
 
@@ -84,17 +84,17 @@ struct TombstoneRuns {
         try db.first(sql, .int(scope), .text(key)) { $0.bytes(0) }
     }
 
-    private func insert(_ run: Run) throws {
+    private func insert(_ range: KeyRange) throws {
         try db.run(
             "INSERT OR REPLACE INTO tombstone_run VALUES(?, ?, ?, ?)", .int(scope),
-            .text(run.first), .text(run.last), .bits(checksum(of: run)))
+            .text(range.first), .text(range.last), .bits(checksum(of: range)))
     }
 
-    private func checksum(of run: Run) -> UInt64 {
+    private func checksum(of range: KeyRange) -> UInt64 {
         var checksum = RowChecksum()
         checksum.add(UInt64(bitPattern: scope))
-        checksum.add(run.first)
-        checksum.add(run.last)
+        checksum.add(range.first)
+        checksum.add(range.last)
         return checksum.value
     }
 }

@@ -32,7 +32,7 @@ struct FeedPage {
             count += 1
             if let next = try entry(row) {
                 found.append(next)
-                if case .added(_, let held, _) = next { bytes += held.record.body.count }
+                if case .added(_, let version, _) = next { bytes += version.record.body.count }
             }
             let isFull: Bool = count == limit || bytes >= StoreLimits.pageBytes
             if isFull { end = min(end, row.sequence(0)) }

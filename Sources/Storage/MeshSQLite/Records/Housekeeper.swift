@@ -26,7 +26,7 @@ final class Housekeeper: Sendable {
         var hasVacuumed: Bool = false
         let steps = isThorough ? 32 : 4
         let results = [
-            Result { try backfillTombstoneRuns(steps: steps) },
+            Result { try backfillDeletedRanges(steps: steps) },
             Result { try authors.withLock { try $0.advance(in: records, steps: steps) } },
             Result { hasVacuumed = try vacuum(SpaceReclaimer(isIdle: isThorough)) },
             Result { try checkpoint(isIdle: isIdle, isScarce: isScarce, hasVacuumed: hasVacuumed) },
@@ -36,10 +36,10 @@ final class Housekeeper: Sendable {
         }
     }
 
-    private func backfillTombstoneRuns(steps: Int) throws {
+    private func backfillDeletedRanges(steps: Int) throws {
         for _ in 0..<steps {
             let hasAdvanced = try records.housekeep { changes, db in
-                guard var backfill = try TombstoneBackfill(db), !backfill.isFinished else {
+                guard var backfill = try DeletedRangeBackfill(db), !backfill.isFinished else {
                     return false
                 }
                 try backfill.advance(changes, db)
@@ -51,11 +51,11 @@ final class Housekeeper: Sendable {
 
     private func checkpoint(isIdle: Bool, isScarce: Bool, hasVacuumed: Bool) throws {
         let frameCount: Int = try records.withWriter { db, _ in
-            ChecksumVFS.databaseFile(of: db.handle)?.index.frameCount ?? 0
+            ChecksumVFS.databaseFile(of: db.handle)?.walIndex.frameCount ?? 0
         }
         let round = CheckpointSchedule.Round(
             isIdle: isIdle, isSpaceScarce: isScarce, hasVacuumed: hasVacuumed,
-            frameCount: frameCount, logByteCount: files.logSize)
+            frameCount: frameCount, logByteCount: files.walSize)
         if let due = schedule.withLock({ $0.next(after: round) }) {
             records.checkpointIfPossible(due)
         }

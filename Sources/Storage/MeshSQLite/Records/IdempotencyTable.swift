@@ -59,8 +59,8 @@ final class IdempotencyTable {
         let number: Int64 = isOwn ? last.own : last.neighbours
         try db.run(
             "INSERT OR REPLACE INTO idempotency VALUES(?, ?, ?, ?)", .int(number), .text(key),
-            .fixed(entry.request),
-            .bytes(StoredReceipts.encode(entry.receipts, trace: entry.trace)))
+            .fixed(entry.requestHash),
+            .bytes(StoredReceipts.encode(entry.receipts, trace: entry.attempts)))
         pending[key, default: (number, old)].number = number
     }
 
@@ -111,6 +111,7 @@ final class IdempotencyTable {
         guard let request: Digest = row.fixed(0),
             let stored = try? StoredReceipts.decode(row.bytes(1))
         else { return nil }
-        return IdempotencyEntry(request: request, receipts: stored.receipts, trace: stored.trace)
+        return IdempotencyEntry(
+            requestHash: request, receipts: stored.receipts, attempts: stored.trace)
     }
 }

@@ -13,7 +13,7 @@ final class LogHeadReader {
     private let caches: SQLiteCaches
     private let verifier: RowVerifier
     private let mesh: MeshID
-    private var summarisedEnds: [Int64: [Author: UInt64]] = [:]
+    private var cachedSummarisedLogs: [Int64: [Author: UInt64]] = [:]
 
     init(_ db: Database, caches: SQLiteCaches, verifier: RowVerifier, mesh: MeshID) {
         self.db = db
@@ -27,18 +27,18 @@ final class LogHeadReader {
             return .none
         }
         return LogHead(
-            frontier: row.frontier, id: row.head, inherits: [],
+            frontier: row.frontier, id: row.head, lineage: [],
             evidence: LogHead.Evidence(try evidence(of: log).map(\.header), in: mesh),
-            firstHole: try firstHole(key))
+            firstCorrupt: try firstCorrupt(key))
     }
 
     /// Omits summarised logs without live records, and the summaries, which never have records.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
-        let holes = try db.rows(
+        let corrupt = try db.rows(
             "SELECT author, min(sequence) FROM damage WHERE scope = ? GROUP BY author", .int(id)
         ) { ($0.int(0), max($0.sequence(1), 1)) }
-        let firstHoles = Dictionary(holes, uniquingKeysWith: min)
+        let firstCorruptByLog = Dictionary(corrupt, uniquingKeysWith: min)
         let withEvidence = Set(
             try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.int(0) })
         let summarised = try summarisedLogs(in: scope)
@@ -66,9 +66,9 @@ final class LogHeadReader {
                 withEvidence.contains(row.int(0))
                 ? LogHead.Evidence(try evidence(of: log).map(\.header), in: mesh) : nil
             let head = LogHead(
-                frontier: row.sequence(3), id: row.fixed(6) ?? .zero, inherits: [],
+                frontier: row.sequence(3), id: row.fixed(6) ?? .zero, lineage: [],
                 evidence: forkEvidence,
-                firstHole: firstHoles[row.int(0)])
+                firstCorrupt: firstCorruptByLog[row.int(0)])
             heads.append((log, head))
             return heads.count < limit
         }
@@ -76,7 +76,7 @@ final class LogHeadReader {
     }
 
     /// The first record that must be refetched from a peer. The table `damage` lists them.
-    func firstHole(_ log: LogKey) throws -> UInt64? {
+    func firstCorrupt(_ log: LogKey) throws -> UInt64? {
         try db.first(
             "SELECT sequence FROM damage WHERE scope = ? AND author = ? ORDER BY sequence LIMIT 1",
             .int(log.scope), .int(log.author)
@@ -101,10 +101,10 @@ final class LogHeadReader {
     /// records where a node's old logs end, so that those can be deleted.
     func summarisedLogs(in scope: Scope) throws -> [Author: UInt64] {
         guard let id = try caches.scopeID(db, scope) else { return [:] }
-        if let cached = summarisedEnds[id] { return cached }
+        if let cached = cachedSummarisedLogs[id] { return cached }
         let ends = try SQLiteLogs.summaries(in: id, db).flatMap(\.inheritedEnds)
         let summarised = Dictionary(ends.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
-        summarisedEnds = [id: summarised]
+        cachedSummarisedLogs = [id: summarised]
         return summarised
     }
 }

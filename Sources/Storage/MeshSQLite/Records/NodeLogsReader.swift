@@ -10,9 +10,9 @@ internal import MeshSQL
 /// A node starts a new log with each writer generation (`life` in SQL), so it may have many. One
 /// query reads all ordinary logs. A log is read separately if it has corrupt rows, or rows in the
 /// table `evidence`, which holds signed proof of a fork or of the log's length.
-struct FamilyReader {
+struct NodeLogsReader {
     let snapshot: SQLiteSnapshot
-    let name: LogFamilyID
+    let id: NodeLogsID
 
     private var db: Database { snapshot.db }
 
@@ -30,36 +30,36 @@ struct FamilyReader {
     private static let byGenerations = "\(columns) FROM author CROSS JOIN log \(conditions)"
     private static let byLogs = "\(columns) FROM log CROSS JOIN author \(conditions)"
 
-    func read() throws -> LogFamily {
+    func read() throws -> NodeLogs {
         let caches = snapshot.caches
-        guard let scope = try caches.scopeID(db, name.scope) else { return LogFamily([:]) }
-        if let stale = caches.families.staleGenerations(of: name) {
+        guard let scope = try caches.scopeID(db, id.scope) else { return NodeLogs([:]) }
+        if let stale = caches.logsByNode.staleGenerations(of: id) {
             var changed: [WriterGeneration: LogHead?] = [:]
             for generation in stale { changed[generation] = .some(try head(of: generation)) }
-            if let family = caches.families.refresh(name, with: changed) { return family }
+            if let nodeLogs = caches.logsByNode.refresh(id, with: changed) { return nodeLogs }
         }
-        let family = LogFamily(try heads(in: scope))
-        caches.families.store(family, as: name)
-        return family
+        let nodeLogs = NodeLogs(try heads(in: scope))
+        caches.logsByNode.store(nodeLogs, as: id)
+        return nodeLogs
     }
 
     private func heads(in scope: Int64) throws -> [WriterGeneration: LogHead] {
         var heads: [WriterGeneration: LogHead] = [:]
-        var irregular = Set(
+        var needSeparateRead = Set(
             try db.rows(
                 """
                 SELECT DISTINCT life FROM evidence CROSS JOIN author
                 WHERE scope = ? AND author.id = evidence.author AND node = ?
-                """, .int(scope), .fixed(name.node)
+                """, .int(scope), .fixed(id.node)
             ) { WriterGeneration($0.bits(0)) })
-        try db.each(try query(in: scope), list: [.int(scope), .fixed(name.node)]) { row in
+        try db.each(try query(in: scope), list: [.int(scope), .fixed(id.node)]) { row in
             let generation = WriterGeneration(row.bits(1))
             heads[generation] = intactHead(
                 row, of: generation, LogKey(scope: scope, author: row.int(0)))
-            if heads[generation] == nil { irregular.insert(generation) }
+            if heads[generation] == nil { needSeparateRead.insert(generation) }
             return true
         }
-        for generation in irregular { heads[generation] = try head(of: generation) }
+        for generation in needSeparateRead { heads[generation] = try head(of: generation) }
         return heads
     }
 
@@ -71,7 +71,7 @@ struct FamilyReader {
             WITH lives(count) AS MATERIALIZED (SELECT count(*) FROM author WHERE node = ?2)
             SELECT NOT EXISTS (
                 SELECT 1 FROM log WHERE scope = ?1 LIMIT 1 OFFSET (SELECT count FROM lives))
-            """, .int(scope), .fixed(name.node)
+            """, .int(scope), .fixed(id.node)
         ) { $0.int(0) != 0 }
         return hasFewerLogs == true ? Self.byLogs : Self.byGenerations
     }
@@ -91,7 +91,7 @@ struct FamilyReader {
             first.log == log(of: generation)
         else { return nil }
         return LogHead(
-            frontier: row.sequence(2), id: row.fixed(5) ?? .zero, inherits: first.inherits)
+            frontier: row.sequence(2), id: row.fixed(5) ?? .zero, lineage: first.inherits)
     }
 
     /// Reads one log, and reports its corrupt rows. Nil if it has neither a head nor evidence.
@@ -101,21 +101,21 @@ struct FamilyReader {
         let forkEvidence = LogHead.Evidence(
             try snapshot.evidence(of: log).map(\.header), in: snapshot.mesh)
         guard let row = try snapshot.verifier.logRow(key, log) else {
-            return forkEvidence.map { LogHead(frontier: 0, id: .zero, inherits: [], evidence: $0) }
+            return forkEvidence.map { LogHead(frontier: 0, id: .zero, lineage: [], evidence: $0) }
         }
         let first =
             row.header.first == 1
             ? row.header
             : try snapshot.verifier.commits(of: log, key, overlapping: 1...1).first?.header
         var head = LogHead(
-            frontier: row.frontier, id: row.head, inherits: first?.inherits ?? [],
+            frontier: row.frontier, id: row.head, lineage: first?.inherits ?? [],
             evidence: forkEvidence,
-            firstHole: try snapshot.logHeads.firstHole(key))
+            firstCorrupt: try snapshot.logHeads.firstCorrupt(key))
         head.hasFirstCommit = first != nil
         return head
     }
 
     private func log(of generation: WriterGeneration) -> LogName {
-        LogName(scope: name.scope, author: Author(node: name.node, generation: generation))
+        LogName(scope: id.scope, author: Author(node: id.node, generation: generation))
     }
 }

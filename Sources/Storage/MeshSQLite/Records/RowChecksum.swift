@@ -67,7 +67,7 @@ struct RowMetadata {
     var merge: UInt8
     /// For a superseded record: the feed position at which it was superseded, the quota under which
     /// it is retained (`undo`), and the log and sequence number of its successor.
-    var superseded: (number: UInt64, undo: UndoShare, by: LogKey, sequence: UInt64)?
+    var superseded: (number: UInt64, undo: UndoBucket, by: LogKey, sequence: UInt64)?
 
     var checksum: UInt64 {
         var checksum = RowChecksum()

@@ -15,7 +15,7 @@ internal import MeshTrust
 final class RowVerifier {
     private(set) var corruptItems: Set<CorruptItem> = []
     /// A record that its commit lists, but that is neither found nor known to be lost.
-    private(set) var firstUnindexed: (log: LogKey, sequence: UInt64)?
+    private(set) var firstMissingFromIndex: (log: LogKey, sequence: UInt64)?
     private let db: Database
     private let caches: SQLiteCaches
     private let trust: TrustDirectory
@@ -40,9 +40,9 @@ final class RowVerifier {
         "arrival, scope, author, sequence, key, id, bytes, merge, gone, undo, by_author, by_sequence, sum"
 
     struct RecordRow {
-        let arrival: UInt64
+        let feedPosition: UInt64
         let log: LogName
-        let held: HeldVersion
+        let version: RecordVersion
         let bytes: [UInt8]
         /// The position at which it was superseded.
         let supersededAt: UInt64?
@@ -56,25 +56,27 @@ final class RowVerifier {
     /// If only the checksum or the stored hash is corrupt, the record is still returned. A client
     /// that saw no value and then wrote the key would otherwise replace it on every server.
     func record(_ row: SQLRow) throws -> RecordRow? {
-        let arrival = row.sequence(0)
+        let feedPosition = row.sequence(0)
         let bytes = cipher.decrypted(row.bytes(6))
-        let hash = Record.id(of: bytes, in: mesh)
+        let computedHash = Record.id(of: bytes, in: mesh)
         let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
-        let isIntact = metadata.checksum == row.bits(12)
+        let matchesChecksum = metadata.checksum == row.bits(12)
         // If the checksum fits the computed hash, only the stored hash is corrupt.
-        let isHashTrusted = isIntact || Self.metadata(row, id: hash).checksum == row.bits(12)
-        guard try isHashTrusted || isProven(hash, metadata),
+        let isMetadataTrusted =
+            matchesChecksum || Self.metadata(row, id: computedHash).checksum == row.bits(12)
+        guard try isMetadataTrusted || isConfirmedByCommit(computedHash, metadata),
             let scope = try caches.scope(db, metadata.log.scope),
             let author = try caches.author(db, metadata.log.author),
-            let merge = try isHashTrusted
-                ? MergeKind(rawValue: metadata.merge) : signedMerge(at: metadata)
+            let merge = try isMetadataTrusted
+                ? MergeKind(rawValue: metadata.merge) : mergeKindFromPolicy(at: metadata)
         else {
-            report(.row(arrival))
+            report(.row(feedPosition))
             return nil
         }
         let log = LogName(scope: scope, author: author)
-        if !isIntact { report(.record(log, metadata.sequence)) }
-        guard !isIntact || hash == metadata.id, let record = try? Record(decoding: bytes),
+        if !matchesChecksum { report(.record(log, metadata.sequence)) }
+        guard !matchesChecksum || computedHash == metadata.id,
+            let record = try? Record(decoding: bytes),
             row.isText(4), row.bytes(4) == record.key.utf8
         else {
             report(.record(log, metadata.sequence))
@@ -82,14 +84,15 @@ final class RowVerifier {
         }
         let dot = Dot(author: author, sequence: metadata.sequence)
         return RecordRow(
-            arrival: arrival, log: log,
-            held: HeldVersion(dot: dot, id: hash, record: record, merge: merge), bytes: bytes,
+            feedPosition: feedPosition, log: log,
+            version: RecordVersion(dot: dot, id: computedHash, record: record, merge: merge),
+            bytes: bytes,
             supersededAt: metadata.superseded?.0)
     }
 
-    func records(_ rest: String, _ values: SQLValue...) throws -> [RecordRow] {
+    func records(_ clauses: String, _ values: SQLValue...) throws -> [RecordRow] {
         var all: [RecordRow] = []
-        try db.each("SELECT \(Self.recordColumns) FROM record \(rest)", list: values) { row in
+        try db.each("SELECT \(Self.recordColumns) FROM record \(clauses)", list: values) { row in
             if let verified = try record(row) { all.append(verified) }
             return true
         }
@@ -104,7 +107,7 @@ final class RowVerifier {
             "WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ? ORDER BY sequence",
             .int(key.scope), .int(key.author), .sequence(range.lowerBound),
             .sequence(range.upperBound)
-        ).filter { $0.log == log && range.contains($0.held.dot.sequence) }
+        ).filter { $0.log == log && range.contains($0.version.dot.sequence) }
     }
 
     /// The columns that a row's checksum covers, with `id` as the record's hash.
@@ -115,7 +118,7 @@ final class RowVerifier {
             merge: UInt8(truncatingIfNeeded: row.int(7)), superseded: nil)
         if !row.isNull(8) {
             metadata.superseded = (
-                row.sequence(8), UndoShare(number: row.int(9)),
+                row.sequence(8), UndoBucket(number: row.int(9)),
                 LogKey(scope: log.scope, author: row.int(10)), row.sequence(11)
             )
         }
@@ -123,7 +126,8 @@ final class RowVerifier {
     }
 
     /// Whether the commit's Merkle root confirms a record whose row has a wrong checksum.
-    private func isProven(_ hash: Digest, _ metadata: RowMetadata) throws -> Bool {
+    private func isConfirmedByCommit(_ computedHash: Digest, _ metadata: RowMetadata) throws -> Bool
+    {
         guard let scope = try caches.scope(db, metadata.log.scope),
             let author = try caches.author(db, metadata.log.author),
             (1...Dot.sequenceMax).contains(metadata.sequence)
@@ -135,7 +139,7 @@ final class RowVerifier {
         }
         let (first, rows) = (commit.header.first, try withRows(commit, metadata.log).rows)
         let ids = commit.proof.presentOffsets.compactMap { rows[first + UInt64($0)]?.id }
-        return rows[metadata.sequence]?.id == hash && ids.count == commit.proof.presentCount
+        return rows[metadata.sequence]?.id == computedHash && ids.count == commit.proof.presentCount
             && commit.proof.root(present: ids) == commit.header.root
     }
 
@@ -143,21 +147,22 @@ final class RowVerifier {
     ///
     /// A record's hash does not cover that column. The row's own value is used only if the commit
     /// or the policy cannot be read either.
-    func signedMerge(at metadata: RowMetadata) throws -> MergeKind? {
+    func mergeKindFromPolicy(at metadata: RowMetadata) throws -> MergeKind? {
         let stored = MergeKind(rawValue: metadata.merge)
         guard let scope = try caches.scope(db, metadata.log.scope),
             let author = try caches.author(db, metadata.log.author)
         else { return stored }
-        guard let name = SystemNamespaces.policyKey(of: scope.namespace) else {
+        guard let policyKey = SystemNamespaces.policyKey(of: scope.namespace) else {
             return SystemNamespaces.policy(of: scope.namespace)?.merge
         }
         let log = LogName(scope: scope, author: author)
         let policyID = try commit(of: log, containing: metadata.sequence)?.header.policy
-        guard let policies = try caches.scopeID(db, name.scope) else { return stored }
+        guard let policies = try caches.scopeID(db, policyKey.scope) else { return stored }
         // The SQL differs from that of `versions(of:)`, whose prepared statement may be running.
         let documents = try records(
-            "WHERE gone IS NULL AND key = ? AND scope = ?", .text(name.key.utf8), .int(policies)
-        ).map(\.held.record.body)
+            "WHERE gone IS NULL AND key = ? AND scope = ?", .text(policyKey.key.utf8),
+            .int(policies)
+        ).map(\.version.record.body)
         return PolicyDocument.ordered(documents, root: trust.root).map(\.policy)
             .first { $0.id(for: scope.namespace, in: mesh) == policyID }?.merge ?? stored
     }
@@ -168,7 +173,7 @@ final class RowVerifier {
     static let commitColumns = "first, last, header, signature, proof, parity, sum"
 
     /// Verifies a commit's row. A corrupt row is added to `corruptItems`.
-    func commit(_ row: SQLRow, of log: LogName, _ key: LogKey) -> HeldCommit? {
+    func commit(_ row: SQLRow, of log: LogName, _ key: LogKey) -> StoredCommit? {
         let (first, last) = (row.sequence(0), row.sequence(1))
         let (header, signature, proof) = (row.bytes(2), row.bytes(3), row.bytes(4))
         let parity = row.bytes(5)
@@ -186,11 +191,11 @@ final class RowVerifier {
             report(.commit(log, first...max(first, min(last, first &+ 1023))))
             return nil
         }
-        return HeldCommit(
+        return StoredCommit(
             header: decoded, signature: signature, proof: proof, parity: parity, rows: [:])
     }
 
-    func commit(of log: LogName, containing sequence: UInt64) throws -> HeldCommit? {
+    func commit(of log: LogName, containing sequence: UInt64) throws -> StoredCommit? {
         guard let key = try caches.key(db, log) else { return nil }
         return try commits(of: log, key, overlapping: sequence...sequence).first
     }
@@ -198,10 +203,10 @@ final class RowVerifier {
     /// The commits that overlap a range of one log, ascending.
     func commits(
         of log: LogName, _ key: LogKey, overlapping range: ClosedRange<UInt64>
-    ) throws -> [HeldCommit] {
+    ) throws -> [StoredCommit] {
         // A commit has at most 1,024 records, so nothing that begins earlier can reach the range.
         let earliest = range.lowerBound - min(range.lowerBound, UInt64(CommitHeader.recordsMax))
-        var all: [HeldCommit] = []
+        var all: [StoredCommit] = []
         try db.each(
             """
             SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
@@ -222,8 +227,8 @@ final class RowVerifier {
     }
 
     /// Adds the stored records to a commit, and notes for each whether it is intact.
-    func withRows(_ commit: HeldCommit, _ key: LogKey) throws -> HeldCommit {
-        var rows: [UInt64: HeldCommit.Row] = [:]
+    func withRows(_ commit: StoredCommit, _ key: LogKey) throws -> StoredCommit {
+        var rows: [UInt64: StoredCommit.Row] = [:]
         try db.each(
             """
             SELECT \(Self.recordColumns) FROM record WHERE scope = ? AND author = ?
@@ -234,30 +239,31 @@ final class RowVerifier {
                 .sequence(commit.header.last),
             ]
         ) { row in
-            let hash = Record.id(of: cipher.decrypted(row.bytes(6)), in: mesh)
+            let computedHash = Record.id(of: cipher.decrypted(row.bytes(6)), in: mesh)
             let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
             guard commit.header.range.contains(metadata.sequence) else { return true }
             // After a checksum failure, the stored hash cannot judge the bytes. Pass on the
             // computed hash instead, which the caller can check against the commit's Merkle root.
-            let isHashTrusted = metadata.checksum == row.bits(12)
-            rows[metadata.sequence] = HeldCommit.Row(
-                id: isHashTrusted ? metadata.id : hash, isLive: metadata.superseded == nil,
-                isHashTrusted: isHashTrusted,
-                isIntact: !isHashTrusted || hash == metadata.id)
+            let matchesChecksum = metadata.checksum == row.bits(12)
+            rows[metadata.sequence] = StoredCommit.Row(
+                id: matchesChecksum ? metadata.id : computedHash,
+                isLive: metadata.superseded == nil,
+                isHashTrusted: matchesChecksum,
+                isIntact: !matchesChecksum || computedHash == metadata.id)
             return true
         }
-        for offset in commit.proof.presentOffsets where firstUnindexed == nil {
+        for offset in commit.proof.presentOffsets where firstMissingFromIndex == nil {
             let sequence = commit.header.sequence(at: offset)
-            if rows[sequence] == nil, try !isHole(key, sequence) {
-                firstUnindexed = (key, sequence)
+            if rows[sequence] == nil, try !awaitsRefetch(key, sequence) {
+                firstMissingFromIndex = (key, sequence)
             }
         }
-        return HeldCommit(
+        return StoredCommit(
             header: commit.header, signature: commit.signature, proof: commit.proof,
             parity: commit.parity, rows: rows)
     }
 
-    private func isHole(_ log: LogKey, _ sequence: UInt64) throws -> Bool {
+    private func awaitsRefetch(_ log: LogKey, _ sequence: UInt64) throws -> Bool {
         try db.first(
             "SELECT 1 FROM damage WHERE scope = ? AND author = ? AND sequence = ?",
             .int(log.scope), .int(log.author), .sequence(sequence)
@@ -265,19 +271,19 @@ final class RowVerifier {
     }
 
     /// The last intact commit of a log.
-    func lastCommit(of log: LogName) throws -> HeldCommit? {
+    func lastCommit(of log: LogName) throws -> StoredCommit? {
         guard let key = try caches.key(db, log) else { return nil }
-        var found: HeldCommit?
+        var newest: StoredCommit?
         try db.each(
             """
             SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
             ORDER BY first DESC
             """, list: [.int(key.scope), .int(key.author)]
         ) { row in
-            found = commit(row, of: log, key)
-            return found == nil
+            newest = commit(row, of: log, key)
+            return newest == nil
         }
-        return found
+        return newest
     }
 
     /// The next commit of a log before or after a sequence number, if it is intact.

@@ -40,7 +40,7 @@ extension StoreError {
     }
 
     /// A transaction's error, made transient if only a temporary file could not be opened.
-    var toleratingFileShortage: StoreError {
+    var transientIfCannotOpen: StoreError {
         guard case .database(let code, let message) = self, code & 0xff == SQLITE_CANTOPEN else {
             return self
         }

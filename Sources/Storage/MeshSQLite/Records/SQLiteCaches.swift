@@ -24,16 +24,18 @@ final class SQLiteCaches {
     private var names = Names()
     private let reader: Database?
     private var authors: [Author: Int64] = [:]
-    var families = FamilyCache()
+    var logsByNode = NodeLogsCache()
     /// How many superseded records are retained under each quota; nil until first requested.
-    var undoShares: [UndoShare: UndoUsage]?
+    var undoBucketUsage: [UndoBucket: UndoUsage]?
 
     init() { reader = nil }
 
     /// Starts with the names that a reading connection saw in its earlier snapshots.
     init(reader db: Database) {
         reader = db
-        if let known = exchange(&db.context, with: nil) as? Names, !known.isFull { names = known }
+        if let earlier = exchange(&db.context, with: nil) as? Names, !earlier.isFull {
+            names = earlier
+        }
     }
 
     deinit { reader?.context = names }
@@ -42,15 +44,15 @@ final class SQLiteCaches {
     func invalidate() {
         names = Names()
         invalidateAuthors()
-        families = FamilyCache()
-        undoShares = nil
+        logsByNode = NodeLogsCache()
+        undoBucketUsage = nil
     }
 
     func invalidateAuthors() { (authors, names.authors) = ([:], [:]) }
 
     func trim() {
         if authors.count > StoreLimits.cacheEntries { invalidateAuthors() }
-        families.trim()
+        logsByNode.trim()
     }
 
     func scopeID(_ db: Database, _ scope: Scope) throws -> Int64? {

@@ -27,11 +27,12 @@ extension SQLiteChanges {
             "SELECT id, header FROM evidence WHERE scope = ? AND author = ?", .int(key.scope),
             .int(key.author)
         ) { (number: $0.int(0), header: try? CommitHeader(decoding: $0.bytes(1))) }
-        let retained = RecordTransaction.evidence(all.compactMap(\.header), in: trust.root.meshID)
+        let retained = RecordTransaction.evidenceToRetain(
+            all.compactMap(\.header), in: trust.root.meshID)
         for entry in all where entry.header.map({ !retained.contains($0) }) ?? true {
             try db.run("DELETE FROM evidence WHERE id = ?", .int(entry.number))
         }
-        caches.families.invalidate(log)
+        caches.logsByNode.invalidate(log)
     }
 
     func removeEvidence(_ log: LogName, _ db: Database) throws {
@@ -39,26 +40,26 @@ extension SQLiteChanges {
         try db.run(
             "DELETE FROM evidence WHERE scope = ? AND author = ?", .int(key.scope),
             .int(key.author))
-        caches.families.invalidate(log)
+        caches.logsByNode.invalidate(log)
     }
 }
 
 /// A row of the table `loser`.
-enum StoredLoser {
+enum StoredLosingCommit {
     /// Stores a losing commit, so that its author can fetch it and rewrite its records. The author
     /// itself passes no message, to record that it has done so.
     /// - Returns: how many older commits were dropped to make room.
     static func add(
-        _ name: Digest, of node: NodeID, message: CommitsMessage?, cipher: RowCipher, db: Database
+        _ hash: Digest, of node: NodeID, message: CommitsMessage?, cipher: RowCipher, db: Database
     ) throws -> Int {
-        let existing = try read(name, cipher, db: db)
+        let existing = try read(hash, cipher, db: db)
         // A call without a message never replaces an existing row.
         if existing.isKnown, message == nil { return 0 }
         let merged = message.map { existing.message?.merging($0) ?? $0 }
         try db.run(
-            "INSERT OR REPLACE INTO loser(name, node, bytes) VALUES(?, ?, ?)", .fixed(name),
+            "INSERT OR REPLACE INTO loser(name, node, bytes) VALUES(?, ?, ?)", .fixed(hash),
             .fixed(node), merged.map { .bytes(cipher.encrypted($0.encoded)) } ?? .null)
-        let limit = message == nil ? RuleLimits.savedLosers : RuleLimits.losers
+        let limit = message == nil ? RuleLimits.rescuedHashesMax : RuleLimits.losingCommitsMax
         try db.run(
             """
             DELETE FROM loser WHERE node = ?1 AND number <=
@@ -69,9 +70,9 @@ enum StoredLoser {
 
     /// Returns whether the row exists, and its commit if that is stored and intact.
     static func read(
-        _ name: Digest, _ cipher: RowCipher, db: Database
+        _ hash: Digest, _ cipher: RowCipher, db: Database
     ) throws -> (isKnown: Bool, message: CommitsMessage?) {
-        let row = try db.first("SELECT bytes FROM loser WHERE name = ?", .fixed(name)) { row in
+        let row = try db.first("SELECT bytes FROM loser WHERE name = ?", .fixed(hash)) { row in
             row.isNull(0) ? nil : row.bytes(0)
         }
         guard let row else { return (false, nil) }

@@ -27,10 +27,10 @@ extension SQLiteChanges {
         let firstLog = try caches.makeKey(db, first.log)
         var values: [SQLValue] = []
         values.reserveCapacity(records.count * Self.columnCount)
-        let arrivals = try records.map { record in
+        let positions = try records.map { record in
             let log = record.log == first.log ? firstLog : try caches.makeKey(db, record.log)
             try add(record, of: log, to: &values, db)
-            return counters.arrival
+            return counters.feedEnd
         }
         let isFullBatch = records.count == Self.rowsAtOnce
         if isFullBatch, try write(Self.insertMany, values, db: db) == records.count { return }
@@ -38,10 +38,10 @@ extension SQLiteChanges {
             let columns: Range<Int> = index * Self.columnCount..<(index + 1) * Self.columnCount
             let row: [SQLValue] = records.count == 1 ? values : Array(values[columns])
             if try write(Self.insertOne, row, db: db) == 1 { continue }
-            if isFullBatch, try isStored(record, at: arrivals[index], db) { continue }
+            if isFullBatch, try isStored(record, at: positions[index], db) { continue }
             // A corrupt row occupies this sequence number or this feed position.
             try remove(record.log, from: record.sequence, through: record.sequence, db: db)
-            try discard(arrivals[index], db)
+            try removeRowAtPosition(positions[index], db)
             guard try write(Self.insertOne, row, db: db) == 1 else {
                 throw StoreError.database(
                     code: SQLITE_CORRUPT,
@@ -56,9 +56,9 @@ extension SQLiteChanges {
         return db.changesCount
     }
 
-    private func isStored(_ record: NewRecord, at arrival: UInt64, _ db: Database) throws -> Bool {
+    private func isStored(_ record: NewRecord, at position: UInt64, _ db: Database) throws -> Bool {
         try db.first(
-            "SELECT 1 FROM record WHERE arrival = ? AND id = ?", .sequence(arrival),
+            "SELECT 1 FROM record WHERE arrival = ? AND id = ?", .sequence(position),
             .fixed(record.id)
         ) { _ in true } ?? false
     }
@@ -67,7 +67,7 @@ extension SQLiteChanges {
     private func add(
         _ record: NewRecord, of log: LogKey, to values: inout [SQLValue], _ db: Database
     ) throws {
-        counters.advance(at: wall)
+        counters.advanceFeed(at: wallMs)
         hasApplicationRecords = hasApplicationRecords || !record.log.scope.isBuiltIn
         var metadata = RowMetadata(
             log: log, sequence: record.sequence, id: record.id, merge: record.merge.rawValue,
@@ -75,16 +75,17 @@ extension SQLiteChanges {
         let bytes = cipher.encrypted(record.bytes)
         insertedBytes &+= bytes.count
         // A superseded record is stored too, in case a revocation or a fork undoes its successor.
-        if let (by, undo) = record.superseded {
+        if let (by, bucket) = record.superseded {
             let successor = try key(of: by, in: record.log.scope, db)
-            metadata.superseded = (counters.arrival, undo, successor, by.sequence)
-            addUndoUsage(undo, rows: 1, bytes: bytes.count)
+            metadata.superseded = (counters.feedEnd, bucket, successor, by.sequence)
+            addUndoUsage(bucket, rows: 1, bytes: bytes.count)
         } else {
-            liveDelta.add(log.scope)
-            try keys.note(.init(adding: record.bytes), key: record.key.utf8, in: log.scope, db)
-            try dirty.mark(log, record.sequence, db: db)
+            liveCountDelta.add(log.scope)
+            try changedKeys.track(
+                .init(adding: record.bytes), key: record.key.utf8, in: log.scope, db)
+            try dirtyLeaves.mark(log, record.sequence, db: db)
         }
-        values.append(.sequence(counters.arrival))
+        values.append(.sequence(counters.feedEnd))
         values.append(.int(log.scope))
         values.append(.int(log.author))
         values.append(.sequence(record.sequence))

@@ -18,7 +18,7 @@ struct SQLiteInspection {
     /// A Merkle tree does not match its records.
     private(set) var areDigestsWrong = false
     /// A key with a value lies in one of the `DeletedRanges`, so key listings would skip it.
-    private(set) var areRunsWrong = false
+    private(set) var areDeletedRangesWrong = false
     /// Lost first and last commits of logs, which can be restored from `beginning` and `log`.
     private(set) var lostCommits: [LostCommit] = []
     /// What only a peer can repair: records without a commit, and lost log heads.
@@ -35,7 +35,7 @@ struct SQLiteInspection {
 
     private struct InspectedCommit {
         let key: LogKey
-        let commit: HeldCommit
+        let commit: StoredCommit
 
         var range: ClosedRange<UInt64> { commit.header.range }
         var logValues: [SQLValue] { [.int(key.scope), .int(key.author)] }
@@ -56,12 +56,14 @@ struct SQLiteInspection {
         if !snapshot.corruptItems.isEmpty { try StructureCheck.check(table: "batch", db) }
         var isIndexSuspect = false
         // The initialiser returns nil if the stored ranges are stale, and therefore unused.
-        let hasRuns = try TombstoneBackfill(db) != nil
+        let areDeletedRangesUsable = try DeletedRangeBackfill(db) != nil
         for commit in commits {
             guard let key = try snapshot.caches.key(db, commit.header.log) else { continue }
             let target = InspectedCommit(key: key, commit: commit)
             if try !Self.isIndexed(target, db) { isIndexSuspect = true }
-            if hasRuns, try Self.isHiddenByRun(target, snapshot) { areRunsWrong = true }
+            if areDeletedRangesUsable, try Self.hasValueInDeletedRange(target, snapshot) {
+                areDeletedRangesWrong = true
+            }
             try findOrphans(around: target, db)
             if try !Self.hasValidDigests(target, db) { areDigestsWrong = true }
             let hasHead = try db.first(
@@ -77,7 +79,7 @@ struct SQLiteInspection {
 
     /// Whether each record of a commit is found in every index that it should be in.
     private static func isIndexed(_ target: InspectedCommit, _ db: Database) throws -> Bool {
-        var found: Set<UInt64> = []
+        var accountedFor: Set<UInt64> = []
         // Each record must be in the index by sequence number (`record_dot`), or known to be lost.
         // SQLite reads indexed columns from the index, so join the table by row ID (`arrival`).
         let indexed = """
@@ -92,20 +94,20 @@ struct SQLiteInspection {
             """
         for query in [indexed, lost] {
             try db.each(query, list: target.bounds) { row in
-                found.insert(row.sequence(0))
+                accountedFor.insert(row.sequence(0))
                 return true
             }
         }
         let first = target.range.lowerBound
         let isComplete = target.commit.proof.presentOffsets.allSatisfy {
-            found.contains(first + UInt64($0))
+            accountedFor.contains(first + UInt64($0))
         }
         guard isComplete else { return false }
         // Look for a row with one of three faults:
         // - It is live (`gone IS NULL`), but not in the index by key.
         // - It is superseded, but not in the index by successor or in that by quota and age.
         // - Its key has a row that `record_dot` lacks. Refetching such a record duplicates it.
-        var isFound = true
+        var isConsistent = true
         try db.each(
             """
             SELECT 1 FROM record AS r INDEXED BY record_dot WHERE scope = ? AND author = ?
@@ -127,22 +129,24 @@ struct SQLiteInspection {
                     AND d.arrival = k.arrival))) LIMIT 1
             """, list: target.bounds
         ) { _ in
-            isFound = false
+            isConsistent = false
             return false
         }
-        return isFound
+        return isConsistent
     }
 
-    private static func isHiddenByRun(_ target: InspectedCommit, _ snapshot: SQLiteSnapshot) throws
+    private static func hasValueInDeletedRange(
+        _ target: InspectedCommit, _ snapshot: SQLiteSnapshot
+    ) throws
         -> Bool
     {
-        let runs = TombstoneRuns(scope: target.key.scope, db: snapshot.db)
-        if try runs.isEmpty { return false }
+        let deletedRanges = DeletedRanges(scope: target.key.scope, db: snapshot.db)
+        if try deletedRanges.isEmpty { return false }
         return try snapshot.verifier.records(of: target.commit.header.log, in: target.range)
             .contains {
                 row in
-                try row.isLive && row.held.record.kind == .put
-                    && runs.run(containing: row.held.record.key.utf8) != nil
+                try row.isLive && row.version.record.kind == .put
+                    && deletedRanges.range(containing: row.version.record.key.utf8) != nil
             }
     }
 
@@ -292,7 +296,7 @@ struct SQLiteInspection {
                 of: target.range.lowerBound)...DigestTree.leaf(of: target.range.upperBound)
         for leaf in leaves
         where try !dirty.contains(leaf)
-            && subtree(log, 0, index: leaf, db: db)
+            && storedHash(log, 0, index: leaf, db: db)
                 != DigestRefresh.leafHash(db, log, leaf: leaf)
         {
             return false
@@ -311,14 +315,14 @@ struct SQLiteInspection {
             for index in indices where !dirty.contains(index) {
                 let children = try DigestRefresh().children(db, log, level: level, index: index)
                 let hash = DigestTree.hash(index: index, children: children)
-                if try subtree(log, level, index: index, db: db) != hash { return false }
+                if try storedHash(log, level, index: index, db: db) != hash { return false }
             }
         }
         return true
     }
 
     /// Returns nil if the tree node's row is corrupt. The column `place` is its index in the level.
-    private static func subtree(
+    private static func storedHash(
         _ log: LogKey, _ level: Int, index: UInt64, db: Database
     ) throws -> Digest? {
         let row = try db.first(

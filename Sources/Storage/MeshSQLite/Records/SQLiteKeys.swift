@@ -8,11 +8,11 @@ internal import MeshSQL
 /// Lookups and scans by key. They see only live records, which no other record has superseded
 /// (`gone IS NULL`). A key's *state* is the list of its live versions.
 extension SQLiteSnapshot {
-    func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)] {
+    func versions(of key: KeyName) throws -> [(version: RecordVersion, position: FeedPosition)] {
         guard let scope = try caches.scopeID(db, key.scope) else { return [] }
         return try verifier.records(
             "WHERE scope = ? AND key = ? AND gone IS NULL", .int(scope), .text(key.key.utf8)
-        ).map { ($0.held, FeedPosition(column: $0.arrival)) }
+        ).map { ($0.version, FeedPosition(column: $0.feedPosition)) }
     }
 
     func keys(
@@ -38,7 +38,9 @@ extension SQLiteSnapshot {
         ) { $0.bytes(0) }
     }
 
-    typealias KeyVersions = (key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])
+    typealias KeyVersions = (
+        key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)]
+    )
 
     func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
@@ -51,12 +53,12 @@ extension SQLiteSnapshot {
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [KeyVersions] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
-        var hasRuns: Bool?
+        var areRangesUsable: Bool?
         return try states(in: id, from: start, including: including, limit: limit) { key in
             // The initialiser returns nil if the stored ranges of deleted keys are stale.
-            if hasRuns == nil { hasRuns = try TombstoneBackfill(db) != nil }
-            guard hasRuns == true else { return nil }
-            return try TombstoneRuns(scope: id, db: db).run(containing: key)?.last
+            if areRangesUsable == nil { areRangesUsable = try DeletedRangeBackfill(db) != nil }
+            guard areRangesUsable == true else { return nil }
+            return try DeletedRanges(scope: id, db: db).range(containing: key)?.last
         }
     }
 
@@ -66,11 +68,11 @@ extension SQLiteSnapshot {
     ///   deleted keys, after which the scan resumes. If it returns nil, nothing is skipped.
     private func states(
         in scope: Int64, from start: [UInt8], including: Bool, limit: Int,
-        skip: ([UInt8]) throws -> [UInt8]?
+        endOfDeletedRange: ([UInt8]) throws -> [UInt8]?
     ) throws -> [KeyVersions] {
         var all: [KeyVersions] = []
-        var (resume, comparison) = (Optional(start), including ? ">=" : ">")
-        while let start = resume.take() {
+        var (nextStart, comparison) = (Optional(start), including ? ">=" : ">")
+        while let start = nextStart.take() {
             try db.each(
                 """
                 SELECT \(RowVerifier.recordColumns) FROM record WHERE scope = ? AND gone IS NULL
@@ -78,20 +80,20 @@ extension SQLiteSnapshot {
                 """, list: [.int(scope), .text(start)]
             ) { row in
                 let key = row.bytes(4)
-                let isNew = all.last?.key != key
-                if isNew, all.count == limit { return false }
+                let isNewKey = all.last?.key != key
+                if isNewKey, all.count == limit { return false }
                 let verified = try verifier.record(row)
                 // A corrupt index may lead backwards, and the scan must still end.
-                if isNew, verified?.held.record.kind == .delete,
+                if isNewKey, verified?.version.record.kind == .delete,
                     start.lexicographicallyPrecedes(key)
                 {
-                    resume = try skip(key)
-                    if resume != nil { return false }
+                    nextStart = try endOfDeletedRange(key)
+                    if nextStart != nil { return false }
                 }
-                if isNew { all.append((key, [])) }
+                if isNewKey { all.append((key, [])) }
                 guard let verified else { return true }
                 all[all.count - 1].versions.append(
-                    (verified.held, FeedPosition(column: verified.arrival)))
+                    (verified.version, FeedPosition(column: verified.feedPosition)))
                 return true
             }
             comparison = ">"
@@ -105,7 +107,7 @@ extension SQLiteSnapshot {
         guard let id = try caches.scopeID(db, scope) else { return ([], nil) }
         var keys: [[UInt8]] = []
         var last: [UInt8]?
-        var (seen, hasMore) = (0, false)
+        var (keyCount, hasMore) = (0, false)
         // Answered from the index of keys alone.
         try db.each(
             """
@@ -117,9 +119,9 @@ extension SQLiteSnapshot {
                 if keys.last != key { keys.append(key) }
                 return true
             }
-            hasMore = seen >= limit
+            hasMore = keyCount >= limit
             if hasMore { return false }
-            (seen, last) = (seen + 1, key)
+            (keyCount, last) = (keyCount + 1, key)
             return true
         }
         return (keys, hasMore ? last : nil)

@@ -13,50 +13,61 @@ internal import MeshStore
 /// It counts against a quota, its undo bucket (column `undo`).
 struct SQLiteLoader {
     private let snapshot: SQLiteSnapshot
-    private let responses: IdempotencyTable
+    private let idempotency: IdempotencyTable
     private let rows: VerifiedRows
     private var db: Database { snapshot.db }
 
     /// The writer passes the caches that it keeps between transactions.
     init(
-        _ snapshot: SQLiteSnapshot, responses: IdempotencyTable = IdempotencyTable(),
+        _ snapshot: SQLiteSnapshot, idempotency: IdempotencyTable = IdempotencyTable(),
         rows: VerifiedRows = VerifiedRows()
     ) {
-        (self.snapshot, self.responses, self.rows) = (snapshot, responses, rows)
+        (self.snapshot, self.idempotency, self.rows) = (snapshot, idempotency, rows)
     }
 
     func load(_ reads: ReadSet) throws -> ReadResults {
         var loaded = ReadResults()
-        loaded.revoked = try snapshot.trust.revokedLogs(db)
+        loaded.revokedLogs = try snapshot.trust.revokedLogs(db)
         try addKeys(reads, &loaded)
-        for name in reads.families where loaded.families[name] == nil {
-            loaded.families[name] = try snapshot.family(name)
+        for name in reads.logsByNode where loaded.logsByNode[name] == nil {
+            loaded.logsByNode[name] = try snapshot.nodeLogs(name)
         }
         try addCommits(reads, &loaded)
         for node in reads.certificates {
             loaded.certificates[node] = try snapshot.trust.certificates(of: node, db)
         }
-        for node in reads.logsOf { loaded.logsOf[node] = try logs(of: node) }
+        for node in reads.allLogsOfNodes { loaded.allLogsOfNodes[node] = try logs(of: node) }
         loaded.emptyLogs = try reads.emptyLogs.filter { log in
             try snapshot.caches.key(db, log).map { try SQLiteLogs.isEmpty($0, db) } ?? false
         }
-        for (log, range) in reads.undo { loaded.undo[log] = try superseded(by: log, range) }
-        for name in reads.superseded { loaded.superseded[name] = try superseded(of: name) }
-        if reads.undoShares { loaded.undoShares = try undoShares() }
-        for (share, count) in reads.oldest.sorted(by: { $0.key.number < $1.key.number }) {
-            loaded.oldest += try oldest(share, count)
+        for (log, range) in reads.supersededByRange {
+            loaded.supersededByRange[log] = try superseded(by: log, range)
         }
-        if reads.unproven > 0 { loaded.unproven = try unproven(reads.unproven) }
-        for name in reads.idempotency {
-            if let entry = try responses.entry(forKey: name, db) {
-                loaded.idempotency[name] = entry
+        for name in reads.supersededOfNode {
+            loaded.supersededOfNode[name] = try superseded(of: name)
+        }
+        if reads.undoBucketUsage { loaded.undoBucketUsage = try undoBucketUsage() }
+        for (bucket, count) in reads.oldestSuperseded.sorted(by: { $0.key.number < $1.key.number })
+        {
+            loaded.oldestSuperseded += try oldestSuperseded(bucket, count)
+        }
+        if reads.unsignedRecordsMax > 0 {
+            loaded.unsignedRecords = try recordsWithLostCommit(reads.unsignedRecordsMax)
+        }
+        for name in reads.idempotencyEntries {
+            if let entry = try idempotency.entry(forKey: name, db) {
+                loaded.idempotencyEntries[name] = entry
             }
         }
         for name in reads.metadata { loaded.metadata[name] = try snapshot.metadata(name) }
-        if reads.oldestOwnEntry { loaded.oldestOwnEntry = try responses.oldestOwnEntry(db) }
-        for name in reads.losers {
-            let loser = try StoredLoser.read(name, snapshot.cipher, db: db)
-            if loser.isKnown { loaded.losers[name] = loser.message?.presentOffsets ?? [] }
+        if reads.oldestIdempotencyEntry {
+            loaded.oldestIdempotencyEntry = try idempotency.oldestOwnEntry(db)
+        }
+        for name in reads.losingCommits {
+            let losingCommit = try StoredLosingCommit.read(name, snapshot.cipher, db: db)
+            if losingCommit.isKnown {
+                loaded.losingCommits[name] = losingCommit.message?.presentOffsets ?? []
+            }
         }
         // An inventory lists the commits of a revoked node that remain valid.
         try snapshot.addInventories(reads, &loaded)
@@ -79,11 +90,11 @@ struct SQLiteLoader {
 
     private func addVersions(of names: ArraySlice<KeyName>, _ loaded: inout ReadResults) throws {
         for name in names {
-            let versions: [HeldVersion] = try rows.versions(of: name, in: snapshot)
+            let versions: [RecordVersion] = try rows.versions(of: name, in: snapshot)
             loaded.keys[name] = versions
             var last: NodeID?
             func add(_ node: NodeID) throws {
-                if node != last { try addFamily(name.scope, node, loaded: &loaded) }
+                if node != last { try addNodeLogs(name.scope, node, loaded: &loaded) }
                 last = node
             }
             for version in versions {
@@ -93,36 +104,36 @@ struct SQLiteLoader {
         }
     }
 
-    private func addFamily(_ scope: Scope, _ node: NodeID, loaded: inout ReadResults) throws {
-        let name = LogFamilyID(scope: scope, node: node)
-        if loaded.families[name] == nil { loaded.families[name] = try snapshot.family(name) }
+    private func addNodeLogs(_ scope: Scope, _ node: NodeID, loaded: inout ReadResults) throws {
+        let name = NodeLogsID(scope: scope, node: node)
+        if loaded.logsByNode[name] == nil { loaded.logsByNode[name] = try snapshot.nodeLogs(name) }
     }
 
     private func addCommits(_ reads: ReadSet, _ loaded: inout ReadResults) throws {
         for (log, ranges) in reads.commits {
             loaded.commits[log] = try commits(of: log, ranges, withRows: true)
         }
-        for (log, ranges) in reads.proofs {
+        for (log, ranges) in reads.commitsWithoutRows {
             loaded.commits[log] = try commits(of: log, ranges, withRows: false)
         }
         for log in reads.lastCommits {
             loaded.lastCommits[log] = try snapshot.verifier.lastCommit(of: log)
-            loaded.ends[log] = try snapshot.end(of: log).map { ($0.header, $0.signature) }
+            loaded.lastHeaders[log] = try snapshot.end(of: log).map { ($0.header, $0.signature) }
         }
         for (log, ranges) in reads.records {
-            var all: [(held: HeldVersion, isLive: Bool)] = []
+            var all: [(version: RecordVersion, isLive: Bool)] = []
             let headers =
                 (loaded.commits[log] ?? []).map(\.header)
-                + [loaded.ends[log]?.header].compactMap(\.self)
+                + [loaded.lastHeaders[log]?.header].compactMap(\.self)
             for range in Self.extended(ranges, headers) {
                 all += try snapshot.verifier.records(of: log, in: range).map {
-                    ($0.held, $0.isLive)
+                    ($0.version, $0.isLive)
                 }
             }
             loaded.records[log] = all
         }
-        for (log, sequences) in reads.gaps {
-            loaded.gaps[log] = try sequences.sorted().map { sequence in
+        for (log, sequences) in reads.commitGaps {
+            loaded.commitGaps[log] = try sequences.sorted().map { sequence in
                 CommitGap(
                     before: try snapshot.verifier.nearest(to: sequence, of: log, isBefore: true),
                     after: try snapshot.verifier.nearest(to: sequence, of: log, isBefore: false))
@@ -135,8 +146,10 @@ struct SQLiteLoader {
         _ ranges: [ClosedRange<UInt64>], _ commits: [CommitHeader]
     ) -> [ClosedRange<UInt64>] {
         let ranges = merged(ranges)
-        let reaching = commits.map(\.range).filter { span in ranges.contains { $0.overlaps(span) } }
-        return merged(ranges + reaching)
+        let overlapping = commits.map(\.range).filter { span in
+            ranges.contains { $0.overlaps(span) }
+        }
+        return merged(ranges + overlapping)
     }
 
     private static func merged(_ ranges: [ClosedRange<UInt64>]) -> [ClosedRange<UInt64>] {
@@ -153,9 +166,9 @@ struct SQLiteLoader {
 
     private func commits(
         of log: LogName, _ ranges: [ClosedRange<UInt64>], withRows: Bool
-    ) throws -> [HeldCommit] {
+    ) throws -> [StoredCommit] {
         guard let key = try snapshot.caches.key(db, log) else { return [] }
-        var all: [UInt64: HeldCommit] = [:]
+        var all: [UInt64: StoredCommit] = [:]
         // Each commit is read once, however many of its records are asked for.
         var covered: UInt64 = 0
         for range in Self.merged(ranges) where range.upperBound > covered {
@@ -198,57 +211,58 @@ struct SQLiteLoader {
             WHERE by_author = ? AND scope = ? AND by_sequence BETWEEN ? AND ? AND gone IS NOT NULL
             """, .int(key.author), .int(key.scope), .sequence(range.lowerBound),
             .sequence(range.upperBound)
-        ).map { ScopedVersion(scope: $0.log.scope, held: $0.held) }
+        ).map { ScopedVersion(scope: $0.log.scope, version: $0.version) }
     }
 
-    private func superseded(of name: LogFamilyID) throws -> [ScopedVersion] {
+    private func superseded(of name: NodeLogsID) throws -> [ScopedVersion] {
         var all: [ScopedVersion] = []
-        for generation in try snapshot.family(name).heads.all.keys.sorted() {
+        for generation in try snapshot.nodeLogs(name).heads.all.keys.sorted() {
             let log = LogName(
                 scope: name.scope, author: Author(node: name.node, generation: generation))
             guard let key = try snapshot.caches.key(db, log) else { continue }
             all += try snapshot.verifier.records(
                 "WHERE scope = ? AND author = ? AND gone IS NOT NULL", .int(key.scope),
                 .int(key.author)
-            ).map { ScopedVersion(scope: $0.log.scope, held: $0.held) }
+            ).map { ScopedVersion(scope: $0.log.scope, version: $0.version) }
         }
         return all
     }
 
     /// Scans the superseded records once. `SQLiteChanges` then keeps the cached totals current.
-    private func undoShares() throws -> [UndoShare: UndoUsage] {
-        if let cached = snapshot.caches.undoShares { return cached }
-        var shares: [UndoShare: UndoUsage] = [:]
+    private func undoBucketUsage() throws -> [UndoBucket: UndoUsage] {
+        if let cached = snapshot.caches.undoBucketUsage { return cached }
+        var usage: [UndoBucket: UndoUsage] = [:]
         try db.each(
             """
             SELECT undo, count(*), sum(length(bytes)) FROM record WHERE gone IS NOT NULL
             GROUP BY undo
             """, list: []
         ) { row in
-            let share = UndoShare(number: row.int(0))
-            shares[share, default: UndoUsage()].rows += Int(clamping: row.int(1))
-            shares[share, default: UndoUsage()].bytes += Int(clamping: row.int(2))
+            let bucket = UndoBucket(number: row.int(0))
+            usage[bucket, default: UndoUsage()].rows += Int(clamping: row.int(1))
+            usage[bucket, default: UndoUsage()].bytes += Int(clamping: row.int(2))
             return true
         }
-        snapshot.caches.undoShares = shares
-        return shares
+        snapshot.caches.undoBucketUsage = usage
+        return usage
     }
 
-    private func oldest(_ share: UndoShare, _ count: Int) throws -> [SupersededRow] {
+    private func oldestSuperseded(_ bucket: UndoBucket, _ count: Int) throws -> [SupersededRow] {
         var all: [SupersededRow] = []
         try db.each(
             """
             SELECT \(RowVerifier.recordColumns) FROM record WHERE undo = ? AND gone IS NOT NULL
             ORDER BY gone LIMIT ?
-            """, list: [.int(share.number), .int(Int64(count))]
+            """, list: [.int(bucket.number), .int(Int64(count))]
         ) { row in
             if let record = try snapshot.verifier.record(row) {
                 all.append(
                     SupersededRow(
-                        log: record.log, sequence: record.held.dot.sequence, id: record.held.id,
-                        share: share,
+                        log: record.log, sequence: record.version.dot.sequence,
+                        id: record.version.id,
+                        bucket: bucket,
                         byteCount: snapshot.cipher.storedByteCount(record.bytes.count),
-                        stamp: record.held.record.stamp))
+                        stamp: record.version.record.stamp))
             }
             return true
         }
@@ -256,12 +270,12 @@ struct SQLiteLoader {
     }
 
     /// Finds live records, other than counters, that the table `damage` lists for refetching.
-    private func unproven(_ limit: Int) throws -> [ScopedVersion] {
+    private func recordsWithLostCommit(_ limit: Int) throws -> [ScopedVersion] {
         try snapshot.verifier.records(
             """
             WHERE gone IS NULL AND merge <> ? AND (scope, author, sequence) IN
                 (SELECT scope, author, sequence FROM damage) LIMIT ?
             """, .int(Int64(MergeKind.counter.rawValue)), .int(Int64(limit))
-        ).map { ScopedVersion(scope: $0.log.scope, held: $0.held) }
+        ).map { ScopedVersion(scope: $0.log.scope, version: $0.version) }
     }
 }

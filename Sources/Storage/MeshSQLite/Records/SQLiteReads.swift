@@ -20,7 +20,7 @@ extension SQLiteSnapshot {
             """
         ) { row in
             try verifier.record(row).map {
-                .added($0.log.scope, $0.held, at: FeedPosition(column: $0.arrival))
+                .added($0.log.scope, $0.version, at: FeedPosition(column: $0.feedPosition))
             }
         }
         try page.read(
@@ -53,7 +53,7 @@ extension SQLiteSnapshot {
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> (position: FeedPosition?, count: Int) {
         guard let key = try caches.key(db, log) else { return (nil, 0) }
-        let found = try db.first(
+        let result = try db.first(
             """
             SELECT min(arrival), count(*) FROM (SELECT arrival FROM record
             WHERE scope = ? AND author = ? AND sequence > ? AND gone IS NULL LIMIT ?)
@@ -64,7 +64,7 @@ extension SQLiteSnapshot {
                 count: Int($0.int(1))
             )
         }
-        return found ?? (nil, 0)
+        return result ?? (nil, 0)
     }
 
     /// Returns nil unless a cursor is still valid. An epoch is one process's part of the feed.
@@ -74,7 +74,7 @@ extension SQLiteSnapshot {
         }
         guard let index = epochs.firstIndex(where: { $0.name == epoch }) else { return nil }
         // A cursor past the end of its epoch has seen changes that were lost, so it is refused.
-        let end = try epochs[(index + 1)...].first?.start ?? StoredCounters.read(db).arrival
+        let end = try epochs[(index + 1)...].first?.start ?? StoredCounters.read(db).feedEnd
         guard position.column <= end else { return nil }
         let isBoundary = position.column == end || epochs.contains { $0.start == position.column }
         return try isBoundary || hasRow(position) ? position : nil
@@ -111,14 +111,14 @@ extension SQLiteSnapshot {
             ends[row.int(0), default: []].append(Dot(author: author, sequence: row.sequence(3)))
             return true
         }
-        var known: [Scope: UInt64] = [:]
+        var counts: [Scope: UInt64] = [:]
         for (id, ends) in ends {
             let hasSummaries = ends.contains(where: \.author.generation.isSummary)
             let summaries = hasSummaries ? try SQLiteLogs.summaries(in: id, db) : []
             let count = ComparedLogs.knownCount(ends: ends, summaries: summaries)
-            if count > 0, let scope = try caches.scope(db, id) { known[scope] = count }
+            if count > 0, let scope = try caches.scope(db, id) { counts[scope] = count }
         }
-        return known
+        return counts
     }
 
     func liveCount(in scope: Scope) throws -> Int {
@@ -127,7 +127,7 @@ extension SQLiteSnapshot {
     }
 
     /// How many records must be refetched from peers because of corruption.
-    func holeCount(in scope: Scope?) throws -> Int {
+    func lostRecordCount(in scope: Scope?) throws -> Int {
         guard let scope else {
             return try db.first("SELECT count(*) FROM damage") { Int($0.int(0)) } ?? 0
         }
@@ -151,12 +151,12 @@ extension SQLiteSnapshot {
         }
     }
 
-    func nodesWithLosers() throws -> [NodeID] {
+    func nodesWithLosingCommits() throws -> [NodeID] {
         try db.rows("SELECT DISTINCT node FROM loser WHERE bytes IS NOT NULL") { $0.fixed(0) }
             .compactMap(\.self)
     }
 
-    func losers(
+    func losingCommits(
         of node: NodeID, after number: UInt64, limit: Int
     ) throws -> [(number: UInt64, message: CommitsMessage?)] {
         try db.rows(

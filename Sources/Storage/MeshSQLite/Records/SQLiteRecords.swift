@@ -34,7 +34,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     private struct Writer {
         var changes: SQLiteChanges?
         /// A lease that could not be saved at startup. The next transaction saves it.
-        var unsaved: WriterLease?
+        var unsavedLease: WriterLease?
         /// Refuses application records when the disk is nearly full, so that deletion still works.
         var reserve: SpaceReserve?
         /// The number of the current lease. No other process can take it.
@@ -74,19 +74,19 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     func attach(_ observer: CorruptionGuard, reserve: SpaceReserve) throws {
         writer.withLock { $0.reserve = reserve }
         try corruptionGuard.storeIfNil(observer).attach()
-        if queue != nil { try guarded { try pool.openReaders() } }
+        if queue != nil { try detectingCorruption { try pool.openReaders() } }
     }
 
     // MARK: The lease
 
     package func acquireLease(
-        _ start: @escaping @Sendable (StoredStart?) -> StartDecision
+        _ decideStart: @escaping @Sendable (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
-        try guarded { try takeOver(start) }
+        try detectingCorruption { try takeOver(decideStart) }
     }
 
     private func takeOver(
-        _ start: @escaping @Sendable (StoredStart?) -> StartDecision
+        _ decideStart: @escaping @Sendable (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         try writer.withLock { writer in
             try pool.read(StructureCheck.atStart)
@@ -94,9 +94,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             do {
                 lease = try pool.write { db in
                     if try !LiveCounts.hasCounts(db) { try LiveCounts.recount(db) }
-                    let lease = try SQLiteStart.nextLease(db, start)
+                    let lease = try SQLiteStart.nextLease(db, decideStart)
                     try SQLiteStart.save(lease, db)
-                    _ = try SQLiteStart.hashCounterKeys(db)
+                    _ = try SQLiteStart.migrateIdempotencyNames(db)
                     return lease
                 }
             } catch {
@@ -104,17 +104,17 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 let failure = StoreError(translating: error)
                 let isExpected: Bool = pool.isReadOnly && failure.isWriteRefusal
                 guard failure == .diskFull || isExpected else { throw failure }
-                lease = try pool.read { try SQLiteStart.nextLease($0, start) }
-                writer.unsaved = lease
+                lease = try pool.read { try SQLiteStart.nextLease($0, decideStart) }
+                writer.unsavedLease = lease
             }
             writer.changes = try pool.read { db in
                 SQLiteChanges(
                     try StoredCounters.read(db),
-                    dirty: try db.first("SELECT count(*) FROM dirty") { Int($0.int(0)) } ?? 0,
-                    trust: trust, cipher: cipher, keepsTombstoneRuns: true)
+                    dirtyLeaves: try db.first("SELECT count(*) FROM dirty") { Int($0.int(0)) } ?? 0,
+                    trust: trust, cipher: cipher, tracksDeletedRanges: true)
             }
             writer.lease = lease.number
-            try pool.read { try writer.changes?.responses.load($0) }
+            try pool.read { try writer.changes?.idempotency.load($0) }
             return lease
         }
     }
@@ -128,9 +128,10 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         let work = { @Sendable in
             let result: Result<CommittedTransaction, StoreError>
             do {
-                result = .success(try self.guarded { try self.perform(transaction, lease) })
+                result = .success(
+                    try self.detectingCorruption { try self.perform(transaction, lease) })
             } catch {
-                result = .failure(StoreError(translating: error).toleratingFileShortage)
+                result = .failure(StoreError(translating: error).transientIfCannotOpen)
             }
             if case .success(let committed) = result {
                 self.notifier.publish(committed, under: lease)
@@ -146,30 +147,32 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         let reserve = writer.withLock {
             $0.reserve?.isScarceForTransaction() == true ? $0.reserve : nil
         }
-        if reserve?.isLogTooLong == true { checkpointIfPossible() }
+        if reserve?.isWALTooLong == true { checkpointIfPossible() }
         return try writer.withLock { writer in
             guard let changes = writer.changes else { throw StoreError.closed }
-            if monitor.isFenced, let found = corruptionGuard.load()?.corruption {
-                throw found.error
+            if monitor.isFenced, let corruption = corruptionGuard.load()?.corruption {
+                throw corruption.error
             }
             guard writer.lease == lease.number else { throw StoreError.leaseLost }
-            defer { writer.reserve?.noteWritten(exchange(&changes.insertedBytes, with: 0)) }
+            defer { writer.reserve?.didWrite(exchange(&changes.insertedBytes, with: 0)) }
             let before = changes.counters
             do {
                 let committed = try pool.write { db in
-                    if let unsaved = writer.unsaved {
-                        try SQLiteStart.save(unsaved, db)
-                        if try SQLiteStart.hashCounterKeys(db) { changes.responses = .init() }
+                    if let unsavedLease = writer.unsavedLease {
+                        try SQLiteStart.save(unsavedLease, db)
+                        if try SQLiteStart.migrateIdempotencyNames(db) {
+                            changes.idempotency = .init()
+                        }
                     }
                     let committed = try run(transaction, changes, db: db)
                     if changes.hasApplicationRecords { try reserve?.check(db) }
                     return committed
                 }
-                changes.responses.didCommit()
+                changes.idempotency.didCommit()
                 try corruptionGuard.load()?.checkPaths()
-                corruptionGuard.load()?.markLog()
-                writer.unsaved = nil
-                changes.trim()
+                corruptionGuard.load()?.createWALMarker()
+                writer.unsavedLease = nil
+                changes.trimCaches()
                 return committed
             } catch {
                 changes.invalidate(before)
@@ -184,36 +187,36 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         var transaction = transaction
         var reads = transaction.begin()
         var corruptItems: Set<CorruptItem> = []
-        let before = changes.counters.arrival
-        changes.begin(wall: transaction.input.wall)
+        let before = changes.counters.feedEnd
+        changes.begin(wallMs: transaction.input.wallMilliseconds)
         try trust.prepareForWriting(db)
         while true {
             let snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, cipher: cipher)
             var loaded = try SQLiteLoader(
-                snapshot, responses: changes.responses, rows: changes.verified
+                snapshot, idempotency: changes.idempotency, rows: changes.verifiedRows
             )
             .load(reads)
-            if let missed = snapshot.verifier.firstUnindexed {
+            if let missed = snapshot.verifier.firstMissingFromIndex {
                 try StructureCheck.checkAbsent(missed, db)
             }
-            loaded.undoUsage = changes.counters.undo
+            loaded.undoClassUsage = changes.counters.undo
             corruptItems.formUnion(loaded.corruption)
             switch transaction.resume(loaded) {
-            case .more(let list, let more):
-                try changes.apply(list, db)
-                reads = more
-            case .done(let list, var result):
-                try changes.apply(list, db)
-                try changes.updateTombstoneRuns(db)
-                try changes.responses.trim(db)
+            case .more(let stepChanges, let nextReads):
+                try changes.apply(stepChanges, db)
+                reads = nextReads
+            case .done(let stepChanges, var result):
+                try changes.apply(stepChanges, db)
+                try changes.updateDeletedRanges(db)
+                try changes.idempotency.trim(db)
                 result.counts.recordsRevoked = changes.takeRevokedCount()
-                result.counts.losersDropped = changes.takeLosersDropped()
-                changes.note(stamp: result.stamp)
+                result.counts.losingCommitsDropped = changes.takeLosingCommitsDropped()
+                changes.update(stamp: result.lastTimestamp)
                 let hasChanged =
-                    changes.counters.arrival != before || result.epoch != nil
-                if hasChanged || !list.isEmpty { try changes.save(db) }
+                    changes.counters.feedEnd != before || result.newFeedEpoch != nil
+                if hasChanged || !stepChanges.isEmpty { try changes.save(db) }
                 return CommittedTransaction(
-                    outcome: result, feed: FeedPosition(column: changes.counters.arrival),
+                    outcome: result, feedEnd: FeedPosition(column: changes.counters.feedEnd),
                     hasChanged: hasChanged, corruptItems: corruptItems)
             }
         }
@@ -230,17 +233,20 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 return try SQLiteInspection(snapshot, after: cursor, limit: limit)
             }
         }
-        return try guarded {
-            var found = try scan()
-            let lost = found.lostCommits
+        return try detectingCorruption {
+            var inspection = try scan()
+            let lost = inspection.lostCommits
             if !lost.isEmpty {
                 try repair { db in for commit in lost { try SQLiteRepair.restore(commit, db) } }
-                found = try scan()
+                inspection = try scan()
             }
-            if found.areDigestsWrong { try repair(SQLiteRepair.resetDigests) }
-            if found.areRunsWrong { try repair { try TombstoneBackfill(resetting: $0).save($0) } }
+            if inspection.areDigestsWrong { try repair(SQLiteRepair.resetDigests) }
+            if inspection.areDeletedRangesWrong {
+                try repair { try DeletedRangeBackfill(resetting: $0).save($0) }
+            }
             return (
-                found.corruptItems, !lost.isEmpty || found.areDigestsWrong || found.areRunsWrong
+                inspection.corruptItems,
+                !lost.isEmpty || inspection.areDigestsWrong || inspection.areDeletedRangesWrong
             )
         }
     }
@@ -253,10 +259,10 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     package var diskCalls: DiskCalls { monitor.calls }
 
     /// Translates errors, and reports corruption to the guard so that the database is rebuilt.
-    private func guarded<T>(_ body: () throws -> T) throws -> T {
+    private func detectingCorruption<T>(_ body: () throws -> T) throws -> T {
         do { return try body() } catch let refusal as SyncViolation { throw refusal } catch {
             let failure = StoreError(translating: error)
-            corruptionGuard.load()?.note(failure)
+            corruptionGuard.load()?.reportIfCorruption(failure)
             throw failure
         }
     }
@@ -269,7 +275,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     package func save(_ certificate: Certificate) throws {
-        try guarded {
+        try detectingCorruption {
             try writer.withLock { _ in try pool.write { db in try trust.save(certificate, db) } }
         }
     }
@@ -279,11 +285,12 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// - Parameter step: Returns whether it has changed anything.
     func housekeep(_ step: @Sendable (SQLiteChanges, Database) throws -> Bool) throws -> Bool {
         try writer.withLock { writer in
-            guard let changes = writer.changes, writer.unsaved == nil,
+            guard let changes = writer.changes, writer.unsavedLease == nil,
                 corruptionGuard.load()?.corruption == nil
             else { return false }
-            defer { corruptionGuard.load()?.markLog() }
-            do { return try guarded { try pool.write { try step(changes, $0) } } } catch {
+            defer { corruptionGuard.load()?.createWALMarker() }
+            do { return try detectingCorruption { try pool.write { try step(changes, $0) } } } catch
+            {
                 changes.invalidate(changes.counters)
                 throw error
             }
@@ -292,9 +299,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     func checkpoint(_ kind: WALCheckpoint, timeoutMilliseconds: Int32 = 0) throws {
         try writer.withLock { _ in
-            defer { corruptionGuard.load()?.markLog() }
-            if kind == .truncate { try corruptionGuard.load()?.unmarkLog() }
-            try guarded {
+            defer { corruptionGuard.load()?.createWALMarker() }
+            if kind == .truncate { try corruptionGuard.load()?.removeWALMarker() }
+            try detectingCorruption {
                 try pool.withWriter {
                     try kind.run(on: $0, timeoutMilliseconds: timeoutMilliseconds)
                 }
@@ -306,7 +313,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// `CorruptionGuard` records any corruption.
     func checkpointIfPossible(_ kind: WALCheckpoint = .truncate) {
         guard let reserve = writer.withLock({ $0.reserve }),
-            !reserve.isScarce || (try? guarded { try pool.read(reserve.allowsCheckpoint) }) == true
+            !reserve.isScarce
+                || (try? detectingCorruption { try pool.read(reserve.allowsCheckpoint) }) == true
         else { return }
         try? checkpoint(kind)
     }
@@ -314,13 +322,13 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// Lends the writing connection, outside any transaction, while all other writes wait.
     func withWriter<T: Sendable>(_ body: (Database, PageMonitor) throws -> T) throws -> T {
         try writer.withLock { _ in
-            try guarded { try pool.withWriter { try body($0, monitor) } }
+            try detectingCorruption { try pool.withWriter { try body($0, monitor) } }
         }
     }
 
     /// Lends a reading connection without opening a snapshot.
     func withReader(_ body: (Database) throws -> Void) throws {
-        try guarded { try pool.withReader(body) }
+        try detectingCorruption { try pool.withReader(body) }
     }
 
     /// Runs `body` between transactions, while the main file holds every commit.
@@ -331,7 +339,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         checkpointIfPossible()
         return try writer.withLock { _ in
             do {
-                try guarded {
+                try detectingCorruption {
                     try pool.withWriter {
                         try WALCheckpoint.copy.run(on: $0, timeoutMilliseconds: 20)
                     }
@@ -350,7 +358,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         try? checkpoint(.truncate)
         // Remove the marker that says that the write-ahead log is not empty. If that fails, the
         // next start does a needless but harmless rebuild.
-        try? corruptionGuard.load()?.unmarkLog()
+        try? corruptionGuard.load()?.removeWALMarker()
         pool.close()
         corruptionGuard.load()?.detach()
         // Reserve the space that the write-ahead log has freed for the next start.
@@ -360,7 +368,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     // MARK: Reading
 
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
-        try guarded {
+        try detectingCorruption {
             try pool.read { db in
                 try body(
                     SQLiteSnapshot(
@@ -370,7 +378,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     package func readDigests<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
-        try guarded {
+        try detectingCorruption {
             let digests = try refreshedDigests()
             return try pool.read { db in
                 try body(
@@ -384,7 +392,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// Brings the digests up to date with the records; cheap where nothing changed.
     private func refreshedDigests() throws -> SQLiteDigests {
         try writer.withLock { writer in
-            let dirtyCount = writer.changes?.dirty.count ?? 1
+            let dirtyCount = writer.changes?.dirtyLeaves.count ?? 1
             return try digests.withLock { digests in
                 if try digests.update(in: pool, dirtyCount: dirtyCount) {
                     writer.changes?.clearDirty()
@@ -396,7 +404,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     /// Refreshes the digests early if so many leaves are dirty that anti-entropy would stall.
     package func runDeferredWork() throws {
-        let dirty = writer.withLock { $0.changes?.dirty.count ?? 0 }
+        let dirty = writer.withLock { $0.changes?.dirtyLeaves.count ?? 0 }
         if dirty > StoreLimits.dirtyLeaves { try readDigests { _ in } }
     }
 }

@@ -50,9 +50,9 @@ enum SQLiteRepair {
         let (key, header) = (lost.key, lost.header)
         try write(header, lost.signature, proof: lost.proof, parity: lost.parity, of: key, db: db)
         if lost.proof.isEmpty {
-            try markUnproven(key, header.range, db: db)
+            try markUnsigned(key, header.range, db: db)
         } else {
-            try clearHoles(key, header.range, db: db)
+            try markRepaired(key, header.range, db: db)
         }
         for leaf in DigestTree.leaf(of: header.first)...DigestTree.leaf(of: header.last) {
             try db.run(
@@ -62,7 +62,7 @@ enum SQLiteRepair {
     }
 
     /// Excludes the live records in a range from the digests, so that a peer resends their commit.
-    static func markUnproven(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
+    static func markUnsigned(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             """
             INSERT OR IGNORE INTO damage SELECT scope, author, sequence FROM record
@@ -72,7 +72,7 @@ enum SQLiteRepair {
     }
 
     /// Removes a range from `damage`, both its missing and its unsigned records.
-    static func clearHoles(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
+    static func markRepaired(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             "DELETE FROM damage WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",
             .int(log.scope), .int(log.author), .sequence(range.lowerBound),

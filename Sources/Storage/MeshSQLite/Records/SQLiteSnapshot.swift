@@ -44,33 +44,33 @@ final class SQLiteSnapshot: RecordSnapshot {
     func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow] {
         try verifier.records(of: log, in: range).map {
             StoredRow(
-                $0.held, bytes: $0.bytes, isLive: $0.isLive,
-                position: FeedPosition(column: $0.supersededAt ?? $0.arrival))
+                $0.version, bytes: $0.bytes, isLive: $0.isLive,
+                position: FeedPosition(column: $0.supersededAt ?? $0.feedPosition))
         }
     }
 
     func liveRecords(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) throws -> [(held: HeldVersion, position: FeedPosition)] {
+    ) throws -> [(version: RecordVersion, position: FeedPosition)] {
         guard let key = try caches.key(db, log) else { return [] }
         return try verifier.records(
             """
             INDEXED BY record_dot WHERE scope = ? AND author = ? AND sequence > ? AND gone IS NULL
             ORDER BY sequence LIMIT ?
             """, .int(key.scope), .int(key.author), .sequence(sequence), .int(Int64(limit))
-        ).filter { $0.log == log && $0.held.dot.sequence > sequence }
-            .map { ($0.held, FeedPosition(column: $0.arrival)) }
+        ).filter { $0.log == log && $0.version.dot.sequence > sequence }
+            .map { ($0.version, FeedPosition(column: $0.feedPosition)) }
     }
 
     // MARK: Commits
 
-    func commit(of log: LogName, containing sequence: UInt64) throws -> HeldCommit? {
+    func commit(of log: LogName, containing sequence: UInt64) throws -> StoredCommit? {
         try verifier.commit(of: log, containing: sequence)
     }
 
     func commits(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) throws -> (commits: [HeldCommit], next: UInt64?) {
+    ) throws -> (commits: [StoredCommit], next: UInt64?) {
         guard let key = try caches.key(db, log) else { return ([], nil) }
         // After a fork, a commit may begin before `sequence` and extend past it.
         let earliest = sequence - min(sequence, UInt64(CommitHeader.recordsMax))
@@ -88,13 +88,13 @@ final class SQLiteSnapshot: RecordSnapshot {
 
     func commits(
         afterScrub cursor: ScrubCursor, limit: Int
-    ) throws -> (commits: [HeldCommit], next: ScrubCursor?) {
+    ) throws -> (commits: [StoredCommit], next: ScrubCursor?) {
         // The cursor holds a commit's primary key: scope, author and first sequence number.
         guard cursor.numbers.count == 3 else { return ([], nil) }
         let (scope, author) = (
             Int64(clamping: cursor.numbers[0]), Int64(clamping: cursor.numbers[1])
         )
-        var commits: [HeldCommit] = []
+        var commits: [StoredCommit] = []
         var walked: [ScrubCursor] = []
         var (records, isFull) = (0, false)
         try db.each(
@@ -148,8 +148,8 @@ final class SQLiteSnapshot: RecordSnapshot {
         try logHeads.evidence(of: log)
     }
 
-    func family(_ name: LogFamilyID) throws -> LogFamily {
-        try caches.families.current(name) ?? FamilyReader(snapshot: self, name: name).read()
+    func nodeLogs(_ name: NodeLogsID) throws -> NodeLogs {
+        try caches.logsByNode.current(name) ?? NodeLogsReader(snapshot: self, id: name).read()
     }
 
     func fetch(_ reads: ReadSet) throws -> ReadResults { try SQLiteLoader(self).load(reads) }

@@ -12,35 +12,36 @@ internal import MeshStore
 /// process in SWIM membership. `epoch` identifies its part of the change feed.
 enum SQLiteStart {
     static func nextLease(
-        _ db: Database, _ start: (StoredStart?) -> StartDecision
+        _ db: Database, _ decideStart: (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
-        let number = try Meta.get(db, "lease").map(number) ?? 0
-        let position = try StoredCounters.read(db).arrival
+        let lastLease = try Meta.get(db, "lease").map(decodeUInt64) ?? 0
+        let position = try StoredCounters.read(db).feedEnd
         return WriterLease(
-            number: number &+ 1, start: start(try stored(db, position)),
-            feed: FeedPosition(column: position))
+            number: lastLease &+ 1, start: decideStart(try previousState(db, position)),
+            feedEnd: FeedPosition(column: position))
     }
 
-    private static func number(_ bytes: [UInt8]) -> UInt64 {
+    private static func decodeUInt64(_ bytes: [UInt8]) -> UInt64 {
         var reader = WireReader(bytes)
         return (try? reader.u64()) ?? 0
     }
 
-    private static func stored(_ db: Database, _ position: UInt64) throws -> StoredStart? {
+    private static func previousState(_ db: Database, _ position: UInt64) throws -> StoredStart? {
         guard let node = try Meta.get(db, "node").flatMap({ NodeID($0) }) else { return nil }
-        let generation = try Meta.get(db, "life").map { WriterGeneration(number($0)) }
+        let generation = try Meta.get(db, "life").map { WriterGeneration(decodeUInt64($0)) }
         // `suspect` means that SQLite has reported corruption, so any write may be lost.
         let isIntact = try generation != nil && Meta.get(db, "suspect") == nil
         return StoredStart(
             node: node, generation: generation ?? WriterGeneration(0),
-            incarnation: Incarnation(try Meta.get(db, "incarnation").map(number) ?? 0),
+            incarnation: Incarnation(try Meta.get(db, "incarnation").map(decodeUInt64) ?? 0),
             epoch: isIntact ? try Meta.get(db, "epoch") ?? [] : [],
             position: FeedPosition(column: position),
-            written: try generation.map { try written(node, $0, db: db) } ?? 0)
+            recordsWritten: try generation.map { try recordCount(node, $0, db: db) } ?? 0)
     }
 
     /// Counts a generation's records by adding up each log's `frontier` (last sequence number).
-    private static func written(_ node: NodeID, _ generation: WriterGeneration, db: Database) throws
+    private static func recordCount(_ node: NodeID, _ generation: WriterGeneration, db: Database)
+        throws
         -> UInt64
     {
         let frontiers = try db.rows(
@@ -57,7 +58,7 @@ enum SQLiteStart {
             throw StoreError.otherNode
         }
         // Its progress is tagged with `lease` and `incarnation`, so save it again once they change.
-        let backfill = try TombstoneBackfill(db) ?? TombstoneBackfill(resetting: db)
+        let backfill = try DeletedRangeBackfill(db) ?? DeletedRangeBackfill(resetting: db)
         try Meta.set(db, "node", value: lease.start.node.array)
         for (name, value) in [
             ("lease", lease.number), ("life", lease.start.generation.value),
@@ -79,14 +80,14 @@ enum SQLiteStart {
         try db.run(
             "INSERT OR IGNORE INTO epoch SELECT ?, ?, coalesce(max(number), 0) + 1 FROM epoch",
             .bytes(lease.start.epoch),
-            .sequence(lease.feed.column))
+            .sequence(lease.feedEnd.column))
     }
 
     /// Hashes the counter keys in idempotency entries, and returns whether it found any.
     ///
     /// An old build (2662e05) named an increment's entry `NAME SCOPE KEY`, which would outlive the
     /// key's erasure. The prefix is `+` if this server applied it, and `~` if another did.
-    static func hashCounterKeys(_ db: Database) throws -> Bool {
+    static func migrateIdempotencyNames(_ db: Database) throws -> Bool {
         let space = UInt8(ascii: " ")
         let rows = try db.rows("SELECT number, name FROM idempotency WHERE name GLOB '[~+]* * *'") {
             (number: $0.int(0), name: $0.bytes(1))
@@ -94,11 +95,11 @@ enum SQLiteStart {
         for (number, name) in rows {
             let parts = name.split(separator: space, maxSplits: 2, omittingEmptySubsequences: false)
             guard parts.count == 3 else { continue }
-            let head: [UInt8] = Array(name[..<parts[1].endIndex])
+            let prefix: [UInt8] = Array(name[..<parts[1].endIndex])
             let suffix = IdempotencyEntry.nameSuffix(forKey: Array(parts[2]))
             try db.run(
                 "UPDATE OR REPLACE idempotency SET name = ? WHERE number = ?",
-                .text(head + Array(suffix.utf8)), .int(number))
+                .text(prefix + Array(suffix.utf8)), .int(number))
         }
         return !rows.isEmpty
     }

@@ -24,7 +24,7 @@ extension DataDirectory {
             throw StoreError.unusable(
                 "the downgrade needs \(reserve.spaceForSchemaChange >> 20 + 1) MiB of free space")
         }
-        try files.disk.remove(files.logMarker)
+        try files.disk.remove(files.walMarker)
         let found: Int = try SQLiteRestore.open(database, SchemaHistory.released.revertToBaseline)
         return (found, Schema.baseline)
     }

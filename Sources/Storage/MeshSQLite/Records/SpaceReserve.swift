@@ -34,13 +34,13 @@ struct SpaceReserve {
         return free < Self.ampleSpace
     }
 
-    mutating func noteWritten(_ byteCount: Int) { allowance -= byteCount }
+    mutating func didWrite(_ byteCount: Int) { allowance -= byteCount }
 
     /// Makes the next transaction measure the free space, because other programs fill the disk too.
     mutating func invalidate() { allowance = 0 }
 
     var isScarce: Bool { files.freeSpace < Self.ampleSpace }
-    var isLogTooLong: Bool { files.logSize > Self.logBytesMax }
+    var isWALTooLong: Bool { files.walSize > Self.logBytesMax }
 
     /// The free space for dropping or building an index, in the log and in the database file.
     ///

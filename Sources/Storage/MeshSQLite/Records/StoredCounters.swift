@@ -7,7 +7,7 @@ internal import MeshSQL
 /// The counters that are saved with each transaction.
 struct StoredCounters {
     /// The last position of the change feed. The SQL schema calls a position `arrival`.
-    var arrival: UInt64 = 0
+    var feedEnd: UInt64 = 0
     /// The last timestamp that was issued.
     var stamp = HybridTime(0)
     /// How many superseded records are retained, so that a revocation or a fork can be undone.
@@ -23,7 +23,7 @@ struct StoredCounters {
             coalesce((SELECT max(arrival) FROM notice), 0))
             """
         ) { $0.sequence(0) }
-        counters.arrival = max(counters.arrival, highest ?? 0)
+        counters.feedEnd = max(counters.feedEnd, highest ?? 0)
         return counters
     }
 
@@ -33,14 +33,14 @@ struct StoredCounters {
     }
 
     /// Moves to the next feed position, for which the wall clock sets a lower bound.
-    mutating func advance(at wall: UInt64) {
-        arrival = FeedPosition(column: arrival).next(at: wall).column
+    mutating func advanceFeed(at wall: UInt64) {
+        feedEnd = FeedPosition(column: feedEnd).next(at: wall).column
     }
 
     private mutating func decode(_ bytes: [UInt8]) {
         var reader = WireReader(bytes)
-        guard let arrival = try? reader.u64(), let stamp = try? reader.u64() else { return }
-        self.arrival = arrival
+        guard let feedEnd = try? reader.u64(), let stamp = try? reader.u64() else { return }
+        self.feedEnd = feedEnd
         self.stamp = HybridTime(stamp)
         for undo in UndoClass.allCases {
             guard let rows = try? reader.u64(), let bytes = try? reader.u64() else { return }
@@ -50,7 +50,7 @@ struct StoredCounters {
 
     func save(_ db: Database) throws {
         var writer = WireWriter(reserving: 64)
-        writer.u64(arrival)
+        writer.u64(feedEnd)
         writer.u64(stamp.value)
         for undo in UndoClass.allCases {
             writer.u64(UInt64(clamping: self.undo[undo]?.rows ?? 0))

@@ -16,13 +16,13 @@ enum StoredReceipts {
         static let isNew: UInt8 = 1
         static let hasDot: UInt8 = 2
         static let isRun: UInt8 = 4
-        static let hasValue: UInt8 = 8
-        static let hasTag: UInt8 = 16
+        static let hasCounterValue: UInt8 = 8
+        static let hasETag: UInt8 = 16
         /// Introduces an optional prefix for recognising retries: the request's fingerprint, the
         /// time of its first attempt, and the log positions of its attempts ("marks" in errors).
         static let isTrace: UInt8 = 32
-        static let hasNumber: UInt8 = 64
-        static let optionalFields: UInt8 = hasValue | hasTag | hasNumber
+        static let hasSerialNumber: UInt8 = 64
+        static let optionalFields: UInt8 = hasCounterValue | hasETag | hasSerialNumber
     }
 
     /// Receipts with consecutive sequence numbers, each of which is its key's only live version.
@@ -52,14 +52,14 @@ enum StoredReceipts {
         }
     }
 
-    static func encode(_ receipts: [Receipt], trace: RequestTrace? = nil) -> [UInt8] {
+    static func encode(_ receipts: [Receipt], trace: RequestAttempts? = nil) -> [UInt8] {
         var writer = WireWriter()
         if let trace {
             writer.u8(Flag.isTrace)
             writer.u64(trace.fingerprint.bits)
-            writer.u64(trace.origin.value)
-            writer.count(trace.anchors.count)
-            for anchor in trace.anchors { write(anchor, to: &writer) }
+            writer.u64(trace.firstStamp.value)
+            writer.count(trace.startDots.count)
+            for anchor in trace.startDots { write(anchor, to: &writer) }
         }
         var rest = receipts[...]
         while let receipt = rest.popFirst() {
@@ -70,17 +70,17 @@ enum StoredReceipts {
                 write(run.first, to: &writer)
             } else {
                 let dot = receipt.dot == nil ? 0 : Flag.hasDot
-                let value = receipt.value == nil ? 0 : Flag.hasValue
-                let isComplete = receipt.listsAllVersions
-                let tag = isComplete ? 0 : Flag.hasTag
-                let number: UInt8 = receipt.number == nil ? 0 : Flag.hasNumber
+                let value = receipt.value == nil ? 0 : Flag.hasCounterValue
+                let listsAllVersions = receipt.listsAllVersions
+                let tag = listsAllVersions ? 0 : Flag.hasETag
+                let number: UInt8 = receipt.number == nil ? 0 : Flag.hasSerialNumber
                 writer.u8((receipt.isNew ? Flag.isNew : 0) | dot | value | tag | number)
                 writer.count(receipt.live.count)
                 for dot in receipt.live + [receipt.dot].compactMap(\.self) {
                     write(dot, to: &writer)
                 }
                 if let value = receipt.value { writer.signed(value) }
-                if !isComplete { writer.short(receipt.etag.utf8) }
+                if !listsAllVersions { writer.short(receipt.etag.utf8) }
                 receipt.number?.encode(to: &writer)
             }
         }
@@ -89,7 +89,7 @@ enum StoredReceipts {
 
     static func decode(
         _ bytes: [UInt8]
-    ) throws(WireError) -> (receipts: [Receipt], trace: RequestTrace?) {
+    ) throws(WireError) -> (receipts: [Receipt], trace: RequestAttempts?) {
         var reader = WireReader(bytes)
         let trace = bytes.first == Flag.isTrace ? try Self.trace(&reader) : nil
         var receipts: [Receipt] = []
@@ -111,13 +111,14 @@ enum StoredReceipts {
             case 0, Flag.hasDot:
                 var live: [Dot] = []
                 for _ in 0..<count { live.append(try dot(&reader)) }
-                let own = flags & Flag.hasDot == 0 ? nil : try dot(&reader)
-                let value = flags & Flag.hasValue == 0 ? nil : try reader.signed()
-                let tag = flags & Flag.hasTag == 0 ? nil : try reader.short()
-                let number = flags & Flag.hasNumber == 0 ? nil : try SerialNumber(from: &reader)
+                let newDot = flags & Flag.hasDot == 0 ? nil : try dot(&reader)
+                let value = flags & Flag.hasCounterValue == 0 ? nil : try reader.signed()
+                let tag = flags & Flag.hasETag == 0 ? nil : try reader.short()
+                let number =
+                    flags & Flag.hasSerialNumber == 0 ? nil : try SerialNumber(from: &reader)
                 receipts.append(
                     Receipt(
-                        dot: own, live: live, isNew: isNew, value: value,
+                        dot: newDot, live: live, isNew: isNew, value: value,
                         tag: tag.map { String(decoding: $0, as: UTF8.self) }, number: number))
             default: throw .invalid("receipt")
             }
@@ -125,15 +126,15 @@ enum StoredReceipts {
         return (receipts, trace)
     }
 
-    private static func trace(_ reader: inout WireReader) throws(WireError) -> RequestTrace {
+    private static func trace(_ reader: inout WireReader) throws(WireError) -> RequestAttempts {
         _ = try reader.u8()
         let fingerprint = RequestFingerprint(bits: try reader.u64())
         let origin = HybridTime(try reader.u64())
         var anchors: [Dot] = []
-        for _ in 0..<(try reader.count("marks", limit: RequestTrace.anchorsMax)) {
+        for _ in 0..<(try reader.count("marks", limit: RequestAttempts.startDotsMax)) {
             anchors.append(try dot(&reader))
         }
-        return RequestTrace(fingerprint: fingerprint, origin: origin, anchors: anchors)
+        return RequestAttempts(fingerprint: fingerprint, firstStamp: origin, startDots: anchors)
     }
 
     private static func write(_ dot: Dot, to writer: inout WireWriter) {

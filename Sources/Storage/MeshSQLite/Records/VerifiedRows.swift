@@ -14,7 +14,7 @@ final class VerifiedRows {
     private struct Entry {
         let stored: [UInt8]
         let checksum: UInt64
-        let version: HeldVersion
+        let version: RecordVersion
 
         /// An estimate of its memory. A decoded cell is several times larger than its bytes.
         var byteCount: Int { 512 + stored.count * (version.merge == .counter ? 6 : 2) }
@@ -32,13 +32,13 @@ final class VerifiedRows {
     private var byteCount: Int = 0
 
     /// The live versions of a key.
-    func versions(of name: KeyName, in snapshot: SQLiteSnapshot) throws -> [HeldVersion] {
+    func versions(of name: KeyName, in snapshot: SQLiteSnapshot) throws -> [RecordVersion] {
         guard let scope = try snapshot.caches.scopeID(snapshot.db, name.scope) else { return [] }
-        var versions: [HeldVersion] = []
+        var versions: [RecordVersion] = []
         try snapshot.db.each(Self.select, list: [.int(scope), .text(name.key.utf8)]) { row in
             if let known = version(in: row) {
                 versions.append(known)
-            } else if let version = try snapshot.verifier.record(row)?.held {
+            } else if let version = try snapshot.verifier.record(row)?.version {
                 // Registers are not cached: the writer reads a value only once, to supersede it.
                 if version.merge != .register, snapshot.corruptItems.isEmpty {
                     add(version, of: row)
@@ -55,14 +55,14 @@ final class VerifiedRows {
         byteCount -= entries.removeValue(forKey: position)?.byteCount ?? 0
     }
 
-    private func add(_ version: HeldVersion, of row: SQLRow) {
+    private func add(_ version: RecordVersion, of row: SQLRow) {
         let entry = Entry(stored: row.bytes(6), checksum: row.bits(12), version: version)
         if byteCount + entry.byteCount > Self.byteCountMax { (entries, byteCount) = ([:], 0) }
         let old: Entry? = entries.updateValue(entry, forKey: row.sequence(0))
         byteCount += entry.byteCount - (old?.byteCount ?? 0)
     }
 
-    private func version(in row: SQLRow) -> HeldVersion? {
+    private func version(in row: SQLRow) -> RecordVersion? {
         guard let entry = entries[row.sequence(0)], entry.checksum == row.bits(12),
             RowVerifier.metadata(row, id: row.fixed(5) ?? .zero).checksum == entry.checksum,
             row.isText(4),

@@ -10,7 +10,7 @@ final class CorruptionGuard: Sendable {
     private let reported = Mutex<Corruption?>(nil)
     /// The database and its log. The descriptors keep the data readable after an unlink.
     private let openFiles = Mutex<[any RawFile]>([])
-    private let isLogMarked = Mutex(false)
+    private let hasWALMarker = Mutex(false)
 
     init(_ files: DatabaseFiles) throws {
         self.files = files
@@ -18,7 +18,7 @@ final class CorruptionGuard: Sendable {
         monitor.reset()
         updatePolicy()
         // This fails on a read-only disk. A checkpoint tries again before it empties the log.
-        try? unmarkLog()
+        try? removeWALMarker()
     }
 
     var corruption: Corruption? {
@@ -33,7 +33,7 @@ final class CorruptionGuard: Sendable {
     func attach() throws {
         let opened = try ["", "-wal"].compactMap { try files.disk.open(files.database + $0) }
         openFiles.withLock { $0 = opened }
-        markLog()
+        createWALMarker()
     }
 
     /// Starts a snapshot of the main file, through the descriptor that is already open.
@@ -44,17 +44,17 @@ final class CorruptionGuard: Sendable {
 
     /// Creates a marker file if the write-ahead log is not empty, so that the next start notices a
     /// removed or emptied log. This is cheap enough to call after every commit.
-    func markLog() {
-        isLogMarked.withLock {
-            if !$0, files.logSize > 0 { $0 = files.disk.touch(files.logMarker) }
+    func createWALMarker() {
+        hasWALMarker.withLock {
+            if !$0, files.walSize > 0 { $0 = files.disk.touch(files.walMarker) }
         }
     }
 
     /// Call before SQLite may empty or remove the log, and `createWALMarker` afterwards.
-    func unmarkLog() throws {
-        try isLogMarked.withLock {
+    func removeWALMarker() throws {
+        try hasWALMarker.withLock {
             $0 = false
-            try files.disk.remove(files.logMarker)
+            try files.disk.remove(files.walMarker)
         }
     }
 
@@ -70,7 +70,7 @@ final class CorruptionGuard: Sendable {
         throw corruption.error
     }
 
-    func note(_ error: StoreError) {
+    func reportIfCorruption(_ error: StoreError) {
         guard let corruption = Corruption(error) else { return }
         try? checkPaths()  // A removed file is the more precise cause.
         reported.withLock { $0 = $0 ?? corruption }
@@ -81,7 +81,7 @@ final class CorruptionGuard: Sendable {
     func detach() {
         monitor.snapshots.invalidate()
         let opened = openFiles.withLock { exchange(&$0, with: []) }
-        defer { markLog() }
+        defer { createWALMarker() }
         guard var corruption else { return }
         for file in opened {
             do { try files.restoreIfRemoved(file) } catch { corruption.hidesLoss = true }

@@ -18,7 +18,7 @@ struct DatabaseFiles {
     private var complete: String { database + "-rebuilt" }
     private var request: String { database + "-rebuild-request" }
     /// Exists while the log holds commits, so that a removed or emptied log is noticed.
-    var logMarker: String { database + "-uncheckpointed" }
+    var walMarker: String { database + "-uncheckpointed" }
     /// The reports of recent rebuilds.
     var journal: String { database + Self.journalSuffix }
     private var quarantine: String { DataDirectory.folder(of: database) + "/corrupt.sqlite" }
@@ -26,8 +26,8 @@ struct DatabaseFiles {
     /// Whether a database was ever created here. The local state file is created next.
     var wasCreated: Bool { size(of: database) > 0 || disk.exists(database + "-notes") }
 
-    var logSize: Int { size(of: database + "-wal") }
-    var spaceForRebuild: Int { size(of: database) + logSize + Self.rebuildMargin }
+    var walSize: Int { size(of: database + "-wal") }
+    var spaceForRebuild: Int { size(of: database) + walSize + Self.rebuildMargin }
     var hasSpaceForRebuild: Bool { freeSpace >= spaceForRebuild }
 
     var freeSpace: Int { disk.freeSpace(beside: database) }
@@ -44,7 +44,7 @@ struct DatabaseFiles {
         try disk.write(Array(JSONEncoder().encode(corruption)), to: request)
     }
 
-    func discardDraft() throws {
+    func discardUnfinishedRebuild() throws {
         for suffix in ["", "-wal", "-shm", "-journal", "-ballast"] {
             try disk.remove(draft + suffix)
         }
@@ -64,14 +64,14 @@ struct DatabaseFiles {
     /// Sets the corrupt files aside and installs a committed draft, if there is one. Idempotent.
     func installCommittedDraft() throws {
         guard disk.exists(complete) else { return }
-        try removeLogMetadata()
+        try removeSidecarFiles()
         for suffix in ["-wal", ""] { try disk.move(database + suffix, to: quarantine + suffix) }
         try disk.move(complete, to: database)
     }
 
     /// Removes the files that describe the log and the health of a database that is being replaced.
-    func removeLogMetadata() throws {
-        for path in [database + "-shm", database + "-journal", logMarker, request] {
+    func removeSidecarFiles() throws {
+        for path in [database + "-shm", database + "-journal", walMarker, request] {
             try disk.remove(path)
         }
     }

@@ -17,7 +17,7 @@ struct DatabaseRebuild {
         var hasLogHeads = false
     }
 
-    private static let repairBatch = 1024
+    private static let repairsPerTransaction = 1024
 
     let target: String
     let identity: DataDirectory.Identity
@@ -35,11 +35,11 @@ struct DatabaseRebuild {
         let repairs = try repair(corruptItems)
         return try write { db in
             let tables = try tables(db)
-            try tables.dropUnprovenHistory()
+            try tables.dropSupersededWithoutCommit()
             try tables.resetDerivedState()
             var report = RecoveryReport(time: now, cause: corruption.cause)
             report.isExtentUnknown = corruption.hidesLoss || image.audit.isTruncated
-            try measure(db, against: expected, into: &report)
+            try measureLoss(db, against: expected, into: &report)
             return (report, repairs)
         }
     }
@@ -58,7 +58,7 @@ struct DatabaseRebuild {
         }
         let tables = try tables(db)
         var expected = Expectation()
-        if !rows.usedFallback { expected.liveCounts = try LiveCounts.allStored(db) }
+        if !rows.usedOlderPages { expected.liveCounts = try LiveCounts.allStored(db) }
         expected.hasLogHeads = try tables.restoreHeads() && !tables.logs().isEmpty
         try tables.supersedeStaleVersions()
         let corruptItems = try tables.markGaps(corruptRecords: rows.corruptRecords)
@@ -75,14 +75,15 @@ struct DatabaseRebuild {
         let records = try SQLiteRecords(
             path: target, trust: makeTrust(), cipher: cipher, hasThread: host.hasThread)
         let store = try Store(
-            records: records, notes: SQLiteNotes(path: ":memory:"), identity: identity, lock: nil,
+            records: records, localState: SQLiteLocalState(path: ":memory:"), identity: identity,
+            lock: nil,
             cipher: cipher, random: host.random, wallMilliseconds: { [now] in now })
         defer { store.close() }
         // Each log's first and last commit header is stored twice. A scrub of zero commits only
         // checks those, and restores a lost copy. It runs before and after the other repairs.
         _ = try records.inspect(after: .beginning, limit: 0)
-        for start in stride(from: 0, to: corruptItems.count, by: Self.repairBatch) {
-            store.reader.quarantine(Set(corruptItems[start...].prefix(Self.repairBatch)))
+        for start in stride(from: 0, to: corruptItems.count, by: Self.repairsPerTransaction) {
+            store.reader.quarantine(Set(corruptItems[start...].prefix(Self.repairsPerTransaction)))
             store.writer.waitUntilIdle()
         }
         _ = try records.inspect(after: .beginning, limit: 0)
@@ -96,40 +97,41 @@ struct DatabaseRebuild {
     /// Estimates each scope's loss from two numbers. `missingLive` is how far its live records fall
     /// short of the old database's count. `gapLength` counts the sequence numbers without a record.
     /// It is only an upper bound, because superseded records are also dropped on purpose.
-    private func measure(
+    private func measureLoss(
         _ db: Database, against expected: Expectation, into report: inout RecoveryReport
     ) throws {
         let tables = try tables(db)
         let scopes = Dictionary(grouping: try tables.logs(), by: \.key.scope)
-        let vanished = expected.liveCounts?.contains { $0.value > 0 && scopes[$0.key] == nil }
-        if vanished == true || scopes.isEmpty { report.isExtentUnknown = true }
+        let hasLostScope = expected.liveCounts?.contains { $0.value > 0 && scopes[$0.key] == nil }
+        if hasLostScope == true || scopes.isEmpty { report.isExtentUnknown = true }
         for (id, logs) in scopes.sorted(by: { $0.key < $1.key }) {
             let live = try LiveCounts.live(in: id, db)
             report.salvagedRecords += live
-            let shortfall = expected.liveCounts?[id].map { $0 - live }
-            if shortfall == 0 { continue }
-            var (absent, own) = (0, [RecoveryReport.LogGaps]())
+            let missingLive = expected.liveCounts?[id].map { $0 - live }
+            if missingLive == 0 { continue }
+            var (gapLength, ownGaps) = (0, [RecoveryReport.LogGaps]())
             for (key, log) in logs {
                 let gaps = try tables.gaps(in: key, named: log)
-                absent += gaps.reduce(0) { $0 + $1.count }
+                gapLength += gaps.reduce(0) { $0 + $1.count }
                 if log.author.node == identity.certificate.node, !gaps.isEmpty {
-                    own.append(.init(life: log.author.generation.value, ranges: gaps))
+                    ownGaps.append(.init(life: log.author.generation.value, ranges: gaps))
                 }
             }
-            if !expected.hasLogHeads || !(0...absent).contains(shortfall ?? 0) {
+            if !expected.hasLogHeads || !(0...gapLength).contains(missingLive ?? 0) {
                 report.isExtentUnknown = true
             }
             // Without a gap, the count still shows when a whole log of the scope has vanished.
-            guard absent > 0 || shortfall ?? 0 > 0, let name = logs.first?.name.scope else {
+            guard gapLength > 0 || missingLive ?? 0 > 0, let name = logs.first?.name.scope else {
                 continue
             }
             report.add(
-                .init(scope: "\(name)", missing: max(0, shortfall ?? absent), ownLogs: own))
+                .init(scope: "\(name)", missing: max(0, missingLive ?? gapLength), ownLogs: ownGaps)
+            )
         }
     }
 
     private func makeTrust() -> TrustDirectory {
-        TrustDirectory(root: identity.root, own: identity.certificate)
+        TrustDirectory(root: identity.root, ownCertificate: identity.certificate)
     }
 
     private func tables(_ db: Database) throws -> SalvagedTables {

@@ -6,7 +6,7 @@ internal import MeshSQL
 internal import MeshStore
 
 /// Opens the SQLite file of the unreplicated key-value state (`note`), and replaces a corrupt one.
-struct NotesFile {
+struct LocalStateFile {
     let path: String
     let disk: any DatabaseDisk
 
@@ -87,8 +87,10 @@ struct NotesFile {
         do { pool = try DatabasePool(path: path) } catch  where isCorruption(error) { return [] }
         // Drop all expiry timers. They are rebuilt if all are gone, but not if only some are.
         let filters: [String] =
-            ["WHERE kind <> '\(NoteKind.expiry.rawValue)'"]
-            + NoteKind.allCases.filter { $0 != .expiry }.map { "WHERE kind = '\($0.rawValue)'" }
+            ["WHERE kind <> '\(LocalStateKind.expiry.rawValue)'"]
+            + LocalStateKind.allCases.filter { $0 != .expiry }.map {
+                "WHERE kind = '\($0.rawValue)'"
+            }
         var rows: [[SQLValue]] = []
         for filter in filters {
             for order in ["kind, name", "kind DESC, name DESC"] {

@@ -20,7 +20,7 @@ struct RawRow {
     /// The columns. In a rowid table the first one is the rowid.
     private(set) var values: [SQLValue] = []
     /// One letter per column: `r`owid, `i`nteger, `t`ext, `b`lob or `n`ull.
-    private(set) var shape = ""
+    private(set) var columnTypes = ""
     /// Whether every page that the row spans is intact.
     private(set) var isIntact: Bool
 
@@ -73,9 +73,9 @@ struct RawRow {
         }
         guard decode(payload) else { return nil }
         if hasRowID {
-            guard shape.first == "n" else { return nil }
+            guard columnTypes.first == "n" else { return nil }
             values[0] = .int(Int64(rowID))
-            shape = "r" + shape.dropFirst()
+            columnTypes = "r" + columnTypes.dropFirst()
         }
     }
 
@@ -108,7 +108,7 @@ struct RawRow {
 
     private mutating func append(_ value: SQLValue, _ letter: Character) {
         values.append(value)
-        shape.append(letter)
+        columnTypes.append(letter)
     }
 
     /// The payload bytes stored in the cell, not on overflow pages. Section 1.6 has the formula.

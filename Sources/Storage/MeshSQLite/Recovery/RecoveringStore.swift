@@ -29,9 +29,9 @@ package struct RecoveringStore: NodeStorage {
     private static let sufficientSpace = SpaceReserve.byteCount + (1 << 20)
 
     package let store: Store
-    package let journal: any RecoveryStatus
+    package let recoveryStatus: any RecoveryStatus
     package let backups: (any BackupSource)?
-    package let notesFailure: StoreError?
+    package let localStateFailure: StoreError?
     private let files: DatabaseFiles
     private let records: SQLiteRecords
     private let corruptionGuard: CorruptionGuard
@@ -43,12 +43,13 @@ package struct RecoveringStore: NodeStorage {
     ///   if it throws because of corruption.
     package static func open(
         path: String, identity: DataDirectory.Identity, cipher: StorageCipher?, host: SQLiteHost,
-        notify: (StorageEvent) -> Void, makeStore: (any RecordStore, any NoteStore) throws -> Store
+        notify: (StorageEvent) -> Void,
+        makeStore: (any RecordStore, any LocalStateStore) throws -> Store
     ) throws -> RecoveringStore {
         let files = DatabaseFiles(database: path, disk: host.disk)
         if !host.isReadOnly {
             // A draft that cannot be deleted only takes space, which must not prevent the start.
-            try? files.discardDraft()
+            try? files.discardUnfinishedRebuild()
             try files.installCommittedDraft()
         }
         try SchemaProbe.check(path, on: host.disk)
@@ -56,18 +57,20 @@ package struct RecoveringStore: NodeStorage {
 
         func openStore(_ corruptionGuard: CorruptionGuard) throws -> RecoveringStore {
             let records = try SQLiteRecords(
-                path: path, trust: TrustDirectory(root: identity.root, own: identity.certificate),
+                path: path,
+                trust: TrustDirectory(root: identity.root, ownCertificate: identity.certificate),
                 cipher: cipher, hasThread: host.hasThread, isReadOnly: host.isReadOnly)
             try records.attach(corruptionGuard, reserve: SpaceReserve(files: files))
-            let notes =
+            let localState =
                 try host.isReadOnly
-                ? SQLiteNotes(readOnly: path + "-notes", on: host.disk)
-                : SQLiteNotes(path: path + "-notes", on: host.disk, notify: notify)
+                ? SQLiteLocalState(readOnly: path + "-notes", on: host.disk)
+                : SQLiteLocalState(path: path + "-notes", on: host.disk, notify: notify)
             return RecoveringStore(
-                store: try makeStore(records, notes), journal: journal,
+                store: try makeStore(records, localState), recoveryStatus: journal,
                 backups: DatabaseSnapshot(
-                    files: files, records: records, notes: notes, corruptionGuard: corruptionGuard),
-                notesFailure: notes.replacementFailure, files: files, records: records,
+                    files: files, records: records, localState: localState,
+                    corruptionGuard: corruptionGuard),
+                localStateFailure: localState.replacementFailure, files: files, records: records,
                 corruptionGuard: corruptionGuard,
                 housekeeper: Housekeeper(records: records, files: files))
         }
@@ -80,7 +83,7 @@ package struct RecoveringStore: NodeStorage {
             }
             notify(.rebuildStarted(corruption))
             // If deleting the draft fails, the next start tries again.
-            defer { try? files.discardDraft() }
+            defer { try? files.discardUnfinishedRebuild() }
             let (report, repairs) = try DatabaseRebuild(
                 target: files.draft, identity: identity, cipher: cipher, host: host,
                 now: host.wallMilliseconds()
@@ -100,7 +103,7 @@ package struct RecoveringStore: NodeStorage {
         }
         let corruptionGuard = try CorruptionGuard(files)
         do { return try openStore(corruptionGuard) } catch {
-            corruptionGuard.note(StoreError(translating: error))
+            corruptionGuard.reportIfCorruption(StoreError(translating: error))
             corruptionGuard.detach()
             guard let found = corruptionGuard.corruption else { throw error }
             return try rebuildAndOpen(after: found)

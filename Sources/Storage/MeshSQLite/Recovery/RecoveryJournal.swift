@@ -11,7 +11,7 @@ internal import Synchronization
 /// A rebuild can leave *gaps* in this server's own logs: sequence numbers without a record. Each
 /// counts as a possibly lost write. The reports shrink as peers resend records (the *refill*).
 final class RecoveryJournal: RecoveryStatus {
-    private struct Summary {
+    private struct Published {
         var reports: [RecoveryReport] = []
         var missing = MissingRecords()
     }
@@ -24,7 +24,7 @@ final class RecoveryJournal: RecoveryStatus {
     /// Held while the file is written, so that concurrent changes are not lost.
     private let reports: Mutex<[RecoveryReport]>
     /// A copy for API requests, which must not wait for the disk.
-    private let summary = Mutex(Summary())
+    private let published = Mutex(Published())
     private let isUnreadable: Bool
 
     init(of files: DatabaseFiles, node: NodeID) {
@@ -38,14 +38,14 @@ final class RecoveryJournal: RecoveryStatus {
         publish(stored ?? [])
     }
 
-    var awaitsRefill: Bool { summary.withLock { $0.reports.contains(where: \.awaitsRefill) } }
+    var awaitsRefill: Bool { published.withLock { $0.reports.contains(where: \.awaitsRefill) } }
 
-    var missing: MissingRecords { summary.withLock { $0.missing } }
+    var missing: MissingRecords { published.withLock { $0.missing } }
 
     /// Lines for `meshctl status`. They stay until the operator removes the journal.
     var warnings: [String] {
         let dismiss = "(to dismiss: rm \(path))"
-        let lines = summary.withLock { $0.reports }.reversed().compactMap { report in
+        let lines = published.withLock { $0.reports }.reversed().compactMap { report in
             report.awaitsRefill
                 ? "\(report.summary) and waits for peers to resend missing records (run: meshctl peers)"
                 : report.loss.map { "\(report.summary): \($0) \(dismiss)" }
@@ -64,7 +64,7 @@ final class RecoveryJournal: RecoveryStatus {
     }
 
     /// Records that a peer lacks a log after `sequence`. Call before the log is sent to it.
-    func noteUnreplicated(_ log: LogName, after sequence: UInt64) throws {
+    func peerLacks(_ log: LogName, after sequence: UInt64) throws {
         guard missing.ownWrites[log] != nil else { return }
         try updateGaps(in: { $0 == log.scope }) { gaps in
             // `life` is the file's name for the writer generation, which identifies the log.
@@ -75,7 +75,7 @@ final class RecoveryJournal: RecoveryStatus {
 
     /// Call when anti-entropy finds scopes equal to a peer's. If that peer received a gap's range
     /// before the rebuild, the gap held only superseded records and no longer counts as lost.
-    func noteAgreement(on isEqual: (Scope) throws -> Bool) throws {
+    func peerAgrees(on isEqual: (Scope) throws -> Bool) throws {
         guard !missing.ownWrites.isEmpty else { return }
         try updateGaps(in: isEqual) { $0.dropReplicated() }
     }
@@ -85,13 +85,14 @@ final class RecoveryJournal: RecoveryStatus {
     /// Call again later: a peer that was unreachable may have returned more.
     /// - Returns: The losses of the rebuilds that were waiting for this.
     func finishRefill(of store: StoreReader) throws -> [String] {
-        let isOpen = { (report: RecoveryReport) in report.awaitsRefill || !report.lostWrites.isEmpty
+        let needsRecount = { (report: RecoveryReport) in
+            report.awaitsRefill || !report.lostWrites.isEmpty
         }
-        guard summary.withLock({ $0.reports }).contains(where: isOpen) else { return [] }
+        guard published.withLock({ $0.reports }).contains(where: needsRecount) else { return [] }
         var losses: [String] = []
         try store.read { snapshot in
             try update { reports in
-                for (index, old) in reports.enumerated() where isOpen(old) {
+                for (index, old) in reports.enumerated() where needsRecount(old) {
                     try reports[index].countLoss(of: node, in: snapshot)
                     reports[index].isRefilled = true
                     if old.awaitsRefill, let loss = reports[index].loss { losses.append(loss) }
@@ -137,6 +138,6 @@ final class RecoveryJournal: RecoveryStatus {
     private func publish(_ reports: [RecoveryReport]) {
         var missing = MissingRecords()
         for report in reports { report.add(to: &missing, of: node) }
-        summary.withLock { [missing] in $0 = Summary(reports: reports, missing: missing) }
+        published.withLock { [missing] in $0 = Published(reports: reports, missing: missing) }
     }
 }

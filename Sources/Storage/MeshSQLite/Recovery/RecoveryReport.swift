@@ -29,7 +29,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
     }
 
     /// A scope (a namespace's unit of replication) that was not salvaged completely.
-    struct Shortfall: Codable, Equatable {
+    struct IncompleteScope: Codable, Equatable {
         let scope: String
         /// An upper bound on the live records that were not salvaged.
         var missing: Int
@@ -46,7 +46,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
     var salvagedRecords = 0
     /// Whether the data needed to count the loss was itself lost.
     var isExtentUnknown = false
-    var shortfalls: [Shortfall] = []
+    var shortfalls: [IncompleteScope] = []
     /// Whether the server has caught up with its peers since.
     var isRefilled = false
     /// By scope, an upper bound on this server's own writes that no peer has returned.
@@ -68,7 +68,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         return "the database was rebuilt at \(date) (\(cause))"
     }
 
-    mutating func add(_ shortfall: Shortfall) {
+    mutating func add(_ shortfall: IncompleteScope) {
         shortfalls.append(shortfall)
         if shortfalls.lazy.flatMap(\.ownLogs).reduce(0, { $0 + $1.ranges.count }) > Self.maxRanges {
             shortfalls[shortfalls.count - 1].ownLogs = []
@@ -113,7 +113,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
                     scope: scope,
                     author: Author(node: node, generation: WriterGeneration(gaps.life)))
                 var gaps = gaps
-                gaps.ranges = try Self.unreturned(gaps.ranges, of: log, in: snapshot)
+                gaps.ranges = try Self.gapsAfterLastResent(gaps.ranges, of: log, in: snapshot)
                 return gaps
             }
             shortfalls[index].ownLogs = remaining
@@ -124,17 +124,17 @@ struct RecoveryReport: Codable, Equatable, Sendable {
     }
 
     /// Logs replicate in order, so gaps before a resent record were superseded, not lost.
-    private static func unreturned(
+    private static func gapsAfterLastResent(
         _ gaps: [ClosedRange<UInt64>], of log: LogName, in snapshot: any RecordSnapshot
     ) throws -> [ClosedRange<UInt64>] {
         let window: UInt64 = 256
         for gap in gaps.reversed() {
             for end in stride(from: gap.upperBound, through: gap.lowerBound, by: -Int(window)) {
                 let start = max(gap.lowerBound, end - min(end, window))
-                guard let returned = try snapshot.rows(of: log, in: start...end).last?.sequence
+                guard let lastResent = try snapshot.rows(of: log, in: start...end).last?.sequence
                 else { continue }
-                return gaps.filter { $0.upperBound > returned }
-                    .map { max($0.lowerBound, returned + 1)...$0.upperBound }
+                return gaps.filter { $0.upperBound > lastResent }
+                    .map { max($0.lowerBound, lastResent + 1)...$0.upperBound }
             }
         }
         return gaps

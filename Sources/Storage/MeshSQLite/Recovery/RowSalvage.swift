@@ -18,7 +18,7 @@ struct RowSalvage {
     /// Records with corrupt content but an intact hash. They are copied, because the Merkle proof
     /// of their commit needs that hash to verify its other records.
     private(set) var corruptRecords: [LogKey: Set<UInt64>] = [:]
-    private(set) var usedFallback = false
+    private(set) var usedOlderPages = false
 
     init(from image: DatabaseImage, into db: Database, root: RootDocument, cipher: RowCipher) throws
     {
@@ -31,7 +31,7 @@ struct RowSalvage {
         }
         for number in image.pageNumbers {
             guard let page = try image.fallback(for: number) else { continue }
-            usedFallback = true
+            usedOlderPages = true
             try copy(page, of: image)
         }
         for number in corrupt { try copy(image.correctedPage(number), of: image) }
@@ -44,7 +44,7 @@ struct RowSalvage {
     private mutating func copy(_ row: RawRow) throws {
         // The column types identify a table of `Schema`, with one letter each for rowid, integer,
         // text, blob and null. For example, "rti" is `scope(id, name, sum)`.
-        switch row.shape {
+        switch row.columnTypes {
         case "riiitbbinnnni", "riiitbbiiiiii": try copyRecord(row)
         case "iiiibbbbi": try copyCommit(row)
         case "iiibbbi": try copyLogHead(row)
@@ -64,7 +64,9 @@ struct RowSalvage {
             try insert(row.values, into: "author")
         case "tb": try insert(row.values, into: "meta")  // `Meta` verifies each value as it reads.
         default:
-            guard row.isIntact, let table = Self.tablesVerifiedByPage[row.shape] else { return }
+            guard row.isIntact, let table = Self.tablesVerifiedByPage[row.columnTypes] else {
+                return
+            }
             try insert(row.values, into: table)
         }
     }
@@ -99,7 +101,7 @@ struct RowSalvage {
             if case .int = row.values[8] {
                 let successor = LogKey(scope: log.scope, author: row.int(10))
                 metadata.superseded = (
-                    row.bits(8), UndoShare(number: row.int(9)), successor, row.bits(11)
+                    row.bits(8), UndoBucket(number: row.int(9)), successor, row.bits(11)
                 )
             }
             return metadata.checksum == row.bits(12)

@@ -16,7 +16,8 @@ struct SalvagedTables {
     private var db: Database { snapshot.db }
 
     init(_ db: Database, trust: TrustDirectory, cipher: RowCipher) throws {
-        changes = SQLiteChanges(try StoredCounters.read(db), dirty: 0, trust: trust, cipher: cipher)
+        changes = SQLiteChanges(
+            try StoredCounters.read(db), dirtyLeaves: 0, trust: trust, cipher: cipher)
         snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, cipher: cipher)
     }
 
@@ -44,8 +45,8 @@ struct SalvagedTables {
                 commit.header.last > frontier ?? 0
             else { continue }
             let head = LogHead(
-                frontier: commit.header.last, id: commit.header.id(in: snapshot.mesh), inherits: [])
-            try changes.apply([.head(log, head, commit.header, commit.signature)], db)
+                frontier: commit.header.last, id: commit.header.id(in: snapshot.mesh), lineage: [])
+            try changes.apply([.setHead(log, head, commit.header, commit.signature)], db)
         }
         try db.run(
             """
@@ -78,10 +79,10 @@ struct SalvagedTables {
         var corruptItems: [CorruptItem] = []
         for (key, log) in try logs() {
             var covered: UInt64 = 0
-            func markUnproven(through end: UInt64) throws {
+            func markUnsigned(through end: UInt64) throws {
                 guard covered < end, let first = try sequences(of: key, in: covered + 1...end).first
                 else { return }
-                try SQLiteRepair.markUnproven(key, first...end, db: db)
+                try SQLiteRepair.markUnsigned(key, first...end, db: db)
                 corruptItems.append(.commit(log, first...first))
             }
             try db.each(
@@ -92,27 +93,27 @@ struct SalvagedTables {
             ) { row in
                 guard let commit = snapshot.verifier.commit(row, of: log, key) else { return true }
                 // Bounded: sequence numbers start at 1, so subtracting 1 cannot underflow.
-                try markUnproven(through: commit.header.first - 1)
+                try markUnsigned(through: commit.header.first - 1)
                 covered = commit.header.last
                 let stored = Set(try sequences(of: key, in: commit.header.range))
                 let proven = Set(commit.proof.presentOffsets.map(commit.header.sequence(at:)))
                 for sequence in proven.subtracting(stored).sorted() {
-                    try changes.apply([.hole(log, sequence)], db)
+                    try changes.apply([.markMissing(log, sequence)], db)
                     corruptItems.append(.record(log, sequence))
                 }
                 for sequence in stored.subtracting(proven) {
-                    try SQLiteRepair.markUnproven(key, sequence...sequence, db: db)
+                    try SQLiteRepair.markUnsigned(key, sequence...sequence, db: db)
                 }
                 return true
             }
-            try markUnproven(through: Dot.sequenceMax)
+            try markUnsigned(through: Dot.sequenceMax)
             corruptItems += (corruptRecords[key] ?? []).sorted().map { .record(log, $0) }
         }
         return corruptItems
     }
 
     /// Drops superseded records whose commit could not be restored. No peer would resend it.
-    func dropUnprovenHistory() throws {
+    func dropSupersededWithoutCommit() throws {
         try db.run(
             """
             DELETE FROM record WHERE gone IS NOT NULL AND sequence > coalesce((SELECT last FROM batch
@@ -125,7 +126,7 @@ struct SalvagedTables {
     func resetDerivedState() throws {
         changes.counters.undo = [:]
         try db.each("SELECT undo, length(bytes) FROM record WHERE gone IS NOT NULL") { row in
-            changes.addUndoUsage(UndoShare(number: row.int(0)), rows: 1, bytes: Int(row.int(1)))
+            changes.addUndoUsage(UndoBucket(number: row.int(0)), rows: 1, bytes: Int(row.int(1)))
             return true
         }
         try changes.counters.save(db)

@@ -18,7 +18,7 @@ struct WALAudit {
         let synced = Int(
             index?.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 16, as: UInt32.self) } ?? 0)
         // The store keeps this marker file for as long as the log holds commits.
-        let isMarked = files.disk.exists(files.logMarker)
+        let isMarked = files.disk.exists(files.walMarker)
         guard let log else {
             // A clean close removes the index first, so synced frames mean that the log was lost.
             isTruncated = synced > 0 || isMarked

@@ -33,7 +33,7 @@ enum PageGap {
     }
 
     /// Whether a page is intact apart from its gap, and marked as being cleared.
-    static func hasInterimChecksum(_ page: [UInt8], number: Int) -> Bool {
+    static func isBeingCleared(_ page: [UInt8], number: Int) -> Bool {
         guard number > 1, let cleared = cleared(page) else { return false }
         return page.withUnsafeBytes(PageChecksum.stored)
             == interimChecksum(ofCleared: cleared, number: number)

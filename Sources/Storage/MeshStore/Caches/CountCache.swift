@@ -8,7 +8,7 @@ internal import Synchronization
 final class CountCache: Sendable {
     private struct State {
         var counts: [Scope: UInt64]?
-        var generation: UInt64 = 0
+        var version: UInt64 = 0
         var isWriting: Bool = false
     }
 
@@ -17,10 +17,10 @@ final class CountCache: Sendable {
     /// A load that overlaps a transaction is not cached, because it may or may not include it.
     func counts(orLoad load: () throws -> [Scope: UInt64]) throws -> [Scope: UInt64] {
         let before: State = state.withLock { $0 }
-        if let known = before.counts { return known }
+        if let cached = before.counts { return cached }
         let loaded: [Scope: UInt64] = try load()
         state.withLock { state in
-            if !state.isWriting, state.generation == before.generation { state.counts = loaded }
+            if !state.isWriting, state.version == before.version { state.counts = loaded }
         }
         return loaded
     }
@@ -31,10 +31,10 @@ final class CountCache: Sendable {
     func endTransaction(_ result: Result<CommittedTransaction, StoreError>) {
         state.withLock { state in
             state.isWriting = false
-            state.generation += 1
+            state.version += 1
             guard case .success(let committed) = result, committed.corruptItems.isEmpty,
                 committed.outcome.counts.corrupt == 0,
-                let growth = committed.outcome.growth.byScope
+                let growth = committed.outcome.logGrowth.byScope
             else { return state.counts = nil }
             for (scope, count) in growth where count > 0 {
                 let sum = (state.counts?[scope] ?? 0).addingReportingOverflow(count)
@@ -45,7 +45,7 @@ final class CountCache: Sendable {
 
     func invalidate() {
         state.withLock { state in
-            state.generation += 1
+            state.version += 1
             state.counts = nil
         }
     }

@@ -55,7 +55,7 @@ final class ScopedCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     func lookUp(_ key: Key, in scope: Scope) -> Entry {
         state.withLock { state in
-            if let known = state.entries[scope]?[key] { return known }
+            if let existing = state.entries[scope]?[key] { return existing }
             let entry = Entry(value: nil, validity: Validity(), cost: cost(key, nil))
             if state.cost + entry.cost > capacity { state.removeAll() }
             state.set(entry, for: key, in: scope)
@@ -88,7 +88,7 @@ final class ScopedCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             if touched.areUnknown { state.removeAll() }
             for scope in key == nil ? touched.scopes : touched.wholeScopes { state.remove(scope) }
             guard let key, !state.entries.isEmpty else { return }
-            for name in touched.names {
+            for name in touched.keys {
                 let removed: Entry? = state.entries[name.scope]?.removeValue(forKey: key(name.key))
                 if let removed { state.didRemove(removed) }
             }

@@ -14,7 +14,7 @@ package struct Expirer {
     private struct Plan {
         let updates: Updates
         let due: [ExpiringKeys.Key]
-        let isBehind: Bool
+        let hasMoreFeed: Bool
     }
 
     private static let saveIntervals: ClosedRange<UInt64> = 2000...600_000
@@ -30,7 +30,7 @@ package struct Expirer {
     private var saved = ExpiryQueue.Progress()
     private var position: FeedPosition = .beginning
     /// `changeCount` when the feed was last read to its end; nil if it has not been yet.
-    private var followedChanges: Int?
+    private var changeCountAtFeedEnd: Int?
     /// A wall clock reading that peers have confirmed, in milliseconds since 1970. The monotonic
     /// clock advances it, so a change of the system clock has no effect until peers confirm it.
     package var confirmedClock: (wall: UInt64, at: Instant)?
@@ -39,48 +39,50 @@ package struct Expirer {
     package init(_ writer: StoreWriter, now: @escaping @Sendable () -> Instant) {
         (self.writer, self.now) = (writer, now)
         keys = ExpiringKeys(writer: writer)
-        queue = ExpiryQueue(writer.reader.notes)
+        queue = ExpiryQueue(writer.reader.localState)
     }
 
-    package var hasTimers: Bool { queue.nextWake != nil }
+    package var hasTimers: Bool { queue.nextCheck != nil }
 
     /// Whether `step` has anything to do. This reads no disk.
-    package var hasWork: Bool { followedChanges != changes || queue.mayHaveWoken(at: time) }
+    package var hasWork: Bool {
+        changeCountAtFeedEnd != changeCount || queue.mayHaveDueTimers(at: time)
+    }
 
-    private var changes: Int { store.statistics.counts.lifetimeChanges }
+    private var changeCount: Int { store.statistics.counts.ttlChanges }
 
     private var time: ExpiryTime {
         func elapsed(since start: Instant) -> UInt64 {
             UInt64(clamping: now().since(start).nanoseconds / 1_000_000)
         }
         return ExpiryTime(
-            running: opened.map { $0.running + elapsed(since: $0.at) } ?? 0,
-            confirmed: confirmedClock.map { $0.wall + elapsed(since: $0.at) })
+            totalUptime: opened.map { $0.running + elapsed(since: $0.at) } ?? 0,
+            wallClock: confirmedClock.map { $0.wall + elapsed(since: $0.at) })
     }
 
     /// Handles one page of the feed and one of the timers. It may be called again after an error.
     ///
     /// - Returns: Whether more work may be waiting.
-    package mutating func step(_ duty: ExpiryDuty) async throws -> Bool {
-        let plan: Plan = try plan(duty)
+    package mutating func step(_ turns: ExpiryTurns) async throws -> Bool {
+        let plan: Plan = try plan(turns)
         return try finish(plan, results: await keys.expire(plan.due))
     }
 
     /// A synchronous `step`, for a host without Swift concurrency.
     ///
     /// - Parameter write: Stores a tombstone, and returns the error if that fails.
-    package mutating func step(_ duty: ExpiryDuty, write: (WriteRequest) -> StoreError?) throws
+    package mutating func step(_ turns: ExpiryTurns, write: (WriteRequest) -> StoreError?) throws
         -> Bool
     {
-        let plan: Plan = try plan(duty)
+        let plan: Plan = try plan(turns)
         return try finish(plan, results: plan.due.map { ($0.name, write($0.tombstone)) })
     }
 
-    private mutating func plan(_ duty: ExpiryDuty) throws -> Plan {
+    private mutating func plan(_ turns: ExpiryTurns) throws -> Plan {
         try resettingIfCorrupt {
             if $0.opened == nil { try $0.open() }
-            let isBehind: Bool = try $0.follow()
-            return try $0.wakeTimers(duty, isBehind: isBehind)
+            let hasMoreFeed: Bool = try $0.readFeedPage()
+            return try $0.checkDueTimers(turns, hasMoreFeed: hasMoreFeed)
         }
     }
 
@@ -90,7 +92,7 @@ package struct Expirer {
         do {
             return try work(&self)
         } catch let error as ExpiryQueue.Corruption {
-            (opened, followedChanges) = (nil, nil)
+            (opened, changeCountAtFeedEnd) = (nil, nil)
             try queue.removeAll()
             throw error
         }
@@ -104,27 +106,29 @@ package struct Expirer {
         // If no lifetime has changed, skip to the feed's end. Read that end first: the store raises
         // `changeCount` before it extends the feed, so the count includes every change up to `end`.
         let end: FeedPosition = store.lastPosition
-        if followedChanges == changes { position = max(position, end) }
+        if changeCountAtFeedEnd == changeCount { position = max(position, end) }
         guard hasTimers || position != saved.position else { return }
-        let wait: UInt64 = max(queue.nextWake ?? .max, saved.running) - saved.running
+        let wait: UInt64 = max(queue.nextCheck ?? .max, saved.totalUptime) - saved.totalUptime
         let interval: UInt64 = min(
             max(wait / 10, Self.saveIntervals.lowerBound), Self.saveIntervals.upperBound)
-        if isStopping || time.running >= saved.running + interval { try commit([:], at: position) }
+        if isStopping || time.totalUptime >= saved.totalUptime + interval {
+            try commit([:], at: position)
+        }
     }
 
     private mutating func open() throws {
         saved = try queue.open()
         // A rebuild of the database invalidates the position. Rereading the feed restarts no timer.
-        position = try store.resume(saved.position, of: saved.epoch) ?? .beginning
-        opened = (saved.running, now())
+        position = try store.resume(saved.position, of: saved.feedEpoch) ?? .beginning
+        opened = (saved.totalUptime, now())
     }
 
     /// Updates the timers of the keys in the feed's next page. Returns false at the feed's end.
-    private mutating func follow() throws -> Bool {
-        let count: Int = changes
-        guard count != followedChanges else { return false }
+    private mutating func readFeedPage() throws -> Bool {
+        let count: Int = changeCount
+        guard count != changeCountAtFeedEnd else { return false }
         guard let (names, end) = try keys.changed(after: position) else {
-            followedChanges = count
+            changeCountAtFeedEnd = count
             return false
         }
         let timers: [ExpiryQueue.ID: ExpiryTimer] = try queue.timers(names.map(ExpiryQueue.id))
@@ -141,29 +145,29 @@ package struct Expirer {
         return true
     }
 
-    private mutating func wakeTimers(_ duty: ExpiryDuty, isBehind: Bool) throws -> Plan {
+    private mutating func checkDueTimers(_ turns: ExpiryTurns, hasMoreFeed: Bool) throws -> Plan {
         var updates: Updates = [:]
         var due: [ExpiringKeys.Key] = []
-        for (id, old) in try queue.woken(at: time) {
+        for (id, old) in try queue.dueTimers(at: time) {
             updates[id] = (old, nil)
             guard let key = try keys.key(of: old) else { continue }
             var timer = ExpiryTimer(key.lifetime, in: old.scope, continuing: old, at: time)
             if let overdue = timer.overdue(at: time) {
                 timer.postpone(at: time)
-                if duty.mayExpire(
-                    writtenBy: timer.dot.author.node, home: key.home, overdue: overdue)
+                if turns.mayExpire(
+                    writtenBy: timer.dot.author.node, homeSite: key.homeSite, overdue: overdue)
                 {
                     due.append(key)
                 }
             }
             updates[id] = (old, timer)
         }
-        return Plan(updates: updates, due: due, isBehind: isBehind)
+        return Plan(updates: updates, due: due, hasMoreFeed: hasMoreFeed)
     }
 
     private mutating func finish(_ plan: Plan, results: [(KeyName, StoreError?)]) throws -> Bool {
         var updates: Updates = plan.updates
-        if updates.isEmpty { return plan.isBehind }
+        if updates.isEmpty { return plan.hasMoreFeed }
         var failure: StoreError?
         for (name, error) in results {
             let id: ExpiryQueue.ID = ExpiryQueue.id(of: name)
@@ -184,7 +188,7 @@ package struct Expirer {
 
     private mutating func commit(_ updates: Updates, at position: FeedPosition) throws {
         let progress = ExpiryQueue.Progress(
-            running: time.running, position: position, epoch: store.epoch)
+            totalUptime: time.totalUptime, position: position, feedEpoch: store.epoch)
         try queue.commit(updates, progress: progress)
         saved = progress
     }

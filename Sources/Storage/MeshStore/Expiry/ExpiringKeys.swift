@@ -12,7 +12,7 @@ struct ExpiringKeys: Sendable {
         let etag: String
         let lifetime: KeyLifetime
         /// The site that is first in line to delete the key. Its central servers may do so too.
-        let home: String
+        let homeSite: String
 
         var tombstone: WriteRequest {
             var write = Write(Write.Effect.delete, name.key, condition: .matches([etag]))
@@ -45,18 +45,20 @@ struct ExpiringKeys: Sendable {
     func key(named name: KeyName) throws -> Key? {
         guard let state = try store.read({ try $0.state(of: name) }), let lifetime = state.lifetime
         else { return nil }
-        let own: Ticket = store.identity.certificate.ticket
-        let home: String
+        let ownTicket: Ticket = store.identity.certificate.ticket
+        let homeSite: String
         // A key in a site's scope has that site as its home. If several sites share the scope, as
         // the centre's shards share their default site, the home is the site of the key's writer.
-        if case .site(let site) = name.scope.audience, !own.isCentral || site != own.appSite {
-            home = site
+        if case .site(let site) = name.scope.audience,
+            !ownTicket.isCentral || site != ownTicket.defaultSite
+        {
+            homeSite = site
         } else {
             let writer: Certificate? = try store.certificates.latest(of: lifetime.dot.author.node)
-            home = writer?.ticket.site ?? own.site
+            homeSite = writer?.ticket.site ?? ownTicket.site
         }
-        guard home == own.site || own.serves(site: home) else { return nil }
-        return Key(name: name, etag: state.etag, lifetime: lifetime, home: home)
+        guard homeSite == ownTicket.site || ownTicket.serves(site: homeSite) else { return nil }
+        return Key(name: name, etag: state.etag, lifetime: lifetime, homeSite: homeSite)
     }
 
     func key(of timer: ExpiryTimer) throws -> Key? {
@@ -64,7 +66,7 @@ struct ExpiringKeys: Sendable {
         let sequence: UInt64 = timer.dot.sequence
         let row: StoredRow? = try store.read { try $0.rows(of: log, in: sequence...sequence) }.first
         return try row.flatMap {
-            try key(named: KeyName(scope: timer.scope, key: $0.held.record.key))
+            try key(named: KeyName(scope: timer.scope, key: $0.version.record.key))
         }
     }
 

@@ -23,21 +23,23 @@ struct ExpiryQueue {
 
     struct Progress: Equatable {
         /// How long this server has run, in milliseconds, summed over its restarts.
-        var running: UInt64 = 0
+        var totalUptime: UInt64 = 0
         /// The timers reflect the change feed up to here.
         var position: FeedPosition = .beginning
         /// Identifies the feed to which `position` belongs. A rebuild starts a new one.
-        var epoch: [UInt8] = []
+        var feedEpoch: [UInt8] = []
     }
 
     private enum Index: UInt8, CaseIterable {
-        case running = 2
-        case confirmed = 3
+        case uptime = 2
+        case wallClock = 3
 
         func time(of timer: ExpiryTimer?) -> UInt64? {
-            self == .running ? timer?.wake : timer?.date
+            self == .uptime ? timer?.nextCheck : timer?.wallDeadline
         }
-        func now(_ time: ExpiryTime) -> UInt64? { self == .running ? time.running : time.confirmed }
+        func now(_ time: ExpiryTime) -> UInt64? {
+            self == .uptime ? time.totalUptime : time.wallClock
+        }
 
         func name(_ id: ID, at time: UInt64) -> [UInt8] {
             [rawValue] + withUnsafeBytes(of: time.bigEndian) { [UInt8]($0) } + id
@@ -49,11 +51,11 @@ struct ExpiryQueue {
     private static let timerPrefix: [UInt8] = [1]
     private static let checksumLength: Int = 8
 
-    private let notes: any NoteStore
+    private let localState: any LocalStateStore
     /// A lower bound of the times in each index that has entries.
     private var earliest: [Index: UInt64] = [:]
 
-    init(_ notes: any NoteStore) { self.notes = notes }
+    init(_ localState: any LocalStateStore) { self.localState = localState }
 
     static func id(of name: KeyName) -> ID {
         var writer = WireWriter()
@@ -63,32 +65,32 @@ struct ExpiryQueue {
     }
 
     /// No timer needs a check before this uptime. It is nil if there are no timers.
-    var nextWake: UInt64? { earliest[.running] }
+    var nextCheck: UInt64? { earliest[.uptime] }
 
-    func mayHaveWoken(at time: ExpiryTime) -> Bool {
+    func mayHaveDueTimers(at time: ExpiryTime) -> Bool {
         earliest.contains { index, first in index.now(time).map { first <= $0 } ?? false }
     }
 
     mutating func open() throws -> Progress {
-        guard let note = try notes.all(.expiry, named: [Self.progressName]).first else {
+        guard let note = try localState.all(.expiry, named: [Self.progressName]).first else {
             try removeAll()
             return Progress()
         }
-        for index in Index.allCases { earliest[index] = try head(of: index).first?.time }
+        for index in Index.allCases { earliest[index] = try firstPage(of: index).first?.time }
         var reader = WireReader(try Self.verified(note.value))
-        let (running, epoch, text) = (try reader.u64(), try reader.short(), try reader.short())
+        let (running, feedEpoch, text) = (try reader.u64(), try reader.short(), try reader.short())
         guard let position = FeedPosition(String(decoding: text, as: UTF8.self)) else {
             throw Corruption()
         }
-        return Progress(running: running, position: position, epoch: epoch)
+        return Progress(totalUptime: running, position: position, feedEpoch: feedEpoch)
     }
 
     /// Deletes the progress first. If `open` finds the progress missing, it finishes the removal.
     mutating func removeAll() throws {
-        while case let page = try notes.page(.expiry, from: Self.progressName, limit: 4096),
+        while case let page = try localState.page(.expiry, from: Self.progressName, limit: 4096),
             !page.isEmpty
         {
-            try notes.update(.expiry, removing: page.map(\.name), putting: [])
+            try localState.update(.expiry, removing: page.map(\.name), putting: [])
         }
         earliest = [:]
     }
@@ -96,32 +98,32 @@ struct ExpiryQueue {
     func timers(_ ids: [ID]) throws -> [ID: ExpiryTimer] {
         guard !ids.isEmpty, !earliest.isEmpty else { return [:] }
         var timers: [ID: ExpiryTimer] = [:]
-        for (id, value) in try notes.all(.expiry, named: ids) {
+        for (id, value) in try localState.all(.expiry, named: ids) {
             timers[id] = try ExpiryTimer(decoding: Self.verified(value))
         }
         return timers
     }
 
     /// Returns a page of the timers whose time has come. They stay until they are updated.
-    mutating func woken(at time: ExpiryTime) throws -> [ID: ExpiryTimer] {
+    mutating func dueTimers(at time: ExpiryTime) throws -> [ID: ExpiryTimer] {
         for index in Index.allCases {
             guard let now = index.now(time), earliest[index] ?? .max <= now else { continue }
-            let entries: [(time: UInt64, id: ID)] = try head(of: index)
+            let entries: [(time: UInt64, id: ID)] = try firstPage(of: index)
             earliest[index] = entries.first?.time
             let due: [(time: UInt64, id: ID)] = entries.filter { $0.time <= now }
-            let found: [ID: ExpiryTimer] = try timers(due.map(\.id))
-            guard due.allSatisfy({ index.time(of: found[$0.id]) == $0.time }) else {
+            let timersByID: [ID: ExpiryTimer] = try timers(due.map(\.id))
+            guard due.allSatisfy({ index.time(of: timersByID[$0.id]) == $0.time }) else {
                 throw Corruption()
             }
-            if !found.isEmpty { return found }
+            if !timersByID.isEmpty { return timersByID }
         }
         return [:]
     }
 
     mutating func commit(_ updates: [ID: Update], progress: Progress) throws {
         var writer = WireWriter()
-        writer.u64(progress.running)
-        writer.short(progress.epoch)
+        writer.u64(progress.totalUptime)
+        writer.short(progress.feedEpoch)
         writer.short(progress.position.description.utf8)
         var written: [(name: [UInt8], value: [UInt8])] = [
             (Self.progressName, Self.withChecksum(writer.bytes))
@@ -140,12 +142,14 @@ struct ExpiryQueue {
                 earliest[index] = min(earliest[index] ?? time, time)
             }
         }
-        try notes.update(.expiry, removing: removed, putting: written)
+        try localState.update(.expiry, removing: removed, putting: written)
     }
 
-    private func head(of index: Index) throws -> [(time: UInt64, id: ID)] {
-        let names: [[UInt8]] = try notes.page(.expiry, from: [index.rawValue], limit: Self.pageSize)
-            .map(\.name)
+    private func firstPage(of index: Index) throws -> [(time: UInt64, id: ID)] {
+        let names: [[UInt8]] = try localState.page(
+            .expiry, from: [index.rawValue], limit: Self.pageSize
+        )
+        .map(\.name)
         return names.filter { $0.first == index.rawValue }.map { name in
             let time = UInt64(littleEndianBytes: name.dropFirst().prefix(8).reversed())
             return (time, Array(name.dropFirst(9)))

@@ -17,16 +17,16 @@ extension RecordSnapshot {
         }
         // Only append-only namespaces (merge kind `.log`) lose data by age. Elsewhere the purged
         // records were already overwritten or deleted, so they do not count.
-        let bodies: [[UInt8]] = try versions(of: key).map(\.held.record.body)
-        guard PolicyDocument.ordered(bodies, root: root).first?.policy.merge == .log else {
+        let policyBodies: [[UInt8]] = try versions(of: key).map(\.version.record.body)
+        guard PolicyDocument.ordered(policyBodies, root: root).first?.policy.merge == .log else {
             return 0
         }
-        let listed: DotSet = ScopeLists(of: scope, states).listed
+        let purgedDots: DotSet = ScopePurgeLists(of: scope, states).dots
         var count: UInt64 = 0
         for (author, ranges) in skipped {
             let all = SequenceSet(ranges)
-            let unlisted: SequenceSet = all.subtracting(listed.logs[author] ?? SequenceSet())
-            for range in all.subtracting(unlisted).ranges {
+            let notPurged: SequenceSet = all.subtracting(purgedDots.logs[author] ?? SequenceSet())
+            for range in all.subtracting(notPurged).ranges {
                 count &+= range.upperBound - range.lowerBound + 1
             }
         }

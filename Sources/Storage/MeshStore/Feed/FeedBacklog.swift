@@ -14,17 +14,20 @@ extension FeedSubscription {
             for scope in try snapshot.scopes() where filter.includesScope(scope) {
                 for (log, head) in try snapshot.heads(in: scope, limit: .max) {
                     // A reset sends everything again, so the whole log counts.
-                    let read = resets ? 0 : scopes[scope]?.highest(of: log.author) ?? 0
-                    guard head.frontier > read,
-                        let first = try snapshot.firstFeedPosition(of: log, after: read, limit: 1)
-                            .position
+                    let lastDelivered =
+                        wantsReset ? 0 : scopes[scope]?.highestDelivered(of: log.author) ?? 0
+                    guard head.frontier > lastDelivered,
+                        let first = try snapshot.firstFeedPosition(
+                            of: log, after: lastDelivered, limit: 1
+                        )
+                        .position
                     else { continue }
                     // Bounded: the guard has checked that the log's end exceeds `lastDelivered`.
-                    count &+= head.frontier - read
+                    count &+= head.frontier - lastDelivered
                     oldest = min(oldest, first)
                 }
             }
-            return (count, count == 0 ? nil : oldest.age(at: store.milliseconds))
+            return (count, count == 0 ? nil : oldest.age(at: store.nowMs))
         }
     }
 }

@@ -28,9 +28,9 @@ package struct FeedSubscription: Sendable {
     /// The progress that it has stored.
     package var scopes: [Scope: ScopeProgress] = [:]
     /// Whether a consumer without progress skips the current records.
-    package var startsNow = false
+    package var skipsExisting = false
     /// Whether every scope is sent again.
-    package var resets = false
+    package var wantsReset = false
     /// Whether the consumer can match the hashes of erased keys.
     package var wantsErasures: Bool = false
     /// Whether such a consumer also wants the keys that are erased while it is connected.

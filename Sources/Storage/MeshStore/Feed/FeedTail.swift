@@ -9,19 +9,21 @@ struct FeedTail {
 
     private(set) var position: FeedPosition
     /// The assumed position of the last change for a namespace that is not in `changes`.
-    private var floor: FeedPosition
+    private var defaultLastChange: FeedPosition
     private var changes: [String: FeedPosition] = [:]
 
-    init(at position: FeedPosition) { (self.position, floor) = (position, position) }
+    init(at position: FeedPosition) { (self.position, defaultLastChange) = (position, position) }
 
-    func lastChange(in namespace: String) -> FeedPosition { changes[namespace] ?? floor }
+    func lastChange(in namespace: String) -> FeedPosition {
+        changes[namespace] ?? defaultLastChange
+    }
 
     mutating func advance(to end: FeedPosition, touching touched: TouchedKeys) -> FeedUpdate {
         let before: FeedPosition = position
         position = max(position, end)
         for scope in touched.scopes { changes[scope.namespace] = position }
         if touched.areUnknown || changes.count > Self.namespacesMax {
-            (changes, floor) = ([:], position)
+            (changes, defaultLastChange) = ([:], position)
         }
         return FeedUpdate(after: before, through: position, touched: touched)
     }

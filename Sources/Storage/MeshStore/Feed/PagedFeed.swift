@@ -41,8 +41,8 @@ package struct PagedFeed: Sendable {
         private var byteCount = 0
         /// Roughly the number of rows read, whether or not they gave an event.
         fileprivate var work = 0
-        fileprivate var planned: Set<Scope> = []
-        fileprivate var moved: Set<LogName> = []
+        fileprivate var plannedScopes: Set<Scope> = []
+        fileprivate var advancedLogs: Set<LogName> = []
 
         fileprivate init(itemsMax: Int) { self.itemsMax = itemsMax }
 
@@ -72,40 +72,42 @@ package struct PagedFeed: Sendable {
     private let filter: FeedSubscription.Filter
     package let epoch: [UInt8]
     /// The position up to which removals had been purged from the feed when the connection opened.
-    private let horizon: FeedPosition
+    private let horizonAtOpen: FeedPosition
     /// Nil for a consumer that stores progress.
-    private let start: ConsumerStart?
-    private var startsNow: Bool = false
+    private let cursorOnlyStart: ConsumerStart?
+    private var skipsExisting: Bool = false
     private let pageSize: Int
     package private(set) var position: FeedPosition
     private var followers: [Scope: ScopeFollower] = [:]
     /// Scopes that the connection has not looked at yet, the next one last.
-    private var unplanned: [Scope] = []
+    private var scopesToPlan: [Scope] = []
     /// The cursor does not move during a scan.
-    private var scanning: Scope?
-    private var waiting: Set<Scope> = []
+    private var scopeBeingScanned: Scope?
+    private var waitingScopes: Set<Scope> = []
     /// Scopes whose progress is advanced to the ends of their logs once the feed is exhausted.
-    private var unsettled: Set<Scope> = []
+    private var scopesCatchingUp: Set<Scope> = []
     /// Scopes whose progress may have changed since the last `drainProgress`.
-    private var changed: Set<Scope> = []
+    private var scopesToReport: Set<Scope> = []
     private var wantsErasures: Bool = false
     private var wantsErasedKeys: Bool = false
     /// Whether earlier erasures (permanent removals) are sent before any record. A new consumer
     /// applies them cheaply then, because it has few keys to match them against.
     private var startsWithErasures: Bool = false
-    private var expired: [Scope: UInt64] = [:]
+    private var expiredCounts: [Scope: UInt64] = [:]
     private var erasuresVersion: Int = 0
     /// The scopes that may have erasures which the consumer has not received.
-    private var erased: Set<Scope> = []
+    private var scopesWithErasures: Set<Scope> = []
 
     /// Opens the feed for a consumer that stores only a cursor.
-    package init(_ store: StoreReader, from start: ConsumerStart, filter: FeedSubscription.Filter) {
+    package init(
+        _ store: StoreReader, from cursorOnlyStart: ConsumerStart, filter: FeedSubscription.Filter
+    ) {
         self.store = store
-        self.start = start
+        self.cursorOnlyStart = cursorOnlyStart
         self.filter = filter
         epoch = store.epoch
-        horizon = store.purging.horizon
-        position = start.position
+        horizonAtOpen = store.purging.horizon
+        position = cursorOnlyStart.position
         pageSize = Self.rowsPerRead
     }
 
@@ -114,45 +116,47 @@ package struct PagedFeed: Sendable {
         _ store: StoreReader, _ subscription: FeedSubscription, filter: FeedSubscription.Filter,
         pageSize: Int = 500
     ) throws {
-        (self.pageSize, horizon) = (pageSize, store.purging.horizon)
+        (self.pageSize, horizonAtOpen) = (pageSize, store.purging.horizon)
         (self.store, self.filter, epoch) = (store, filter, store.epoch)
-        start = nil
+        cursorOnlyStart = nil
         wantsErasures = subscription.wantsErasures
         wantsErasedKeys = subscription.wantsErasedKeys
         startsWithErasures =
             subscription.wantsErasures && subscription.scopes.isEmpty && subscription.cursor == nil
-            && !subscription.startsNow
-        var cursorValidity: ScopeProgress.Cursor = .unusable
+            && !subscription.skipsExisting
+        var cursorValidity: ScopeProgress.CursorValidity = .foreign
         position = store.lastPosition
         if let cursor = subscription.cursor {
             cursorValidity = try store.bookmarks.validity(
                 of: cursor.position, in: cursor.epoch,
-                isOwn: cursor.server == ProgressText.abbreviation(of: store.author.node.array))
+                wasIssuedHere: cursor.server
+                    == ProgressText.abbreviation(of: store.author.node.array))
             if cursorValidity == .valid { position = cursor.position }
             // Scanning the logs finds the unread records, but only the feed has the removals.
-            if cursorValidity == .unverified { position = min(position, cursor.position) }
+            if cursorValidity == .rowMissing { position = min(position, cursor.position) }
         }
         let storedScopes = try store.scopes().filter(filter.includesScope)
-        startsNow = subscription.startsNow && subscription.cursor == nil && !storedScopes.isEmpty
+        skipsExisting =
+            subscription.skipsExisting && subscription.cursor == nil && !storedScopes.isEmpty
         for scope in Set(storedScopes).union(subscription.scopes.keys).sorted(by: >) {
             let fingerprint = filter.includesScope(scope) ? filter.fingerprint(scope) : nil
-            var progress = subscription.scopes[scope] ?? ScopeProgress(filter: fingerprint ?? 0)
+            var progress = subscription.scopes[scope] ?? ScopeProgress(filterHash: fingerprint ?? 0)
             // A scope without progress is newer than the cursor, unless the filter was widened.
             if let cursor = subscription.cursor, subscription.scopes[scope] == nil {
-                progress.expectsAll =
+                progress.isPastInitialLoad =
                     try cursorValidity != .valid
                     || !store.read { try $0.existed(scope, at: cursor.position) }
             }
-            progress.resume(with: cursorValidity, filter: fingerprint)
-            if subscription.resets { progress.requireReset() }
+            progress.resume(with: cursorValidity, filterHash: fingerprint)
+            if subscription.wantsReset { progress.requireReset() }
             if fingerprint != nil, progress.erasures != ErasureProgress() {
-                progress.erasures.compare(
+                progress.erasures.reconcile(
                     with: try store.read { try completedErasures(in: scope, $0) })
             }
-            if fingerprint != nil { unplanned.append(scope) }
+            if fingerprint != nil { scopesToPlan.append(scope) }
             followers[scope] = ScopeFollower(scope, progress)
             // The consumer must store each scope's progress together with the first cursor.
-            changed.insert(scope)
+            scopesToReport.insert(scope)
         }
     }
 
@@ -165,41 +169,45 @@ package struct PagedFeed: Sendable {
         let page = try store.read { snapshot in
             var page = Page(itemsMax: pageSize)
             try fill(&page, from: snapshot, at: now)
-            for log in page.moved {
-                try followers[log.scope]?.progress.anchor(
-                    log, at: snapshot.head(of: log), commit: snapshot.commitID)
+            for log in page.advancedLogs {
+                try followers[log.scope]?.progress.saveCommitHash(
+                    log, at: snapshot.head(of: log), commitHash: snapshot.commitID)
             }
-            for scope in changed { try countExpired(in: scope, from: snapshot) }
+            for scope in scopesToReport { try countExpired(in: scope, from: snapshot) }
             // A cursor may pass a corrupt row, because the repaired record gets a new position.
-            return snapshot.corruptItems.isEmpty || start != nil ? page : nil
+            return snapshot.corruptItems.isEmpty || cursorOnlyStart != nil ? page : nil
         }
         guard store.epoch == epoch else { throw Interruption.newEpoch }
-        if store.purging.isBeforeHorizon(previous, since: horizon) { throw Interruption.outrun }
+        if store.purging.isBeforeHorizon(previous, since: horizonAtOpen) {
+            throw Interruption.outrun
+        }
         guard let page else { throw Interruption.corruptRow }
         return page
     }
 
     /// Returns what the pages since the last call add to the consumer's progress.
-    package mutating func takeProgress() -> (PagedCursor, [Scope: [String: String?]]) {
+    package mutating func drainProgress() -> (PagedCursor, [Scope: [String: String?]]) {
         var entries: [Scope: [String: String?]] = [:]
-        for scope in changed {
+        for scope in scopesToReport {
             let changes = followers[scope]?.progress.takeChanges() ?? [:]
             if !changes.isEmpty { entries[scope] = changes }
         }
-        changed = []
+        scopesToReport = []
         return (PagedCursor(server: store.author.node, epoch: epoch, position: position), entries)
     }
 
     /// Returns how many log entries had expired before they could be sent, since the last call.
-    package mutating func takeExpired() -> [Scope: UInt64] { exchange(&expired, with: [:]) }
+    package mutating func drainExpiredCounts() -> [Scope: UInt64] {
+        exchange(&expiredCounts, with: [:])
+    }
 
     private mutating func countExpired(in scope: Scope, from snapshot: any RecordSnapshot) throws {
-        guard let skipped = followers[scope]?.progress.takeSkipped(), !skipped.isEmpty else {
+        guard let gaps = followers[scope]?.progress.takeGaps(), !gaps.isEmpty else {
             return
         }
         let count: UInt64 = try snapshot.expiredCount(
-            among: skipped, in: scope, root: store.identity.root)
-        if count > 0 { expired[scope, default: 0] &+= count }
+            among: gaps, in: scope, root: store.identity.root)
+        if count > 0 { expiredCounts[scope, default: 0] &+= count }
     }
 
     private mutating func fill(
@@ -208,66 +216,70 @@ package struct PagedFeed: Sendable {
         while !page.isFull {
             if startsWithErasures {
                 startsWithErasures = try !sendErasures(into: &page, from: snapshot)
-            } else if let scope = scanning {
+            } else if let scope = scopeBeingScanned {
                 try scan(scope, into: &page, from: snapshot)
-            } else if let scope = unplanned.popLast() {
-                try plan(scope, skips: startsNow, into: &page, from: snapshot, at: now)
-                if unplanned.isEmpty { startsNow = false }
+            } else if let scope = scopesToPlan.popLast() {
+                try plan(
+                    scope, skippingExisting: skipsExisting, into: &page, from: snapshot, at: now)
+                if scopesToPlan.isEmpty { skipsExisting = false }
             } else if try stream(into: &page, from: snapshot, at: now) {
                 // There are many cursor-only consumers, so each gets a thread for one batch only.
-                if start != nil { return }
-            } else if let scope = waiting.filter({ followers[$0]?.deadline ?? now <= now }).min() {
+                if cursorOnlyStart != nil { return }
+            } else if let scope = waitingScopes.filter({ followers[$0]?.deadline ?? now <= now })
+                .min()
+            {
                 try plan(scope, into: &page, from: snapshot, at: now)
             } else {
-                return try settle(into: &page, from: snapshot)
+                return try finishCatchUp(into: &page, from: snapshot)
             }
         }
     }
 
     private mutating func plan(
-        _ scope: Scope, skips: Bool = false, into page: inout Page,
+        _ scope: Scope, skippingExisting: Bool = false, into page: inout Page,
         from snapshot: any RecordSnapshot, at now: Duration
     ) throws {
         let heads = try snapshot.heads(in: scope, limit: .max)
-        let survey = ScopeSnapshot(
-            heads: heads.reversed(), summarised: try snapshot.summarisedLogs(in: scope),
-            revoked: try snapshot.fetch(ReadSet()).revoked,
+        let scopeSnapshot = ScopeSnapshot(
+            heads: heads.reversed(), declaredEnds: try snapshot.summarisedLogs(in: scope),
+            revoked: try snapshot.fetch(ReadSet()).revokedLogs,
             isRepairing: try store.repairs.isRepairing(scope, in: snapshot),
-            writer: store.author)
-        if skips {
-            followers[scope]?.skip(survey)
+            localAuthor: store.author)
+        if skippingExisting {
+            followers[scope]?.skipExisting(scopeSnapshot)
         } else {
-            try followers[scope]?.verify(position, against: survey) { log, sequence in
+            try followers[scope]?.checkCursor(position, against: scopeSnapshot) { log, sequence in
                 page.work += 1
                 return try snapshot.firstFeedPosition(of: log, after: sequence, limit: 1).position
             }
-            let items = try followers[scope]?.plan(survey, at: now, commit: snapshot.commitID)
+            let items = try followers[scope]?.plan(
+                scopeSnapshot, at: now, commitHash: snapshot.commitID)
             for item in items ?? [] { page.add(item) }
         }
         page.work += 1 + heads.count
-        page.planned.insert(scope)
+        page.plannedScopes.insert(scope)
         if followers[scope]?.deadline == nil {
-            waiting.remove(scope)
+            waitingScopes.remove(scope)
         } else {
-            waiting.insert(scope)
+            waitingScopes.insert(scope)
         }
-        scanning = followers[scope]?.scanPosition == nil ? nil : scope
-        touch(scope)
+        scopeBeingScanned = followers[scope]?.scanPosition == nil ? nil : scope
+        markProgressed(scope)
     }
 
     private mutating func scan(
         _ scope: Scope, into page: inout Page, from snapshot: any RecordSnapshot
     ) throws {
-        guard let last = followers[scope]?.scanPosition else { return scanning = nil }
+        guard let last = followers[scope]?.scanPosition else { return scopeBeingScanned = nil }
         let log = LogName(scope: scope, author: last.author)
         let head = try snapshot.head(of: log)
         let rows = try snapshot.liveRecords(of: log, after: last.sequence, limit: Self.rowsPerRead)
         page.work += 1
-        page.moved.insert(log)
-        touch(scope)
+        page.advancedLogs.insert(log)
+        markProgressed(scope)
         for row in rows {
             if page.isFull { return }
-            let version = StoredVersion(row.held, at: row.position)
+            let version = StoredVersion(row.version, at: row.position)
             let versions =
                 row.position > position
                 ? nil : try versions(of: version.record.key, in: scope, from: snapshot)
@@ -288,28 +300,30 @@ package struct PagedFeed: Sendable {
             let (scope, key, version) = entry.parts
             // A revocation may invalidate records that the consumer received from another server.
             if scope == Revocation.scope {
-                unplanned = followers.keys.filter(filter.includesScope).sorted(by: >)
+                scopesToPlan = followers.keys.filter(filter.includesScope).sorted(by: >)
             }
             if filter.includesScope(scope) {
-                if start == nil, followers[scope] == nil {
+                if cursorOnlyStart == nil, followers[scope] == nil {
                     followers[scope] = ScopeFollower(
-                        newScope: scope, filter: filter.fingerprint(scope))
+                        newScope: scope, filterHash: filter.fingerprint(scope))
                 }
                 if followers[scope]?.needsPlan(before: version?.dot) == true,
-                    !page.planned.contains(scope)
+                    !page.plannedScopes.contains(scope)
                 {
                     try plan(scope, into: &page, from: snapshot, at: now)
-                    if scanning != nil { break }
+                    if scopeBeingScanned != nil { break }
                 }
                 let name = KeyName(scope: scope, key: key)
                 let versions = try loaded[name] ?? versions(of: key, in: scope, from: snapshot)
                 loaded[name] = versions
                 let cause: Removal? =
                     version == nil && versions?.isEmpty == true
-                    ? try store.purging.removal(of: name, in: snapshot, root: store.identity.root)
+                    ? try store.purging.removalCause(
+                        of: name, in: snapshot, root: store.identity.root)
                     : nil
-                if let start {
-                    page.add(versions.flatMap { start.change(for: entry, among: $0, cause) })
+                if let cursorOnlyStart {
+                    page.add(
+                        versions.flatMap { cursorOnlyStart.change(for: entry, among: $0, cause) })
                 } else {
                     deliver(entry, among: versions, cause, into: &page, at: now)
                 }
@@ -326,30 +340,36 @@ package struct PagedFeed: Sendable {
         into page: inout Page, at now: Duration
     ) {
         let (scope, key, version) = entry.parts
-        touch(scope)
+        markProgressed(scope)
         if let version {
-            page.moved.insert(LogName(scope: scope, author: version.dot.author))
-            return page.add(followers[scope]?.take(version, of: versions, at: now))
+            page.advancedLogs.insert(LogName(scope: scope, author: version.dot.author))
+            return page.add(followers[scope]?.stream(version, of: versions, at: now))
         }
-        if cause != .expired { page.add(followers[scope]?.takeRemoval(of: key, leaving: versions)) }
+        if cause != .expired {
+            page.add(followers[scope]?.streamRemoval(of: key, leaving: versions))
+        }
         // After a restore, the consumer may have entries of this key that are newer than the
         // erasure and missing here. It would delete those too, so it is not told the key.
-        let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAhead == false
+        let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAheadOfServer == false
         if cause != .erased || !wantsErasures || sendsKey {
             let name = KeyName(scope: scope, key: key)
             page.add(cause.map { FeedItem(removalOf: name, $0, at: entry.position) })
         }
     }
 
-    private mutating func settle(into page: inout Page, from snapshot: any RecordSnapshot) throws {
-        for scope in unsettled.sorted() {
+    private mutating func finishCatchUp(into page: inout Page, from snapshot: any RecordSnapshot)
+        throws
+    {
+        for scope in scopesCatchingUp.sorted() {
             if page.isFull { return }
-            page.add(try followers[scope]?.settle(head: snapshot.head, commit: snapshot.commitID))
-            unsettled.remove(scope)
-            changed.insert(scope)
+            page.add(
+                try followers[scope]?.finishCatchUp(
+                    head: snapshot.head, commitHash: snapshot.commitID))
+            scopesCatchingUp.remove(scope)
+            scopesToReport.insert(scope)
         }
         if wantsErasures, try !sendErasures(into: &page, from: snapshot) { return }
-        page.moved = page.moved.filter { waiting.contains($0.scope) }
+        page.advancedLogs = page.advancedLogs.filter { waitingScopes.contains($0.scope) }
         page.isCaughtUp = true
     }
 
@@ -368,27 +388,28 @@ package struct PagedFeed: Sendable {
     ) throws -> Bool {
         let version: Int = store.purging.erasuresVersion.load(ordering: .acquiring)
         if exchange(&erasuresVersion, with: version) != version {
-            erased = Set(store.purging.erasures.keys.filter(filter.includesScope))
+            scopesWithErasures = Set(store.purging.erasures.keys.filter(filter.includesScope))
         }
-        for scope in erased.sorted() {
+        for scope in scopesWithErasures.sorted() {
             guard let set = try completedErasures(in: scope, snapshot) else { continue }
             if followers[scope] == nil {
-                followers[scope] = ScopeFollower(newScope: scope, filter: filter.fingerprint(scope))
+                followers[scope] = ScopeFollower(
+                    newScope: scope, filterHash: filter.fingerprint(scope))
             }
-            changed.insert(scope)
-            for erasure in followers[scope]?.progress.erasures.compare(with: set) ?? [] {
+            scopesToReport.insert(scope)
+            for erasure in followers[scope]?.progress.erasures.reconcile(with: set) ?? [] {
                 if page.isFull { return false }
                 page.add(FeedItem(erasure))
                 followers[scope]?.progress.erasures.add(erasure.id)
             }
-            erased.remove(scope)
+            scopesWithErasures.remove(scope)
         }
         return true
     }
 
-    private mutating func touch(_ scope: Scope) {
-        unsettled.insert(scope)
-        changed.insert(scope)
+    private mutating func markProgressed(_ scope: Scope) {
+        scopesCatchingUp.insert(scope)
+        scopesToReport.insert(scope)
     }
 
     private func versions(
@@ -396,7 +417,7 @@ package struct PagedFeed: Sendable {
     ) throws -> [StoredVersion]? {
         guard !FilePart.isPart(key), filter.includesKey(scope, key) else { return nil }
         return try snapshot.versions(of: KeyName(scope: scope, key: key)).map {
-            StoredVersion($0.held, at: $0.position)
+            StoredVersion($0.version, at: $0.position)
         }
     }
 }

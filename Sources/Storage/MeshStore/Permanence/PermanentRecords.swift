@@ -22,7 +22,9 @@ package struct PermanentRecords: Sendable {
 
     private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
 
-    private var notes: PermanentNotes { PermanentNotes(notes: store.notes, cipher: store.cipher) }
+    private var storage: PermanentSetStorage {
+        PermanentSetStorage(localState: store.localState, cipher: store.cipher)
+    }
 
     /// Whether a token was revoked, even if no log holds that revocation any more.
     package func revokes(_ token: AppToken, in scope: Scope) throws -> Bool {
@@ -52,7 +54,7 @@ package struct PermanentRecords: Sendable {
         guard let body = document?.encoded else { return .beginning }
         let name = KeyName(scope: NamespacePolicy.scope, key: policies.key)
         let first: FeedPosition? = PermanentRecord(name, body: body).flatMap { record in
-            store.permanentSet.withLock { $0[record]?.arrival }
+            store.permanentSet.withLock { $0[record]?.originalPosition }
         }
         let stored: [FeedPosition] = policies.versions.filter { $0.record.body == body }
             .map(\.position)
@@ -62,18 +64,19 @@ package struct PermanentRecords: Sendable {
     // MARK: Collecting
 
     /// Adds the permanent records that the logs hold. The store calls this when it opens.
-    func loadStored() throws {
+    func loadFromLogs() throws {
         try load { PermanentRecord.Kind($0)?.keyPrefix }
     }
 
     /// Adds the copies from other servers, and the set that the last process saved. Call this
     /// before a peer can connect, and before the logs of servers with retired keys are removed.
-    package func recover() {
+    package func loadCopiesAndSaved() {
         store.attempt("read the copies of permanent records") {
             try load(keyPrefix: CopyCodec.keyPrefix(in:))
         }
         store.attempt("load the permanent records") {
-            let (entries, lostCount) = try notes.load(known: store.permanentSet.withLock { $0.ids })
+            let (entries, lostCount) = try storage.load(
+                knownIDs: store.permanentSet.withLock { $0.ids })
             enforce(insert(entries, isSaved: true))
             guard lostCount > 0 else { return }
             // The code is SQLITE_CORRUPT. Messages call the rows of local state "notes".
@@ -83,21 +86,23 @@ package struct PermanentRecords: Sendable {
     }
 
     /// Call this after a commit and before the next transaction, which must refuse what was erased.
-    func note(_ outcome: TransactionResult) throws {
-        let touched: TouchedKeys = outcome.touched
+    func didCommit(_ outcome: TransactionResult) throws {
+        let touched: TouchedKeys = outcome.touchedKeys
         guard touched.touchesSystemScopes else { return }
         store.permanentSet.withLock { set in
             // Tell the `Republisher` what to check. Revoking a server removes the copies that it
             // wrote, and may leave a site without servers, so that new copies are needed.
-            if touched.areUnknown || !outcome.revoked.isEmpty { set.markAllChanged() }
-            let affectsCopies: Bool = touched.scopes.contains(FleetChange.scope)
-            set.markChanged(affectsCopies ? set.scopes.filter(\.hasGroupAudience) : [])
-            set.markChanged(touched.wholeScopes)
+            if touched.areUnknown || !outcome.newRevocations.isEmpty { set.requestFullCheck() }
+            let groupsMayHaveChanged: Bool = touched.scopes.contains(FleetChange.scope)
+            set.requestCheck(groupsMayHaveChanged ? set.scopes.filter(\.hasGroupAudience) : [])
+            set.requestCheck(touched.wholeScopes)
             // A token revocation may be waiting for its token to arrive. See `entry(for:)`.
-            set.markChanged(touched.scopes.filter { $0.namespace == AppToken.namespace })
+            set.requestCheck(touched.scopes.filter { $0.namespace == AppToken.namespace })
         }
-        guard !touched.permanent.isEmpty else { return }
-        let names: [KeyName] = touched.permanent.sorted { ($0.scope, $0.key) < ($1.scope, $1.key) }
+        guard !touched.permanentKeys.isEmpty else { return }
+        let names: [KeyName] = touched.permanentKeys.sorted {
+            ($0.scope, $0.key) < ($1.scope, $1.key)
+        }
         let added: [Entry] = try store.records.read { snapshot in
             try names.flatMap { name in
                 insert(entries(of: try snapshot.state(of: name)?.versions ?? [], in: name.scope))
@@ -108,7 +113,7 @@ package struct PermanentRecords: Sendable {
 
     func save() throws {
         let changes: [Digest: Entry?] = store.permanentSet.withLock { $0.changesToSave }
-        try notes.save(changes)
+        try storage.save(changes)
         store.permanentSet.withLock { $0.markSaved(changes) }
     }
 
@@ -137,7 +142,7 @@ package struct PermanentRecords: Sendable {
             guard CopyCodec.keyPrefix(in: scope) != nil else {
                 let name = KeyName(scope: scope, key: version.record.key)
                 return PermanentRecord(name, body: version.record.body)
-                    .map { Entry(record: $0, arrival: version.position) }
+                    .map { Entry(record: $0, originalPosition: version.position) }
             }
             return store.attempt("accept the copy of a permanent record") {
                 try entry(for: RecordCopy(decoding: version.record.body))
@@ -149,7 +154,7 @@ package struct PermanentRecords: Sendable {
     private func entry(for copy: RecordCopy) throws -> Entry? {
         guard store.permanentSet.withLock({ $0[copy.record] == nil }) else { return nil }
         let endorser: Certificate? = try copy.verify(under: store.identity.root)
-        var entry = Entry(record: copy.record, arrival: nil, endorsement: copy.endorsement)
+        var entry = Entry(record: copy.record, originalPosition: nil, endorsement: copy.endorsement)
         guard isValid(entry) else { return nil }
         // No honest server sends a site a copy of its own token revocation.
         if endorser != nil, !isCentral,
@@ -173,7 +178,7 @@ package struct PermanentRecords: Sendable {
     private func isValid(_ entry: Entry) -> Bool {
         let root: RootDocument = store.identity.root
         return entry.record.isValid(under: root)
-            && (entry.arrival != nil || entry.endorsement?.isRetired(under: root) != true)
+            && (entry.originalPosition != nil || entry.endorsement?.isRetired(under: root) != true)
     }
 
     // MARK: Enforcing
@@ -192,10 +197,11 @@ package struct PermanentRecords: Sendable {
             }
         }
         if isFull {
-            let isSiteShare: Bool = !isCentral && valid.contains { $0.endorsement != nil }
+            let isEndorserLimit: Bool = !isCentral && valid.contains { $0.endorsement != nil }
             store.reportTruncation(
                 of: "permanent token revocations",
-                at: isSiteShare ? PermanentSet.endorsedAtSiteMax : PermanentSet.tokenRevocationsMax)
+                at: isEndorserLimit ? PermanentSet.perEndorserMax : PermanentSet.tokenRevocationsMax
+            )
         }
         return added
     }
@@ -203,7 +209,11 @@ package struct PermanentRecords: Sendable {
     private func enforce(_ entries: [Entry]) {
         // An entry without an original came as a copy in another scope, so its commit has not
         // invalidated the cached tokens and policies.
-        defer { if entries.contains(where: { $0.arrival == nil }) { store.caches.invalidateAll() } }
+        defer {
+            if entries.contains(where: { $0.originalPosition == nil }) {
+                store.caches.invalidateAll()
+            }
+        }
         let added: [PermanentRecord] = entries.map(\.record)
         for scope in Set(added.filter { $0.kind == .erasure }.map(\.name.scope)) {
             store.purging.enforce(erasures(in: scope))

@@ -10,7 +10,7 @@ struct PermanentSet {
     struct Entry {
         let record: PermanentRecord
         /// Where the original first appeared in the change feed; nil if only a copy has arrived.
-        let arrival: FeedPosition?
+        let originalPosition: FeedPosition?
         /// A central server's signature that vouches for the copy of a token revocation.
         var endorsement: RecordCopy.Endorsement?
 
@@ -21,18 +21,18 @@ struct PermanentSet {
     /// central server could invent sites, so the total of endorsed entries has the same limit.
     static let tokenRevocationsMax: Int = 65_536
     /// A site's limit per endorsing server, so that a stolen server cannot crowd out the others.
-    static let endorsedAtSiteMax: Int = 4096
+    static let perEndorserMax: Int = 4096
     /// One save deletes at most this many rows, because each takes a transaction.
     private static let deletionsPerSave: Int = 64
 
     private var entries: [Scope: [Digest: Entry]] = [:]
-    private var order: [Scope: [Digest]] = [:]
+    private var insertionOrder: [Scope: [Digest]] = [:]
     /// The `Republisher` remembers how far along `insertionOrder` it has made copies. Raising this
     /// number makes it start over, because copies may be lost or the order has shifted.
-    private(set) var generation: Int = 0
+    private(set) var recheckVersion: Int = 0
     /// The changes that `PermanentSetStorage` has not stored yet. A nil value is a deletion.
     private var unsaved: [Digest: Entry?] = [:]
-    private var changed: Set<Scope> = []
+    private var scopesToCheck: Set<Scope> = []
     /// The ids of the endorsed entries, by the certificate of their endorser.
     private var endorsed: [[UInt8]: Set<Digest>] = [:]
 
@@ -51,7 +51,9 @@ struct PermanentSet {
     }
 
     /// Returns the entries in insertion order.
-    func all(in scope: Scope) -> [Entry] { order[scope]?.compactMap { entries[scope]?[$0] } ?? [] }
+    func all(in scope: Scope) -> [Entry] {
+        insertionOrder[scope]?.compactMap { entries[scope]?[$0] } ?? []
+    }
 
     func count(in scope: Scope) -> Int { entries[scope]?.count ?? 0 }
 
@@ -60,8 +62,9 @@ struct PermanentSet {
         guard count(in: entry.record.name.scope) < Self.tokenRevocationsMax else { return false }
         guard let endorser = entry.endorsement?.certificate else { return true }
         let total: Int = endorsed.values.reduce(0) { $0 + $1.count }
-        let share: Int = endorsed[endorser]?.count ?? 0
-        return total < Self.tokenRevocationsMax && (isCentral || share < Self.endorsedAtSiteMax)
+        let endorserCount: Int = endorsed[endorser]?.count ?? 0
+        return total < Self.tokenRevocationsMax
+            && (isCentral || endorserCount < Self.perEndorserMax)
     }
 
     /// Adds a record. If it is known already, the earlier feed position is kept.
@@ -70,21 +73,25 @@ struct PermanentSet {
     /// - Returns: whether the record is new.
     mutating func insert(_ entry: Entry, isSaved: Bool) -> Bool {
         let (scope, id): (Scope, Digest) = (entry.record.name.scope, entry.record.id)
-        let known: Entry? = entries[scope]?[id]
-        let arrival: FeedPosition? = [known?.arrival, entry.arrival].compactMap { $0 }.min()
-        let endorsement: RecordCopy.Endorsement? = known?.endorsement ?? entry.endorsement
+        let existing: Entry? = entries[scope]?[id]
+        let originalPosition: FeedPosition? = [existing?.originalPosition, entry.originalPosition]
+            .compactMap { $0 }.min()
+        let endorsement: RecordCopy.Endorsement? = existing?.endorsement ?? entry.endorsement
         if let endorsement { endorsed[endorsement.certificate, default: []].insert(id) }
-        if known == nil || known?.arrival != arrival || known?.endorsement != endorsement {
-            let merged = Entry(record: entry.record, arrival: arrival, endorsement: endorsement)
+        if existing == nil || existing?.originalPosition != originalPosition
+            || existing?.endorsement != endorsement
+        {
+            let merged = Entry(
+                record: entry.record, originalPosition: originalPosition, endorsement: endorsement)
             entries[scope, default: [:]][id] = merged
             unsaved.updateValue(merged, forKey: id)
-            changed.insert(scope)
+            scopesToCheck.insert(scope)
         }
-        if known == nil { order[scope, default: []].append(id) }
-        if isSaved, entry.arrival == arrival, entry.endorsement == endorsement {
+        if existing == nil { insertionOrder[scope, default: []].append(id) }
+        if isSaved, entry.originalPosition == originalPosition, entry.endorsement == endorsement {
             unsaved.removeValue(forKey: id)
         }
-        return known == nil
+        return existing == nil
     }
 
     mutating func remove(_ records: [PermanentRecord], from scope: Scope) {
@@ -95,30 +102,30 @@ struct PermanentSet {
             unsaved.updateValue(nil, forKey: id)
         }
         endorsed = endorsed.mapValues { $0.subtracting(ids) }
-        order[scope]?.removeAll(where: ids.contains)
-        changed.insert(scope)
-        generation += 1
+        insertionOrder[scope]?.removeAll(where: ids.contains)
+        scopesToCheck.insert(scope)
+        recheckVersion += 1
     }
 
     /// A change that was made during the save stays unsaved.
     mutating func markSaved(_ saved: [Digest: Entry?]) {
         for (id, entry) in saved {
             guard let pending = unsaved[id], (pending == nil) == (entry == nil),
-                pending?.arrival == entry?.arrival
+                pending?.originalPosition == entry?.originalPosition
             else { continue }
             unsaved.removeValue(forKey: id)
         }
     }
 
     /// Asks the `Republisher` to look for lost records and missing copies in these scopes.
-    mutating func markChanged(_ scopes: some Sequence<Scope>) {
-        for scope in scopes where entries[scope] != nil { changed.insert(scope) }
+    mutating func requestCheck(_ scopes: some Sequence<Scope>) {
+        for scope in scopes where entries[scope] != nil { scopesToCheck.insert(scope) }
     }
 
-    mutating func markAllChanged() {
-        markChanged(scopes)
-        generation += 1
+    mutating func requestFullCheck() {
+        requestCheck(scopes)
+        recheckVersion += 1
     }
 
-    mutating func takeChanged() -> Set<Scope> { exchange(&changed, with: []) }
+    mutating func takeScopesToCheck() -> Set<Scope> { exchange(&scopesToCheck, with: []) }
 }

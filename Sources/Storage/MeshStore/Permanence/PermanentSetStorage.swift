@@ -6,8 +6,8 @@ internal import MeshRules
 
 /// Persists the `PermanentSet`: records such as erasures, which stay in force even if their log is
 /// removed. Each is a row in the `LocalStateStore`, which no revocation, fork or rebuild affects.
-struct PermanentNotes {
-    let notes: any NoteStore
+struct PermanentSetStorage {
+    let localState: any LocalStateStore
     /// Encrypts the rows, because an erasure's key hashes would let a reader test guessed keys.
     let cipher: StorageCipher?
 
@@ -15,9 +15,9 @@ struct PermanentNotes {
     ///
     /// - Parameter knownIDs: the records that were already found in the logs.
     /// - Returns: the entries, and the number of corrupt rows whose record is not among those.
-    func load(known: Set<Digest>) throws -> (entries: [PermanentSet.Entry], lostCount: Int) {
+    func load(knownIDs: Set<Digest>) throws -> (entries: [PermanentSet.Entry], lostCount: Int) {
         var (entries, lostCount): ([PermanentSet.Entry], Int) = ([], 0)
-        for (name, value) in try notes.all(.permanent) {
+        for (name, value) in try localState.all(.permanent) {
             // A row that cannot be decoded is counted below.
             let entry: PermanentSet.Entry? = try? decode(value)
             if let entry, entry.record.id.array == name {
@@ -26,9 +26,9 @@ struct PermanentNotes {
             }
             // Either the name or the value may be the corrupt part.
             let ids: [Digest] = [Digest(name), entry?.record.id].compactMap { $0 }
-            if known.isDisjoint(with: ids) { lostCount += 1 }
+            if knownIDs.isDisjoint(with: ids) { lostCount += 1 }
             // A row that cannot be deleted is found again at the next start.
-            try? notes.put(.permanent, name, value: nil)
+            try? localState.put(.permanent, name, value: nil)
         }
         return (entries, lostCount)
     }
@@ -39,15 +39,15 @@ struct PermanentNotes {
             if let entry {
                 added.append((id.array, encode(entry)))
             } else {
-                try notes.put(.permanent, id.array, value: nil)
+                try localState.put(.permanent, id.array, value: nil)
             }
         }
-        if !added.isEmpty { try notes.put(.permanent, added) }
+        if !added.isEmpty { try localState.put(.permanent, added) }
     }
 
     private func encode(_ entry: PermanentSet.Entry) -> [UInt8] {
         var writer = WireWriter()
-        writer.short((entry.arrival?.description ?? "").utf8)
+        writer.short((entry.originalPosition?.description ?? "").utf8)
         writer.append(entry.copy.encoded)
         return cipher?.encrypt(writer.bytes) ?? writer.bytes
     }
@@ -58,6 +58,6 @@ struct PermanentNotes {
         let arrival = FeedPosition(String(decoding: try reader.short(), as: UTF8.self))
         let copy = try RecordCopy(decoding: try reader.take(reader.left))
         return PermanentSet.Entry(
-            record: copy.record, arrival: arrival, endorsement: copy.endorsement)
+            record: copy.record, originalPosition: arrival, endorsement: copy.endorsement)
     }
 }

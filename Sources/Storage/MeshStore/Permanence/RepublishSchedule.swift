@@ -9,14 +9,14 @@ struct RepublishSchedule {
     /// Sites join and leave without a commit, so every scope is checked this often.
     private static let period: Duration = .seconds(3600)
     /// How long a site waits for a central server to write a lost record again by itself.
-    private static let upstreamDelay: Duration = .seconds(10)
+    private static let centreDelay: Duration = .seconds(10)
     private static let catchUpRetry: Duration = .seconds(2)
     /// Keeps a pass short, because it shares its thread with anti-entropy.
     private static let scopesPerPass: Int = 64
 
     /// For each scope and target, how many records (in insertion order) are known to be copied.
-    var verified: [Scope: [RecordPlacement.Target: Int]] = [:]
-    private var generation: Int = 0
+    var copiedCounts: [Scope: [RecordPlacement.Target: Int]] = [:]
+    private var recheckVersion: Int = 0
     private var due: [Scope: Instant] = [:]
     /// The scopes that were due at the last sort, in order, so that a backlog is sorted only once.
     private var queue: ArraySlice<Scope> = []
@@ -41,15 +41,17 @@ struct RepublishSchedule {
 
     /// Repeats the whole check of scopes after a failure.
     mutating func startOver(_ scopes: [Scope], at time: Instant) {
-        for scope in scopes { (verified[scope], due[scope]) = (nil, time) }
+        for scope in scopes { (copiedCounts[scope], due[scope]) = (nil, time) }
     }
 
     /// Starts a pass over the scopes that are due; nil if there are none or a pass is running.
     ///
     /// - Parameter recheckVersion: changes whenever `copiedCounts` may be out of date.
-    mutating func begin(at now: Instant, generation: Int) -> [Scope]? {
+    mutating func begin(at now: Instant, recheckVersion: Int) -> [Scope]? {
         guard !isRunning, pendingWrites == 0 else { return nil }
-        if generation != self.generation { (self.generation, verified) = (generation, [:]) }
+        if recheckVersion != self.recheckVersion {
+            (self.recheckVersion, copiedCounts) = (recheckVersion, [:])
+        }
         if queue.count < Self.scopesPerPass {
             let sorted: [Scope] = due.filter { $0.value <= now }
                 .sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map(\.key)
@@ -76,16 +78,16 @@ struct RepublishSchedule {
     /// - Returns: false once the wait is over.
     mutating func postpone(_ scope: Scope, now: Instant) -> Bool {
         let wait: Duration =
-            PermanentRecord.Kind(scope) == .policy ? Self.upstreamDelay : Self.period
+            PermanentRecord.Kind(scope) == .policy ? Self.centreDelay : Self.period
         guard now.since(firstPass ?? now) < wait else { return false }
         add([scope], at: now.advanced(by: Self.catchUpRetry))
         return true
     }
 
     /// Whether a scope has lacked records for long enough to send copies to the centre.
-    mutating func maySendUpstream(_ scope: Scope, isLacking: Bool, now: Instant) -> Bool {
-        lostSince[scope] = isLacking ? lostSince[scope] ?? now : nil
-        guard let start = lostSince[scope]?.advanced(by: Self.upstreamDelay) else { return false }
+    mutating func maySendToCentre(_ scope: Scope, hasLostRecords: Bool, now: Instant) -> Bool {
+        lostSince[scope] = hasLostRecords ? lostSince[scope] ?? now : nil
+        guard let start = lostSince[scope]?.advanced(by: Self.centreDelay) else { return false }
         if now < start { add([scope], at: start) }
         return now >= start
     }

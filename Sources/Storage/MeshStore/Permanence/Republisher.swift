@@ -26,7 +26,7 @@ package final class Republisher: Sendable {
     /// This changes whenever an input of the placement does.
     private struct PlacementVersion: Equatable {
         /// Raised whenever a server is revoked, and by the hourly full check.
-        let generation: Int
+        let recheckVersion: Int
         let certificates: Int
         let fleetChanges: Int
         let departed: Set<NodeID>
@@ -38,7 +38,7 @@ package final class Republisher: Sendable {
     private var store: StoreReader { writer.reader }
     private let schedule: Mutex<RepublishSchedule> = Mutex(RepublishSchedule())
     /// Building a placement reads every certificate, so the passes of one backlog share it.
-    private let cached: Mutex<(version: PlacementVersion, placement: RecordPlacement?)?> =
+    private let cachedPlacement: Mutex<(version: PlacementVersion, placement: RecordPlacement?)?> =
         Mutex(nil)
 
     package init(writer: StoreWriter) { self.writer = writer }
@@ -47,27 +47,29 @@ package final class Republisher: Sendable {
     package func nextPass(now: Instant) -> (@Sendable () -> Void)? {
         let scopes: [Scope]? = schedule.withLock { schedule in
             let isNewPeriod: Bool = schedule.startsPeriod(at: now)
-            let (changed, generation): (Set<Scope>, Int) = store.permanentSet.withLock { set in
-                if isNewPeriod { set.markAllChanged() }
-                return (set.takeChanged(), set.generation)
+            let (scopesToCheck, recheckVersion): (Set<Scope>, Int) = store.permanentSet.withLock {
+                set in
+                if isNewPeriod { set.requestFullCheck() }
+                return (set.takeScopesToCheck(), set.recheckVersion)
             }
-            schedule.add(changed, at: now)
+            schedule.add(scopesToCheck, at: now)
             // The failure of the disk is reported elsewhere, and the scopes stay due.
-            return store.writeRefusal == nil ? schedule.begin(at: now, generation: generation) : nil
+            return store.writeRefusal == nil
+                ? schedule.begin(at: now, recheckVersion: recheckVersion) : nil
         }
         guard let scopes else { return nil }
         return { self.run(scopes, now: now) }
     }
 
     private func run(_ scopes: [Scope], now: Instant) {
-        let saved: Void? = store.attempt("store the permanent records", store.permanent.save)
+        let saved: Void? = store.attempt("store the permanent records", store.permanentRecords.save)
         let writes: [(source: Scope, request: WriteRequest)]? = store.attempt(
             "find lost permanent records"
         ) { try missingWrites(for: scopes, now: now) }
-        if !schedule.withLock({ $0.hasScheduledScopes }) { cached.withLock { $0 = nil } }
-        let later: Instant = now.advanced(by: Self.failureRetry)
+        if !schedule.withLock({ $0.hasScheduledScopes }) { cachedPlacement.withLock { $0 = nil } }
+        let retryTime: Instant = now.advanced(by: Self.failureRetry)
         schedule.withLock {
-            if saved == nil || writes == nil { $0.startOver(scopes, at: later) }
+            if saved == nil || writes == nil { $0.startOver(scopes, at: retryTime) }
             $0.end(submitting: writes?.count ?? 0)
         }
         for (source, request) in writes ?? [] {
@@ -78,7 +80,7 @@ package final class Republisher: Sendable {
                 default: store.reportUnlessExists(result, of: "republish a permanent record")
                 }
                 schedule.withLock {
-                    if case .failure = result { $0.startOver([source], at: later) }
+                    if case .failure = result { $0.startOver([source], at: retryTime) }
                     $0.writeCompleted()
                 }
             }
@@ -104,28 +106,32 @@ package final class Republisher: Sendable {
 
     /// Returns nil if this server is revoked.
     private func placement(for scopes: [Scope]) throws -> RecordPlacement? {
-        let own: Certificate = store.identity.certificate
-        guard !store.revoked.contains(own) else { return nil }
+        let ownCertificate: Certificate = store.identity.certificate
+        guard !store.revoked.contains(ownCertificate) else { return nil }
         // Every server stores policies and fleet changes, so they need no list of the sites.
-        if own.ticket.isCentral, scopes.contains(where: { $0.audience != .all }) {
+        if ownCertificate.ticket.isCentral, scopes.contains(where: { $0.audience != .all }) {
             return try placementAmongSites()
         }
         return RecordPlacement(
-            own: store.certificates.own, fleet: store.fleet.state, known: [], isGone: { _ in false }
+            ownCertificates: store.certificates.own, fleet: store.fleetConfig.state,
+            allCertificates: [], isGone: { _ in false }
         )
     }
 
     private func placementAmongSites() throws -> RecordPlacement? {
-        let fleet: FleetState = store.fleet.state
+        let fleet: FleetState = store.fleetConfig.state
         let version = PlacementVersion(
-            generation: store.permanentSet.withLock { $0.generation },
+            recheckVersion: store.permanentSet.withLock { $0.recheckVersion },
             certificates: store.certificates.version, fleetChanges: fleet.changes.count,
             departed: Set(try store.peers.departures().keys))
-        if let last = cached.withLock({ $0 }), last.version == version { return last.placement }
+        if let last = cachedPlacement.withLock({ $0 }), last.version == version {
+            return last.placement
+        }
         let placement: RecordPlacement? = RecordPlacement(
-            own: store.certificates.own, fleet: fleet, known: try store.certificates.all()
+            ownCertificates: store.certificates.own, fleet: fleet,
+            allCertificates: try store.certificates.all()
         ) { version.departed.contains($0.node) || store.revoked.contains($0) }
-        cached.withLock { $0 = (version, placement) }
+        cachedPlacement.withLock { $0 = (version, placement) }
         return placement
     }
 
@@ -134,48 +140,51 @@ package final class Republisher: Sendable {
         // includes every stored change, so equal counts mean that none is lost. Corrupt rows are
         // left to the scrubber.
         if scope == FleetChange.scope,
-            store.permanentSet.withLock({ $0.count(in: scope) }) == store.fleet.storedCount
+            store.permanentSet.withLock({ $0.count(in: scope) }) == store.fleetConfig.storedCount
         {
             return
         }
         let now: Instant = pass.now
-        let isCatchingUp: Bool = store.accessScopes.missing.mayAffect(scope)
+        let isCatchingUp: Bool = store.accessScopes.missingRecords.mayAffect(scope)
         let isPostponed: Bool = isCatchingUp && schedule.withLock { $0.postpone(scope, now: now) }
         // While peers resend the scope, check only what they cannot resend: records seen as copies.
         let entries: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
-            .filter { !isPostponed || $0.arrival == nil }
-        let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) = try inspect(entries)
+            .filter { !isPostponed || $0.originalPosition == nil }
+        let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) =
+            try findMissingAndOrphans(entries)
         // 1. Rewrite lost records in their own scope. A site that may not write there sends the
         // centre a copy instead, after giving it time to rewrite them itself.
-        let lost: [PermanentRecord] = missing.filter { !orphans.contains($0) }
+        let toRewrite: [PermanentRecord] = missing.filter { !orphans.contains($0) }
         if let target = pass.placement.targetIfLost(in: scope),
             target == .original
                 || schedule.withLock({
-                    $0.maySendUpstream(scope, isLacking: !lost.isEmpty, now: now)
+                    $0.maySendToCentre(scope, hasLostRecords: !toRewrite.isEmpty, now: now)
                 })
         {
-            for record in lost where pass.budget > 0 {
-                if try add(record, at: target, to: &pass) { pass.budget -= 1 }
+            for record in toRewrite where pass.budget > 0 {
+                if try addWrite(record, at: target, to: &pass) { pass.budget -= 1 }
             }
         }
         // 2. Continue copying to backup sites, and to sites that have left the scope's group.
         for target in isPostponed ? [] : pass.placement.copies(for: scope) {
-            let verified: Int = schedule.withLock { $0.verified[scope]?[target] ?? 0 }
-            let next: ArraySlice<PermanentSet.Entry> = entries.dropFirst(verified).prefix(
+            let copiedCount: Int = schedule.withLock { $0.copiedCounts[scope]?[target] ?? 0 }
+            let next: ArraySlice<PermanentSet.Entry> = entries.dropFirst(copiedCount).prefix(
                 pass.budget)
             for entry in next where !orphans.contains(entry.record) {
-                _ = try add(entry.record, at: target, to: &pass)
+                _ = try addWrite(entry.record, at: target, to: &pass)
             }
             pass.budget -= next.count
-            schedule.withLock { $0.verified[scope, default: [:]][target] = verified + next.count }
+            schedule.withLock {
+                $0.copiedCounts[scope, default: [:]][target] = copiedCount + next.count
+            }
         }
         // 3. Forget the orphans whose original was once stored here and has been removed.
         guard !isCatchingUp else { return }
         store.permanentSet.withLock { set in
-            let junk: [PermanentRecord] = missing.filter {
-                orphans.contains($0) && set[$0]?.arrival != nil
+            let toForget: [PermanentRecord] = missing.filter {
+                orphans.contains($0) && set[$0]?.originalPosition != nil
             }
-            set.remove(junk, from: scope)
+            set.remove(toForget, from: scope)
         }
     }
 
@@ -184,20 +193,21 @@ package final class Republisher: Sendable {
     /// A stolen server may invent tokens and revoke them. Orphans are not republished, so they
     /// vanish with that server's logs. A record known only from a copy is exempt, because its token
     /// may be at an offline site. At the centre, that exemption requires a trusted endorser.
-    private func inspect(
+    private func findMissingAndOrphans(
         _ entries: [PermanentSet.Entry]
     ) throws -> (missing: [PermanentRecord], orphans: Set<PermanentRecord>) {
         try store.read { snapshot in
             var (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) = ([], [])
             for entry in entries {
                 let record: PermanentRecord = entry.record
-                if !record.isAmong(try snapshot.versions(of: record.name).map(\.held)) {
+                if !record.isAmong(try snapshot.versions(of: record.name).map(\.version)) {
                     missing.append(record)
                 }
                 // A central server keeps an endorsement only if the endorser was revoked.
-                let isSuspect: Bool =
+                let hasRevokedEndorser: Bool =
                     entry.endorsement != nil && store.identity.certificate.ticket.isCentral
-                if entry.arrival != nil || isSuspect, let token = record.revokedToken,
+                if entry.originalPosition != nil || hasRevokedEndorser,
+                    let token = record.revokedToken,
                     try snapshot.versions(of: token).isEmpty
                 {
                     orphans.insert(record)
@@ -208,7 +218,7 @@ package final class Republisher: Sendable {
     }
 
     /// Adds a write to the pass. Returns false for a copy that is already stored or unverifiable.
-    private func add(
+    private func addWrite(
         _ record: PermanentRecord, at target: RecordPlacement.Target, to pass: inout Pass
     ) throws -> Bool {
         var (scope, write): (Scope, Write) = (record.name.scope, record.write)
@@ -217,9 +227,11 @@ package final class Republisher: Sendable {
             guard let copy = verifiableCopy(of: record) else { return false }
             write = try CopyCodec.write(of: copy)
             let name = KeyName(scope: scope, key: write.key)
-            let stored: [HeldVersion] = try store.read { try $0.versions(of: name).map(\.held) }
+            let stored: [RecordVersion] = try store.read {
+                try $0.versions(of: name).map(\.version)
+            }
             let root: RootDocument = store.identity.root
-            if stored.contains(where: { copy.isCovered(by: $0.record.body, under: root) }) {
+            if stored.contains(where: { copy.isMadeRedundant(by: $0.record.body, under: root) }) {
                 return false
             }
         }
@@ -231,10 +243,10 @@ package final class Republisher: Sendable {
     /// one.
     private func verifiableCopy(of record: PermanentRecord) -> RecordCopy? {
         guard record.kind == .tokenRevocation else { return RecordCopy(record) }
-        let own: Certificate = store.identity.certificate
-        if RecordCopy.mayEndorse(record, as: own) {
+        let ownCertificate: Certificate = store.identity.certificate
+        if RecordCopy.mayEndorse(record, as: ownCertificate) {
             return RecordCopy(
-                endorsing: record, as: own, key: store.identity.nodeKey,
+                endorsing: record, as: ownCertificate, key: store.identity.nodeKey,
                 mesh: store.identity.root.meshID)
         }
         let received: RecordCopy? = store.permanentSet.withLock { $0[record]?.copy }
@@ -246,7 +258,7 @@ extension RecordPlacement.Target {
     fileprivate var site: String? {
         switch self {
         case .original: nil
-        case .upstream(let site), .formerHolder(let site), .backup(let site): site
+        case .forCentre(let site), .formerGroupMember(let site), .backup(let site): site
         }
     }
 }

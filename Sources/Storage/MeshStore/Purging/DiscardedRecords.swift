@@ -12,7 +12,7 @@ package struct DiscardedRecords {
 
     package init(_ store: StoreReader) { self.store = store }
 
-    package func directory() throws -> DiscardArchive {
+    package func pageTable() throws -> DiscardArchive {
         DiscardArchive(decoding: try store.read { try $0.metadata(DiscardArchive.metadataKey) })
     }
 
@@ -22,54 +22,57 @@ package struct DiscardedRecords {
         var all: [DiscardedRecord] = []
         try forEachPage { _, _, records in
             all += records.filter {
-                $0.scope.namespace == namespace && isAllowed($0)
-                    && !store.fleet.isWithdrawn($0.scope)
+                $0.scope.namespace == namespace && mayKeep($0)
+                    && !store.fleetConfig.isWithdrawn($0.scope)
             }
         }
         return all
     }
 
     /// Deletes the records that fail `mayKeep` and, if the clock is trusted, the expired ones.
-    package func prune(by clock: PurgeEvidence, using writer: StoreWriter) throws {
+    package func prune(by conditions: PurgeConditions, using writer: StoreWriter) throws {
         try forEachPage { page, stored, records in
-            var retained: [DiscardedRecord] = records.filter(isAllowed)
+            var retained: [DiscardedRecord] = records.filter(mayKeep)
             for index in retained.indices.reversed() {
-                let period: Duration = period(of: retained[index])
-                guard clock.canMeasure(period) else { continue }
+                let period: Duration = retentionPeriod(of: retained[index])
+                guard conditions.trustsClockFor(period) else { continue }
                 // A time of 0 means that no trusted clock has dated the record yet.
-                if retained[index].time == 0 || retained[index].time > clock.now {
-                    retained[index].time = clock.now
+                if retained[index].discardedAt == 0 || retained[index].discardedAt > conditions.now
+                {
+                    retained[index].discardedAt = conditions.now
                 }
-                if .milliseconds(clock.now - retained[index].time) >= period {
+                if .milliseconds(conditions.now - retained[index].discardedAt) >= period {
                     retained.remove(at: index)
                 }
             }
-            guard retained.isEmpty || retained.map(\.time) != records.map(\.time) else { return }
+            guard retained.isEmpty || retained.map(\.discardedAt) != records.map(\.discardedAt)
+            else { return }
             let bytes: [UInt8] = retained.flatMap(\.encoded)
             let new: [UInt8] = retained.isEmpty ? [] : store.cipher?.encrypt(bytes) ?? bytes
-            try writer.purges.run(.replaceDiscarded(page: page, old: stored, new: new))
+            try writer.purges.run(.replaceArchivePage(page: page, old: stored, new: new))
         }
     }
 
-    private func period(of record: DiscardedRecord) -> Duration {
+    private func retentionPeriod(of record: DiscardedRecord) -> Duration {
         let retention: Retention? = store.purging.newestPolicy(of: record.scope.namespace)?
             .retention
         let seconds: UInt32 = min(
-            retention?.period?.seconds ?? .max, record.held.record.lifetime?.seconds ?? .max)
-        return min(DiscardArchive.period, .seconds(seconds))
+            retention?.period?.seconds ?? .max, record.version.record.lifetime?.seconds ?? .max)
+        return min(DiscardArchive.retentionPeriod, .seconds(seconds))
     }
 
     /// False if an operator has dropped the record's namespace or erased its key.
-    private func isAllowed(_ record: DiscardedRecord) -> Bool {
-        store.purging.drops[record.scope.namespace] == nil
-            && store.purging.erasures[record.scope]?.covers(record.held.record, at: record.held.dot)
+    private func mayKeep(_ record: DiscardedRecord) -> Bool {
+        store.purging.droppedNamespaces[record.scope.namespace] == nil
+            && store.purging.erasures[record.scope]?.covers(
+                record.version.record, at: record.version.dot)
                 != true
     }
 
     /// Visits the archive's pages, including any that a corrupt page table fails to list. A corrupt
     /// page is reported, and passed to `body` without records.
     private func forEachPage(_ body: (Int, [UInt8]?, [DiscardedRecord]) throws -> Void) throws {
-        let count: Int = try directory().pageSizes.count
+        let count: Int = try pageTable().pageSizes.count
         for page in 0... {
             let stored: [UInt8]? = try store.read {
                 try $0.metadata(DiscardArchive.metadataKey(ofPage: page))

@@ -52,18 +52,20 @@ package struct Eraser: Sendable {
         let scan = try ScopeScan(scope, in: store, pause: pause)
         for (log, head) in scan.logs {
             try scan.read(log, through: head.frontier) { page in
-                let covered = page.rows.filter { erasures.covers($0.held.record, at: $0.held.dot) }
+                let covered = page.rows.filter {
+                    erasures.covers($0.version.record, at: $0.version.dot)
+                }
                 if !covered.isEmpty {
                     try writer.purges.run(.rows(log, page.range, covered.map { ($0, .remove) }))
                 }
                 return true
             }
         }
-        for node in try store.logs.nodesWithLosers() {
-            try trimLosers(of: node, in: scope, erasures)
+        for node in try store.logs.nodesWithLosingCommits() {
+            try trimLosingCommits(of: node, in: scope, erasures)
         }
         // The default conditions trust no clock, so this removes erased records but none by age.
-        try DiscardedRecords(store).prune(by: PurgeEvidence(), using: writer)
+        try DiscardedRecords(store).prune(by: PurgeConditions(), using: writer)
     }
 
     /// Records in the database that these erasures are complete.
@@ -72,13 +74,15 @@ package struct Eraser: Sendable {
         try writer.purges.run(.metadata(Self.erasedKey(of: scope), Self.hash(of: erasures)))
     }
 
-    private func trimLosers(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws {
+    private func trimLosingCommits(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws
+    {
         let mesh = store.identity.root.meshID
         // The paging cursor: the number of the last commit read, or 0 at the start.
         var after: UInt64 = 0
         while true {
             let page = try store.read {
-                try $0.losers(of: node, after: after, limit: StoreLimits.losersPerRead)
+                try $0.losingCommits(
+                    of: node, after: after, limit: StoreLimits.losingCommitsPerRead)
             }
             guard let last = page.last else { return }
             after = last.number

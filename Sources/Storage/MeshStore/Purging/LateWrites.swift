@@ -20,7 +20,7 @@ package struct LateWrites {
         let drop: PolicyDocument? = PolicyDocument.ordered(
             policies.versions.map(\.record.body), root: store.identity.root
         ).first
-        let droppedAt: FeedPosition = store.permanent.arrival(of: drop, among: policies)
+        let droppedAt: FeedPosition = store.permanentRecords.arrival(of: drop, among: policies)
         // Check only each log's last record: logs arrive in order, and whatever supersedes a late
         // write is late too.
         return try store.read { snapshot in

@@ -11,58 +11,61 @@ internal import Synchronization
 /// But revoking a central server can remove its lists. Before the next transaction, the blocklist
 /// is then filled from the `PurgeLedger`, this server's local history of the lists. The background
 /// `Purger` later narrows it to the records that still need blocking.
-final class PurgeBarriers: Sendable {
+final class PurgeBlocklists: Sendable {
     /// Names a metadata value that is non-empty while any scope has a blocklist ("barrier").
     private static let metadataKey: String = "barriers"
 
-    private let sets: Mutex<[Scope: DotSet]> = Mutex([:])
+    private let byScope: Mutex<[Scope: DotSet]> = Mutex([:])
     private let listRemovals: Atomic<Int> = Atomic(0)
 
     init(_ snapshot: any RecordSnapshot) throws {
-        if try Self.hasBarriers(in: snapshot) { try raise(from: snapshot) { _ in true } }
+        if try Self.hasBlocklists(in: snapshot) {
+            try blockWholeLedgers(from: snapshot) { _ in true }
+        }
     }
 
-    var all: [Scope: DotSet] { sets.withLock { $0 } }
+    var all: [Scope: DotSet] { byScope.withLock { $0 } }
 
     /// How many transactions have lost purge lists to a revocation.
-    var generation: Int { listRemovals.load(ordering: .sequentiallyConsistent) }
+    var lossCount: Int { listRemovals.load(ordering: .sequentiallyConsistent) }
 
     /// Does nothing if more lists were lost since the caller read `lossCount`: its set is outdated.
-    func set(_ barrier: DotSet, for scope: Scope, generation: Int) {
-        sets.withLock {
-            if generation == self.generation { $0[scope] = barrier.isEmpty ? nil : barrier }
+    func set(_ blocklist: DotSet, for scope: Scope, lossCount: Int) {
+        byScope.withLock {
+            if lossCount == self.lossCount { $0[scope] = blocklist.isEmpty ? nil : blocklist }
         }
     }
 
     /// Call this after a commit and before the next transaction.
-    func note(_ outcome: TransactionResult, in records: any RecordStore) throws {
-        guard !outcome.revoked.isEmpty else { return }
+    func blockIfListsLost(_ outcome: TransactionResult, in records: any RecordStore) throws {
+        guard !outcome.newRevocations.isEmpty else { return }
         // A revocation reports the scopes that it has changed, rather than single keys.
-        let affected: Set<Scope> = outcome.touched.wholeScopes
+        let affected: Set<Scope> = outcome.touchedKeys.wholeScopes
         guard affected.contains(where: { $0.namespace == PurgeList.namespace }) else { return }
         listRemovals.add(1, ordering: .sequentiallyConsistent)
         try records.read { snapshot in
-            try raise(from: snapshot) { affected.contains(PurgeList.scope(for: $0)) }
+            try blockWholeLedgers(from: snapshot) { affected.contains(PurgeList.scope(for: $0)) }
         }
     }
 
     /// Tells the next process whether it has to read the ledgers.
     func save(using writer: StoreWriter) throws {
-        let isRaised: Bool = !all.isEmpty
-        guard try writer.reader.read(Self.hasBarriers) != isRaised else { return }
-        try writer.purges.run(.metadata(Self.metadataKey, isRaised ? [1] : []))
+        let isAnyBlocked: Bool = !all.isEmpty
+        guard try writer.reader.read(Self.hasBlocklists) != isAnyBlocked else { return }
+        try writer.purges.run(.metadata(Self.metadataKey, isAnyBlocked ? [1] : []))
     }
 
-    private static func hasBarriers(in snapshot: any RecordSnapshot) throws -> Bool {
+    private static func hasBlocklists(in snapshot: any RecordSnapshot) throws -> Bool {
         try snapshot.metadata(metadataKey)?.isEmpty == false
     }
 
-    private func raise(from snapshot: any RecordSnapshot, where isAffected: (Scope) -> Bool) throws
-    {
+    private func blockWholeLedgers(
+        from snapshot: any RecordSnapshot, where isAffected: (Scope) -> Bool
+    ) throws {
         for scope in try snapshot.scopes() where !scope.isBuiltIn && isAffected(scope) {
             set(
-                try StoredLedger(of: scope, in: snapshot).value.entries, for: scope,
-                generation: generation)
+                try StoredLedger(of: scope, in: snapshot).value.allDots, for: scope,
+                lossCount: lossCount)
         }
     }
 }

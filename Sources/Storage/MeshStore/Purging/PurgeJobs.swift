@@ -34,12 +34,12 @@ package struct PurgeJobs: Sendable {
     }
 
     /// Whether this server may write a scope's purge lists, which name the records to remove.
-    func mayList(_ scope: Scope) -> Bool {
+    func mayWriteLists(_ scope: Scope) -> Bool {
         NamespacePolicy.purgeLists.admits(store.certificates.own, to: PurgeList.scope(for: scope))
             && !store.revoked.contains(store.identity.certificate)
     }
 
-    func listRecords(of scope: Scope) throws -> [KeyState] {
+    func purgeListRecords(of scope: Scope) throws -> [KeyState] {
         try store.read(allOf: PurgeList.scope(for: scope)) { snapshot in
             let states = try snapshot.listAll(
                 in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
@@ -47,28 +47,28 @@ package struct PurgeJobs: Sendable {
         } ?? { throw ScopeScan.Incomplete() }()
     }
 
-    func lists(of scope: Scope) throws -> ScopeLists {
-        ScopeLists(of: scope, try listRecords(of: scope))
+    func purgeLists(of scope: Scope) throws -> ScopePurgeLists {
+        ScopePurgeLists(of: scope, try purgeListRecords(of: scope))
     }
 
     /// Returns each log's last entry that expired while its timestamp was in the future. An erasure
     /// covers records up to a time, so it has to name these dots to reach backups of the entries.
-    package func misdatedDots(in scope: Scope) throws -> [Dot] {
-        let misdated: DotSet = try lists(of: scope).misdated
-        if misdated.isEmpty { return [] }
+    package func futureDatedDots(in scope: Scope) throws -> [Dot] {
+        let futureDated: DotSet = try purgeLists(of: scope).futureDated
+        if futureDated.isEmpty { return [] }
         // Ignore dots past a log's known end: a forged one would erase the key's later writes.
-        return misdated.intersection(try ScopeScan(scope, in: store) {}.known).ends
+        return futureDated.intersection(try ScopeScan(scope, in: store) {}.writtenDots).ends
     }
 
     /// Adds a sample (the time and the feed's end) to a stored `FeedTimeline`. The samples tell how
     /// old a feed position is even after the clock has been set back.
-    func timeline(_ name: String, at now: UInt64, interval: Duration, span: Duration) throws
+    func updateTimeline(_ name: String, at now: UInt64, interval: Duration, span: Duration) throws
         -> FeedTimeline
     {
         let metadataKey = "timeline/\(name)"
         let stored = FeedTimeline(decoding: try store.read { try $0.metadata(metadataKey) })
         var timeline = stored
-        timeline.note(end: store.lastPosition, at: now, interval: interval, span: span)
+        timeline.addSample(end: store.lastPosition, at: now, interval: interval, span: span)
         if timeline != stored { try run(.metadata(metadataKey, timeline.encoded)) }
         return timeline
     }
@@ -82,12 +82,12 @@ package struct PurgeJobs: Sendable {
     }
 
     /// Deletes the feed's notices of removed records, which contain their keys, up to a position.
-    package func forgetNotices(through position: FeedPosition) throws {
+    package func removeFeedNotices(through position: FeedPosition) throws {
         while let last = try store.read({
             try $0.lastRemoval(through: position, limit: Self.noticesPerJob)
         }) {
             try raiseHorizon(to: last)
-            try run(.forgetNotices(through: last))
+            try run(.removeFeedNotices(through: last))
         }
     }
 }

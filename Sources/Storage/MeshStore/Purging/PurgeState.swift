@@ -27,14 +27,14 @@ package final class PurgeState: Sendable {
         /// The audiences that have new purge lists or erasures.
         var audiences: Set<Audience> = []
         /// The `_status` scopes in which a `RelistRequest` may have been written or answered.
-        var claims: Set<Scope> = []
+        var relistScopes: Set<Scope> = []
 
-        var isEmpty: Bool { !affectsAll && audiences.isEmpty && claims.isEmpty }
+        var isEmpty: Bool { !affectsAll && audiences.isEmpty && relistScopes.isEmpty }
     }
 
     private struct Policies {
         var newest: [String: PolicyDocument] = [:]
-        var drops: [String: PolicyDocument] = [:]
+        var droppedNamespaces: [String: PolicyDocument] = [:]
     }
 
     static let horizonKey = "horizon"
@@ -43,9 +43,9 @@ package final class PurgeState: Sendable {
     let obstacles = Mutex<[Scope: Obstacle]>([:])
     /// Revoking an author restores the records that it had superseded. Some of those may be on a
     /// purge list, so the lists of these scopes must be applied again.
-    let revokedScopes: Mutex<Set<Scope>> = Mutex([])
+    let scopesToResweep: Mutex<Set<Scope>> = Mutex([])
     /// Keeps purged records out while a revocation has removed their purge lists.
-    let barriers: PurgeBarriers
+    let blocklists: PurgeBlocklists
     /// This grows whenever `erasures` changes.
     let erasuresVersion: Atomic<Int> = Atomic(0)
     private let erasureSets = Mutex<[Scope: ErasureSet]>([:])
@@ -56,7 +56,7 @@ package final class PurgeState: Sendable {
 
     init(_ snapshot: any RecordSnapshot, root: RootDocument) throws {
         self.root = root
-        barriers = try PurgeBarriers(snapshot)
+        blocklists = try PurgeBlocklists(snapshot)
         let text = try snapshot.metadata(Self.horizonKey).map {
             String(decoding: $0, as: UTF8.self)
         }
@@ -72,7 +72,7 @@ package final class PurgeState: Sendable {
     package var erasures: [Scope: ErasureSet] { erasureSets.withLock { $0 } }
 
     /// The dropped namespaces, each with the policy that dropped it.
-    var drops: [String: PolicyDocument] { policies.withLock { $0.drops } }
+    var droppedNamespaces: [String: PolicyDocument] { policies.withLock { $0.droppedNamespaces } }
 
     /// The newest policy that this server has ever stored, even if its record has since been lost.
     func newestPolicy(of namespace: String) -> PolicyDocument? {
@@ -102,31 +102,33 @@ package final class PurgeState: Sendable {
         horizonPosition.withLock { $0 = max($0, position) }
     }
 
-    func constrain(_ context: inout RuleContext) {
-        (context.erasures, context.drops, context.barriers) = (erasures, drops, barriers.all)
+    func addRemovals(_ context: inout RuleContext) {
+        (context.erasures, context.droppedNamespaces, context.purgeBlocklists) = (
+            erasures, droppedNamespaces, blocklists.all
+        )
     }
 
     /// Updates the blocklists and queues work for the purger. Call it before the next transaction.
-    func note(_ outcome: TransactionResult, in records: any RecordStore) throws {
+    func didCommit(_ outcome: TransactionResult, in records: any RecordStore) throws {
         defer { notifyPurger(of: outcome) }
-        try barriers.note(outcome, in: records)
+        try blocklists.blockIfListsLost(outcome, in: records)
     }
 
     private func notifyPurger(of outcome: TransactionResult) {
-        guard outcome.touched.touchesSystemScopes else { return }
-        if !outcome.revoked.isEmpty {
-            revokedScopes.withLock { $0.formUnion(outcome.touched.wholeScopes) }
+        guard outcome.touchedKeys.touchesSystemScopes else { return }
+        if !outcome.newRevocations.isEmpty {
+            scopesToResweep.withLock { $0.formUnion(outcome.touchedKeys.wholeScopes) }
         }
-        let documents = outcome.touched.scopes.filter {
+        let changedScopes = outcome.touchedKeys.scopes.filter {
             $0.namespace == PurgeList.namespace || $0.namespace == Erasure.namespace
         }
-        let claims: Set<Scope> = outcome.touched.wholeScopes.union(
-            outcome.touched.names.filter { $0.key.utf8.starts(with: PurgeClaim.keyPrefix) }
+        let relistScopes: Set<Scope> = outcome.touchedKeys.wholeScopes.union(
+            outcome.touchedKeys.keys.filter { $0.key.utf8.starts(with: RelistRequest.keyPrefix) }
                 .map(\.scope))
         pending.withLock {
-            $0.claims.formUnion(claims.filter(CopyCodec.isStatus))
-            $0.audiences.formUnion(documents.map(\.audience))
-            if outcome.touchesPolicies || !outcome.revoked.isEmpty { $0.affectsAll = true }
+            $0.relistScopes.formUnion(relistScopes.filter(CopyCodec.isStatus))
+            $0.audiences.formUnion(changedScopes.map(\.audience))
+            if outcome.touchesPolicies || !outcome.newRevocations.isEmpty { $0.affectsAll = true }
         }
     }
 
@@ -143,9 +145,10 @@ package final class PurgeState: Sendable {
     func enforce(_ documents: [PolicyDocument]) {
         policies.withLock { policies in
             for document in documents
-            where policies.newest[document.namespace].map(document.precedes) ?? true {
+            where policies.newest[document.namespace].map(document.outranks) ?? true {
                 policies.newest[document.namespace] = document
-                policies.drops[document.namespace] = document.retention == .dropped ? document : nil
+                policies.droppedNamespaces[document.namespace] =
+                    document.retention == .dropped ? document : nil
             }
         }
     }

@@ -18,28 +18,30 @@ struct PurgeSweep {
     let writer: StoreWriter
     let scope: Scope
     let rule: PurgeRule
-    let lists: ScopeLists
+    let lists: ScopePurgeLists
     let scan: ScopeScan
 
     /// - Parameter onLiveValues: Receives the listed values that are live, before any is hidden.
     /// - Returns: False if a listed record stays live, such as a log entry that is still too young
     ///   by this server's clock.
-    func run(noting findings: inout PurgeLedger.Findings, onLiveValues: (DotSet) throws -> Void)
+    func run(
+        collecting removed: inout PurgeLedger.RemovedRows, onLiveValues: (DotSet) throws -> Void
+    )
         throws
         -> Bool
     {
         var isComplete = true
         for (log, head) in scan.logs {
-            guard let listed = lists.listed.logs[log.author] else { continue }
+            guard let listed = lists.dots.logs[log.author] else { continue }
             try scan.read(log, through: min(listed.last, head.frontier)) { page in
                 let rows = page.rows.filter { listed.contains($0.sequence) }
                 let actions = rows.compactMap { row in rule.action(for: row).map { (row, $0) } }
                 var live = DotSet()
                 for row in rows {
                     let action: PurgeRule.Action? = rule.action(for: row)
-                    findings.add(row, action: action)
-                    if row.isLive, action != .remove, row.held.record.kind != .delete {
-                        live.append(row.held.dot)
+                    removed.add(row, action: action)
+                    if row.isLive, action != .remove, row.version.record.kind != .delete {
+                        live.append(row.version.dot)
                     }
                 }
                 if !live.isEmpty { try onLiveValues(live) }
@@ -48,12 +50,14 @@ struct PurgeSweep {
                 }
                 // A hidden tombstone leaves the change feed, so a consumer with an earlier cursor
                 // would miss the deletion. Raising the feed's horizon invalidates such cursors.
-                let tombstones = actions.filter { $0.0.isLive && $0.0.held.record.kind == .delete }
+                let tombstones = actions.filter {
+                    $0.0.isLive && $0.0.version.record.kind == .delete
+                }
                 if let last = tombstones.map(\.0.position).max() {
                     try writer.purges.raiseHorizon(to: last)
                 }
                 // Even without rows, the job deletes empty commits and old empty logs.
-                let mayBeEmptyLog = page.rows.isEmpty && scan.summarised[log.author] != nil
+                let mayBeEmptyLog = page.rows.isEmpty && scan.endsOfOldLogs[log.author] != nil
                 if !actions.isEmpty || page.hasEmptyCommits || mayBeEmptyLog {
                     for part in Self.split(actions) {
                         try writer.purges.run(.rows(log, page.range, part))
@@ -62,7 +66,7 @@ struct PurgeSweep {
                 return true
             }
             // No peer can resend a purged record, so stop trying to repair the corrupt ones.
-            if head.firstHole != nil { try writer.purges.run(.forgetHoles(log, listed)) }
+            if head.firstCorrupt != nil { try writer.purges.run(.abandonRepair(log, listed)) }
         }
         return isComplete
     }
@@ -83,19 +87,21 @@ struct PurgeSweep {
 
     /// Restores the hidden rows that are no longer listed, because the list's author was revoked.
     /// Values in `blocklist`, which this server still treats as purged, stay hidden.
-    func restoreUnlisted(except barrier: DotSet) throws {
+    func restoreUnlisted(except blocklist: DotSet) throws {
         // A hidden row is stored as if a record of a placeholder author had superseded it.
-        let hider = LogName(scope: scope, author: PurgeJob.placeholderSuccessor.author)
+        let placeholderLog = LogName(scope: scope, author: PurgeJob.placeholderSuccessor.author)
         var reads = ReadSet()
-        reads.undo[hider] = 1...PurgeJob.placeholderSuccessor.sequence
-        let hidden = try writer.reader.read { try $0.fetch(reads).undo[hider] ?? [] }
-        var rest = hidden.filter { row in
-            !lists.listed.contains(row.held.dot)
-                && (row.held.record.kind == .delete || !barrier.contains(row.held.dot))
+        reads.supersededByRange[placeholderLog] = 1...PurgeJob.placeholderSuccessor.sequence
+        let hidden = try writer.reader.read {
+            try $0.fetch(reads).supersededByRange[placeholderLog] ?? []
+        }
+        var toRestore = hidden.filter { row in
+            !lists.dots.contains(row.version.dot)
+                && (row.version.record.kind == .delete || !blocklist.contains(row.version.dot))
         }[...]
-        while !rest.isEmpty {
-            try writer.purges.run(.restore(Array(rest.prefix(Self.restoresPerJob))))
-            rest = rest.dropFirst(Self.restoresPerJob)
+        while !toRestore.isEmpty {
+            try writer.purges.run(.restore(Array(toRestore.prefix(Self.restoresPerJob))))
+            toRestore = toRestore.dropFirst(Self.restoresPerJob)
         }
     }
 }

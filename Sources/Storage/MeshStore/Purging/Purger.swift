@@ -15,7 +15,7 @@ package struct Purger: Sendable {
     /// How long the feed keeps the notice that a record was removed.
     private static let noticeLifetime = Duration.seconds(30 * 86_400)
     private static let waitMax = Duration.seconds(86_400)
-    private static let retry = Duration.seconds(30)
+    private static let retryDelay = Duration.seconds(30)
 
     private struct Timer {
         let start: UInt64
@@ -31,14 +31,14 @@ package struct Purger: Sendable {
     private var store: StoreReader { writer.reader }
     private var timers: [Scope: Timer] = [:]
     private var centreRevocations: [UInt64]?
-    private var next = Timer(start: 0, wait: .zero)
+    private var nextRun = Timer(start: 0, wait: .zero)
     private var archiveTimer: Timer = Timer(start: 0, wait: .zero)
 
     package init(_ writer: StoreWriter) { self.writer = writer }
 
     /// Whether `run` has anything to look at. It does not read the database.
     package var isDue: Bool {
-        next.remaining(at: store.milliseconds) == .zero
+        nextRun.remaining(at: store.nowMs) == .zero
             || !store.purging.pending.withLock(\.isEmpty)
     }
 
@@ -47,25 +47,26 @@ package struct Purger: Sendable {
     /// - Parameter conditions: Whether the clock can be trusted, and which peers are in sync.
     /// - Parameter pause: Called between steps. It may wait, or throw to end the work.
     /// - Throws: The first failure. The other scopes still run, and a failed scope is retried.
-    package mutating func run(_ evidence: PurgeEvidence, pause: @escaping () throws -> Void) throws
+    package mutating func run(_ conditions: PurgeConditions, pause: @escaping () throws -> Void)
+        throws
     {
-        let now = store.milliseconds
+        let now = store.nowMs
         let changes = store.purging.pending.withLock {
             exchange(&$0, with: PurgeState.PendingChanges(affectsAll: false))
         }
         let isCentral: Bool = store.identity.certificate.ticket.isCentral
         // A scope without a timer is due. The answer to a relist request may concern any scope.
-        if changes.affectsAll || (!isCentral && !changes.claims.isEmpty) { timers = [:] }
+        if changes.affectsAll || (!isCentral && !changes.relistScopes.isEmpty) { timers = [:] }
         timers = timers.filter {
-            !changes.audiences.contains($0.key.audience) && !changes.claims.contains($0.key)
+            !changes.audiences.contains($0.key.audience) && !changes.relistScopes.contains($0.key)
         }
         if changes.affectsAll { centreRevocations = nil }
         if changes.affectsAll { archiveTimer = Timer(start: 0, wait: .zero) }
-        next = Timer(start: now, wait: Self.retry)
+        nextRun = Timer(start: now, wait: Self.retryDelay)
         // A scope of a namespace with a short retention may appear at any time.
         let periods = try store.policies.all().compactMap(\.document.retention.period?.duration)
         var wait = min(Self.waitMax, periods.min() ?? Self.waitMax)
-        let discardsInterval: Duration = min(wait, .seconds(3600))
+        let archiveInterval: Duration = min(wait, .seconds(3600))
         var failure: (any Error)?
         for scope in try store.scopes()
         where !scope.isBuiltIn || (isCentral && CopyCodec.isStatus(scope)) {
@@ -73,46 +74,47 @@ package struct Purger: Sendable {
                 try pause()
                 do {
                     let delay: Duration? = try store.purging.exclusively {
-                        try work(on: scope, evidence, pause: pause)
+                        try work(on: scope, conditions, pause: pause)
                     }
                     timers[scope] = Timer(start: now, wait: delay ?? Self.waitMax)
                 } catch {
                     failure = failure ?? error
-                    timers[scope] = Timer(start: now, wait: Self.retry)
+                    timers[scope] = Timer(start: now, wait: Self.retryDelay)
                 }
             }
             wait = min(wait, timers[scope]?.remaining(at: now) ?? wait)
         }
-        try store.purging.barriers.save(using: writer)
+        try store.purging.blocklists.save(using: writer)
         try pause()
         try store.purging.exclusively { try forgetOldNotices(at: now) }
         if archiveTimer.remaining(at: now) == .zero {
             try store.purging.exclusively {
-                try DiscardedRecords(store).prune(by: evidence, using: writer)
+                try DiscardedRecords(store).prune(by: conditions, using: writer)
             }
-            archiveTimer = Timer(start: now, wait: discardsInterval)
+            archiveTimer = Timer(start: now, wait: archiveInterval)
         }
-        if try !DiscardedRecords(store).directory().isEmpty { wait = min(wait, discardsInterval) }
-        next = Timer(start: now, wait: wait)
+        if try !DiscardedRecords(store).pageTable().isEmpty { wait = min(wait, archiveInterval) }
+        nextRun = Timer(start: now, wait: wait)
         if let failure { throw failure }
     }
 
     /// Purges an application's scope, or reviews the relist requests in a built-in `_status` scope.
     /// Returns the time until the scope is due again, or nil if it has no work.
     private mutating func work(
-        on scope: Scope, _ evidence: PurgeEvidence, pause: @escaping () throws -> Void
+        on scope: Scope, _ conditions: PurgeConditions, pause: @escaping () throws -> Void
     ) throws -> Duration? {
-        let times: [UInt64] = try centreRevocations ?? readCentreRevocations()
-        centreRevocations = times
+        let revocationTimes: [UInt64] = try centreRevocations ?? readCentreRevocations()
+        centreRevocations = revocationTimes
         guard scope.isBuiltIn else {
             var purge: ScopePurge? = try ScopePurge(scope, in: writer, pause: pause)
-            return try purge?.run(evidence, revokedCentres: times.count)
+            return try purge?.run(conditions, revokedCentres: revocationTimes.count)
         }
-        let isRecent: Bool = times.contains {
-            .milliseconds(max(evidence.now, $0) - min(evidence.now, $0)) < PurgeLedger.claimPeriod
+        let wasCentreRevoked: Bool = revocationTimes.contains {
+            .milliseconds(max(conditions.now, $0) - min(conditions.now, $0))
+                < PurgeLedger.relistPeriod
         }
-        return try ClaimReview(
-            writer: writer, now: evidence.now, hasLostCentre: isRecent, pause: pause
+        return try RelistReview(
+            writer: writer, now: conditions.now, wasCentreRevoked: wasCentreRevoked, pause: pause
         ).run(in: scope)
     }
 
@@ -130,10 +132,10 @@ package struct Purger: Sendable {
         let lifetime = Self.noticeLifetime
         // A feed position is normally a time. If positions are ahead of the clock, the timeline's
         // samples tell which of them are old enough.
-        let timeline = try writer.purges.timeline(
+        let timeline = try writer.purges.updateTimeline(
             "notices", at: now, interval: Self.waitMax, span: lifetime)
-        let dated = timeline.position(aged: lifetime, at: now)
-        try writer.purges.forgetNotices(
-            through: max(dated, store.lastPosition.earlier(by: lifetime)))
+        let lastOldPosition = timeline.lastPosition(olderThan: lifetime, at: now)
+        try writer.purges.removeFeedNotices(
+            through: max(lastOldPosition, store.lastPosition.earlier(by: lifetime)))
     }
 }

@@ -10,9 +10,9 @@ internal import MeshTrust
 /// Purge lists name the records that retention removes, and can be lost if their author is revoked.
 /// A site server then asks to have those records listed again, by writing a request into its site's
 /// `_status` scope. The centre lists what it can confirm, and answers by deleting the request.
-struct ClaimReview {
+struct RelistReview {
     /// Limits one run, so that a flood of requests from a stolen server cannot stall retention.
-    private static let claimsPerRun: Int = 256
+    private static let requestsPerRun: Int = 256
     private static let retryMin: Duration = .seconds(2)
     private static let retryMax: Duration = .seconds(3600)
 
@@ -21,7 +21,7 @@ struct ClaimReview {
     /// Milliseconds since 1970.
     let now: UInt64
     /// Whether a central server was revoked recently, so that its purge lists may be lost.
-    let hasLostCentre: Bool
+    let wasCentreRevoked: Bool
     /// Called between steps. It may wait, or throw to end the work.
     let pause: () throws -> Void
 
@@ -29,11 +29,11 @@ struct ClaimReview {
     /// - Throws: if a purge list overflows, but only after the other requests are reviewed.
     func run(in statusScope: Scope) throws -> Duration? {
         let states: [KeyState] = try store.list(
-            statusScope, prefix: PurgeClaim.keyPrefix, after: nil, limit: Self.claimsPerRun)
-        var overflow: ScopeLists.Overflow?
+            statusScope, prefix: RelistRequest.keyPrefix, after: nil, limit: Self.requestsPerRun)
+        var overflow: ScopePurgeLists.Overflow?
         for state in states {
             try pause()
-            do { try resolve(state, in: statusScope) } catch let error as ScopeLists.Overflow {
+            do { try resolve(state, in: statusScope) } catch let error as ScopePurgeLists.Overflow {
                 overflow = error
             }
         }
@@ -43,44 +43,46 @@ struct ClaimReview {
         return newest.map { min(max($0.age(at: now) / 4, Self.retryMin), Self.retryMax) }
     }
 
-    private func resolve(_ claim: KeyState, in statusScope: Scope) throws {
-        let puts: [StoredVersion] = claim.versions.filter { $0.record.kind == .put }
+    private func resolve(_ request: KeyState, in statusScope: Scope) throws {
+        let puts: [StoredVersion] = request.versions.filter { $0.record.kind == .put }
         guard try puts.allSatisfy({ try review($0) }) else { return }
-        let tombstone = Write(.delete, claim.key, condition: .matches([claim.etag]))
+        let tombstone = Write(.delete, request.key, condition: .matches([request.etag]))
         try writer.purges.write([WriteRequest(scope: statusScope, writes: [tombstone])])
     }
 
     /// Lists the confirmed part of a request. Returns false if the rest cannot be decided yet.
     private func review(_ version: StoredVersion) throws -> Bool {
-        let claimant: NodeID = version.dot.author.node
-        let claim: PurgeClaim? = store.attempt("read a purge claim") {
-            try PurgeClaim(decoding: version.record.body)
+        let requester: NodeID = version.dot.author.node
+        let request: RelistRequest? = store.attempt("read a purge claim") {
+            try RelistRequest(decoding: version.record.body)
         }
         // Refuse a request under another node's key, or for a scope its author could never read.
-        guard let claim, writer.purges.mayList(claim.scope),
-            try version.record.key == PurgeClaim.key(of: claim.scope, by: claimant),
-            let certificate = try store.certificates.latest(of: claimant),
-            store.fleet.state.cumulative(certificate).allows(.read, claim.scope)
+        guard let request, writer.purges.mayWriteLists(request.scope),
+            try version.record.key == RelistRequest.key(of: request.scope, by: requester),
+            let certificate = try store.certificates.latest(of: requester),
+            store.fleetConfig.state.withPastGroups(certificate).allows(.read, request.scope)
         else { return true }
-        let lists: ScopeLists = try writer.purges.lists(of: claim.scope)
-        if claim.entries.subtracting(lists.listed).isEmpty { return true }
+        let lists: ScopePurgeLists = try writer.purges.purgeLists(of: request.scope)
+        if request.dots.subtracting(lists.dots).isEmpty { return true }
 
         // The requester may be compromised, so gather this server's own knowledge. A record is
         // confirmed if the local history of the lists (the ledger) has it. After a central server's
         // revocation, it also suffices that an eligible author wrote it and it is not stored here.
-        let scan = try ScopeScan(claim.scope, in: store, pause: pause)
-        let ledger: PurgeLedger = try store.read { try StoredLedger(of: claim.scope, in: $0).value }
-        var evidence = PurgeClaim.Evidence()
-        evidence.onceListed = ledger.entries.union(lists.listed)
-        (evidence.known, evidence.hasLostCentre) = (scan.known, hasLostCentre)
-        evidence.stored = try scan.stored(among: claim.entries.subtracting(evidence.onceListed))
-        let departures: [NodeID: [UInt8]] = try store.peers.departures()
-        evidence.represented = Set(claim.entries.logs.keys.map(\.node)).filter {
-            $0 == claimant || departures[$0] != nil || store.revoked.contains($0)
+        let scan = try ScopeScan(request.scope, in: store, pause: pause)
+        let ledger: PurgeLedger = try store.read {
+            try StoredLedger(of: request.scope, in: $0).value
         }
-        evidence.age = version.position.age(at: now)
-        let (confirmed, isFinal): (DotSet, Bool) = claim.validate(evidence)
-        try writer.purges.write(lists.requests(adding: confirmed.logs, knownCount: scan.knownCount))
+        var knowledge = RelistRequest.CentreKnowledge()
+        knowledge.onceListed = ledger.allDots.union(lists.dots)
+        (knowledge.written, knowledge.wasCentreRevoked) = (scan.writtenDots, wasCentreRevoked)
+        knowledge.stored = try scan.stored(among: request.dots.subtracting(knowledge.onceListed))
+        let departures: [NodeID: [UInt8]] = try store.peers.departures()
+        knowledge.eligibleAuthors = Set(request.dots.logs.keys.map(\.node)).filter {
+            $0 == requester || departures[$0] != nil || store.revoked.contains($0)
+        }
+        knowledge.requestAge = version.position.age(at: now)
+        let (confirmed, isFinal): (DotSet, Bool) = request.validate(knowledge)
+        try writer.purges.write(lists.writes(adding: confirmed.logs, frontierSum: scan.frontierSum))
         return isFinal
     }
 }

@@ -24,8 +24,8 @@ struct ScopePurge {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private let scope: Scope
-    private let policies: KeyState
-    private let documents: [PolicyDocument]
+    private let policyRecords: KeyState
+    private let policies: [PolicyDocument]
     private let pause: () throws -> Void
     private var progress: PurgeProgress
     private var ledger: StoredLedger
@@ -35,41 +35,45 @@ struct ScopePurge {
     /// an older one may have a shorter period.
     init?(_ scope: Scope, in writer: StoreWriter, pause: @escaping () throws -> Void) throws {
         guard let name = SystemNamespaces.policyKey(of: scope.namespace),
-            let policies = try writer.reader.get(name.key, in: name.scope)
+            let policyRecords = try writer.reader.get(name.key, in: name.scope)
         else { return nil }
-        documents = PolicyDocument.ordered(
-            policies.versions.map(\.record.body), root: writer.reader.identity.root)
-        guard documents.contains(where: { $0.retention != .forever }) else { return nil }
+        policies = PolicyDocument.ordered(
+            policyRecords.versions.map(\.record.body), root: writer.reader.identity.root)
+        guard policies.contains(where: { $0.retention != .forever }) else { return nil }
         if let newest = writer.reader.purging.newestPolicy(of: scope.namespace),
-            !documents.contains(newest)
+            !policies.contains(newest)
         {
             return nil
         }
-        (self.writer, self.scope, self.policies, self.pause) = (writer, scope, policies, pause)
+        (self.writer, self.scope, self.policyRecords, self.pause) = (
+            writer, scope, policyRecords, pause
+        )
         progress = PurgeProgress(
             decoding: try writer.reader.read { try $0.metadata("purged/\(scope)") })
         ledger = try writer.reader.read { try StoredLedger(of: scope, in: $0) }
     }
 
     /// - Returns: The time until something is due again.
-    mutating func run(_ evidence: PurgeEvidence, revokedCentres: Int) throws -> Duration {
-        let before = progress
-        let recovery = ListRecovery(
-            writer: writer, scope: scope, rule: rule(at: store.milliseconds), pause: pause)
+    mutating func run(_ conditions: PurgeConditions, revokedCentres: Int) throws -> Duration {
+        let savedProgress = progress
+        let recovery = PurgeListRecovery(
+            writer: writer, scope: scope, rule: rule(at: store.nowMs), pause: pause)
         // Defer a failure here. On a full disk, the sweep must still run to free space.
         let recovered: Result<Duration, any Error> = Result {
             let wait: Duration = try recovery.run(&ledger.value, revokedCentres: revokedCentres)
             try ledger.save(with: writer.purges)
             return wait
         }
-        let next: Duration = min(try extendLists(evidence), try sweep())
+        let next: Duration = min(try extendLists(conditions), try sweep())
         try ledger.save(with: writer.purges)
-        if progress != before { try writer.purges.run(.metadata(progressKey, progress.encoded)) }
+        if progress != savedProgress {
+            try writer.purges.run(.metadata(progressKey, progress.encoded))
+        }
         return min(next, try recovered.get())
     }
 
     private func rule(at now: UInt64) -> PurgeRule {
-        PurgeRule(documents, root: store.identity.root, now: now)
+        PurgeRule(policies, root: store.identity.root, now: now)
     }
 
     private func report(_ obstacle: PurgeState.Obstacle?) {
@@ -77,62 +81,64 @@ struct ScopePurge {
     }
 
     /// Step 2. It is postponed while the clock is untrusted or a replica's release cannot purge.
-    private mutating func extendLists(_ evidence: PurgeEvidence) throws -> Duration {
-        let (rule, input) = (rule(at: evidence.now), Array(policies.etag.utf8))
-        guard rule.retention != .forever, writer.purges.mayList(scope) else {
+    private mutating func extendLists(_ conditions: PurgeConditions) throws -> Duration {
+        let (rule, inputHash) = (rule(at: conditions.now), Array(policyRecords.etag.utf8))
+        guard rule.retention != .forever, writer.purges.mayWriteLists(scope) else {
             report(nil)
             return rule.interval
         }
         let remaining = progress.listing.remaining(
-            of: rule.interval, now: evidence.now, input: input)
+            of: rule.interval, now: conditions.now, inputHash: inputHash)
         guard remaining == .zero else { return remaining }
         let retry = min(rule.interval, rule.retention == .dropped ? Self.catchUpRetry : Self.retry)
-        let isUnmeasured = rule.retention.period.map { !evidence.canMeasure($0.duration) } ?? false
+        let isClockUntrusted =
+            rule.retention.period.map { !conditions.trustsClockFor($0.duration) } ?? false
         let obstacle =
-            evidence.outdatedHolder(of: scope).map(PurgeState.Obstacle.outdated)
-            ?? (isUnmeasured ? .clock : nil)
+            conditions.outdatedReplica(of: scope).map(PurgeState.Obstacle.outdated)
+            ?? (isClockUntrusted ? .clock : nil)
         report(obstacle)
         guard obstacle == nil else { return retry }
         let listing = PurgeListing(
-            writer: writer, scope: scope, rule: try withTimeline(rule, evidence),
-            lists: try writer.purges.lists(of: scope),
-            scan: try ScopeScan(scope, in: store, pause: pause), evidence: evidence)
+            writer: writer, scope: scope, rule: try withTimeline(rule, conditions),
+            lists: try writer.purges.purgeLists(of: scope),
+            scan: try ScopeScan(scope, in: store, pause: pause), conditions: conditions)
         // A site may be offline whenever a round is due, so wait up to one more interval for it.
-        let mayWait = progress.listing.remaining(
-            of: rule.interval * 2, now: evidence.now, input: input)
+        let timeLeftToWait = progress.listing.remaining(
+            of: rule.interval * 2, now: conditions.now, inputHash: inputHash)
         do {
-            guard try run(listing, mayWait: mayWait > .zero) else { return retry }
-        } catch is ScopeLists.Overflow { report(.overflow) }
-        progress.listing = PurgeProgress.Round(at: evidence.now, input: input)
+            guard try run(listing, mayAwaitAuthors: timeLeftToWait > .zero) else { return retry }
+        } catch is ScopePurgeLists.Overflow { report(.overflow) }
+        progress.listing = PurgeProgress.Round(at: conditions.now, inputHash: inputHash)
         return rule.interval
     }
 
     /// Lets the rule tell when records arrived even after the clock was set back. It would
     /// otherwise use their timestamps, and records from a long-offline site would expire too soon.
-    private func withTimeline(_ rule: PurgeRule, _ evidence: PurgeEvidence) throws -> PurgeRule {
-        let span = rule.retention.period?.duration ?? PurgeRule.lateWriteGrace
-        guard evidence.canMeasure(span) else { return rule }
-        var dated = rule
-        dated.timeline = try writer.purges.timeline(
+    private func withTimeline(_ rule: PurgeRule, _ conditions: PurgeConditions) throws -> PurgeRule
+    {
+        let span = rule.retention.period?.duration ?? PurgeRule.lateWriteRetention
+        guard conditions.trustsClockFor(span) else { return rule }
+        var ruleWithTimeline = rule
+        ruleWithTimeline.timeline = try writer.purges.updateTimeline(
             scope.description, at: rule.now, interval: rule.interval / 2, span: span)
-        return dated
+        return ruleWithTimeline
     }
 
     /// Adds the records that are due to the lists. Returns false if it has to be repeated soon.
-    private func run(_ listing: PurgeListing, mayWait: Bool) throws -> Bool {
+    private func run(_ listing: PurgeListing, mayAwaitAuthors: Bool) throws -> Bool {
         // Without a period, the namespace is dropped, as of when its newest policy arrived here.
         guard let period = listing.rule.retention.period?.duration else {
-            try listing.listEverything(
-                droppedAt: store.permanent.arrival(of: documents.first, among: policies))
+            try listing.addAllRecords(
+                droppedAt: store.permanentRecords.arrival(of: policies.first, among: policyRecords))
             return true
         }
-        switch documents.first?.policy.merge {
-        case .log: try listing.listEntries(olderThan: period)
+        switch policies.first?.policy.merge {
+        case .log: try listing.addLogEntries(olderThan: period)
         case .register, .fields:
-            let sinceLoss: Duration? = ledger.value.timeSinceLoss(at: listing.rule.now)
-            if let sinceLoss, sinceLoss < listing.rule.listingPause { return false }
-            if mayWait, !listing.isEveryAuthorSettled { return false }
-            return try !listing.listTombstones(olderThan: period)
+            let sinceLoss: Duration? = ledger.value.timeSinceUnlisting(at: listing.rule.now)
+            if let sinceLoss, sinceLoss < listing.rule.pauseAfterListLoss { return false }
+            if mayAwaitAuthors, !listing.isUpToDateWithAuthors { return false }
+            return try !listing.addTombstones(olderThan: period)
         case .counter, nil: break
         }
         return true
@@ -141,34 +147,35 @@ struct ScopePurge {
     /// Step 3. It runs once per interval, and at once when its inputs change.
     private mutating func sweep() throws -> Duration {
         let (rule, records) = (
-            rule(at: store.milliseconds), try writer.purges.listRecords(of: scope)
+            rule(at: store.nowMs), try writer.purges.purgeListRecords(of: scope)
         )
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
         // A revocation may have restored listed records, so make the sweep due.
-        if store.purging.revokedScopes.withLock({ $0.contains(scope) }) {
+        if store.purging.scopesToResweep.withLock({ $0.contains(scope) }) {
             progress.sweep = PurgeProgress.Round()
             try writer.purges.run(.metadata(progressKey, progress.encoded))
-            store.purging.revokedScopes.withLock { _ = $0.remove(scope) }
+            store.purging.scopesToResweep.withLock { _ = $0.remove(scope) }
         }
-        let keepsUnlistedPurged: Bool = ledger.value.isHolding(under: rule)
-        let input: [UInt8] =
-            Blake2b.hash(Array("\(policies.etag) \(etag) \(keepsUnlistedPurged)".utf8)).array
-        let remaining = progress.sweep.remaining(of: rule.interval, now: rule.now, input: input)
+        let isAwaitingRelist: Bool = ledger.value.isAwaitingRelist(under: rule)
+        let inputHash: [UInt8] =
+            Blake2b.hash(Array("\(policyRecords.etag) \(etag) \(isAwaitingRelist)".utf8)).array
+        let remaining = progress.sweep.remaining(
+            of: rule.interval, now: rule.now, inputHash: inputHash)
         guard remaining == .zero else { return remaining }
-        let lists = ScopeLists(of: scope, records)
+        let lists = ScopePurgeLists(of: scope, records)
         // A revocation may have removed lists since the recovery read them.
-        ledger.value.compare(with: lists, under: rule)
+        ledger.value.reconcile(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
         let sweep = PurgeSweep(writer: writer, scope: scope, rule: rule, lists: lists, scan: scan)
         // Restore the hidden records whose lists were lost. Check after any revocation, because
         // records hidden by release 0.2.0 are not in the ledger.
-        if !store.revoked.isEmpty || ledger.value.timeSinceLoss(at: rule.now) != nil {
-            try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
+        if !store.revoked.isEmpty || ledger.value.timeSinceUnlisting(at: rule.now) != nil {
+            try sweep.restoreUnlisted(except: ledger.value.blocklist(under: rule))
         }
         // If this server is behind, wait for the new values before hiding the old ones.
-        if let newest = lists.newest, documents.first?.policy.merge != .log {
+        if let newest = lists.newest, policies.first?.policy.merge != .log {
             if rule.mustWait(
-                for: newest.list, arrived: newest.position, knownCount: scan.knownCount)
+                for: newest.list, arrived: newest.position, frontierSum: scan.frontierSum)
             {
                 return min(rule.interval, Self.catchUpRetry)
             }
@@ -181,19 +188,20 @@ struct ScopePurge {
         }
         if rule.verificationDelay > .zero {
             // This server cannot verify that a record is obsolete if it has not received it yet.
-            ledger.value.dispute(lists.listed.subtracting(scan.known), at: rule.now)
+            ledger.value.markDoubted(lists.dots.subtracting(scan.writtenDots), at: rule.now)
         }
         // Apply the lists. A live value is doubted too, and that is saved before it is hidden.
-        var findings = PurgeLedger.Findings()
-        let isComplete: Bool = try sweep.run(noting: &findings) { live in
-            ledger.value.dispute(live, at: rule.now)
+        var removedRows = PurgeLedger.RemovedRows()
+        let isComplete: Bool = try sweep.run(collecting: &removedRows) { live in
+            ledger.value.markDoubted(live, at: rule.now)
             try ledger.save(with: writer.purges)
         }
-        ledger.value.record(
-            findings, of: lists.listed.intersection(scan.known), delay: rule.verificationDelay,
+        ledger.value.recordSweep(
+            removedRows, of: lists.dots.intersection(scan.writtenDots),
+            delay: rule.verificationDelay,
             now: rule.now)
         guard isComplete else { return min(rule.interval, Self.retry) }
-        progress.sweep = PurgeProgress.Round(at: rule.now, input: input)
+        progress.sweep = PurgeProgress.Round(at: rule.now, inputHash: inputHash)
         return rule.interval
     }
 }

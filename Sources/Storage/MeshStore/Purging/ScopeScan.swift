@@ -25,24 +25,24 @@ struct ScopeScan {
     /// The stored logs, in order. `head.frontier` is a log's last known sequence number.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
     /// Where nodes' earlier logs end, by their signed summaries. Such a log may be deleted here.
-    let summarised: [Author: UInt64]
+    let endsOfOldLogs: [Author: UInt64]
     private(set) var generations = ScopeGenerations()
 
     /// - Parameter pause: Called before each page. It may wait, or throw to end the scan.
     init(_ scope: Scope, in store: StoreReader, pause: @escaping () throws -> Void) throws {
         (self.store, self.pause) = (store, pause)
-        let (summarised, families) = try store.read { snapshot in
-            let summarised = try snapshot.summarisedLogs(in: scope)
+        let (endsOfOldLogs, logsByNode) = try store.read { snapshot in
+            let endsOfOldLogs = try snapshot.summarisedLogs(in: scope)
             let nodes = Set(try snapshot.heads(in: scope, limit: .max).map(\.log.author.node))
-                .union(summarised.keys.lazy.map(\.node))
+                .union(endsOfOldLogs.keys.lazy.map(\.node))
             var reads = ReadSet()
-            reads.families = Set(nodes.map { LogFamilyID(scope: scope, node: $0) })
-            return (summarised, try snapshot.fetch(reads).families)
+            reads.logsByNode = Set(nodes.map { NodeLogsID(scope: scope, node: $0) })
+            return (endsOfOldLogs, try snapshot.fetch(reads).logsByNode)
         }
-        self.summarised = summarised
-        for (name, family) in families {
-            generations[node: name.node] = family.generations
-            for (generation, head) in family.heads.all
+        self.endsOfOldLogs = endsOfOldLogs
+        for (name, nodeLogs) in logsByNode {
+            generations[node: name.node] = nodeLogs.generations
+            for (generation, head) in nodeLogs.heads.all
             where !generation.isSummary && head.frontier > 0 {
                 logs.append(
                     (
@@ -56,25 +56,29 @@ struct ScopeScan {
     }
 
     private var ends: [Author: UInt64] {
-        summarised.merging(logs.map { ($0.log.author, $0.head.frontier) }, uniquingKeysWith: max)
+        endsOfOldLogs.merging(logs.map { ($0.log.author, $0.head.frontier) }, uniquingKeysWith: max)
     }
 
     /// The records that were written, as far as this server knows.
-    var known: DotSet { DotSet(through: ends) }
+    var writtenDots: DotSet { DotSet(through: ends) }
 
     /// The size of `writtenDots`.
-    var knownCount: UInt64 { UInt64(clamping: ends.values.reduce(UInt128(0)) { $0 + UInt128($1) }) }
+    var frontierSum: UInt64 {
+        UInt64(clamping: ends.values.reduce(UInt128(0)) { $0 + UInt128($1) })
+    }
 
     /// The members of a set that have a row, live or not.
     func stored(among set: DotSet) throws -> DotSet {
-        var found = DotSet()
+        var storedDots = DotSet()
         for (log, head) in logs {
             try read(log, through: min(set.logs[log.author]?.last ?? 0, head.frontier)) { page in
-                for row in page.rows where set.contains(row.held.dot) { found.append(row.held.dot) }
+                for row in page.rows where set.contains(row.version.dot) {
+                    storedDots.append(row.version.dot)
+                }
                 return true
             }
         }
-        return found
+        return storedDots
     }
 
     /// Passes the rows of a log up to `end` to `body`, until it returns false.
@@ -82,16 +86,16 @@ struct ScopeScan {
     /// - Returns: Whether `body` took all of them.
     @discardableResult
     func read(_ log: LogName, through end: UInt64, _ body: (Page) throws -> Bool) throws -> Bool {
-        var done: UInt64 = 0
-        while done < end {
+        var readThrough: UInt64 = 0
+        while readThrough < end {
             try pause()
             let page = try store.read { snapshot in
-                let page = try Self.page(of: log, in: (done + 1)...end, snapshot)
+                let page = try Self.page(of: log, in: (readThrough + 1)...end, snapshot)
                 return snapshot.corruptItems.isEmpty ? page : nil
             }
             guard let page else { throw Incomplete() }
             guard try body(page) else { return false }
-            done = page.range.upperBound
+            readThrough = page.range.upperBound
         }
         return true
     }
@@ -99,19 +103,20 @@ struct ScopeScan {
     private static func page(
         of log: LogName, in rest: ClosedRange<UInt64>, _ snapshot: any RecordSnapshot
     ) throws -> Page {
-        let found = try snapshot.commits(of: log, after: rest.lowerBound - 1, limit: rowsPerPage)
+        let commitPage = try snapshot.commits(
+            of: log, after: rest.lowerBound - 1, limit: rowsPerPage)
         var rows: [StoredRow] = []
-        var (done, bytes): (UInt64, Int) = (rest.lowerBound - 1, 0)
+        var (readThrough, bytes): (UInt64, Int) = (rest.lowerBound - 1, 0)
         func load(through sequence: UInt64) throws {
             let end: UInt64 = min(max(sequence, rest.lowerBound), rest.upperBound)
-            guard end > done else { return }
-            let more: [StoredRow] = try snapshot.rows(of: log, in: (done + 1)...end)
+            guard end > readThrough else { return }
+            let more: [StoredRow] = try snapshot.rows(of: log, in: (readThrough + 1)...end)
             bytes += more.reduce(0) { $0 + $1.bytes.count }
             rows += more
-            done = end
+            readThrough = end
         }
-        var (last, unread, hasEmptyCommits) = (found.next ?? .max, 0, false)
-        for commit in found.commits where commit.header.first <= rest.upperBound {
+        var (last, unread, hasEmptyCommits) = (commitPage.next ?? .max, 0, false)
+        for commit in commitPage.commits where commit.header.first <= rest.upperBound {
             unread += commit.proof.presentCount
             if commit.proof.isEmpty, commit.header.first > 1 { hasEmptyCommits = true }
             guard unread >= rowsPerRead else { continue }
@@ -122,6 +127,7 @@ struct ScopeScan {
             break
         }
         try load(through: last)
-        return Page(range: rest.lowerBound...done, rows: rows, hasEmptyCommits: hasEmptyCommits)
+        return Page(
+            range: rest.lowerBound...readThrough, rows: rows, hasEmptyCommits: hasEmptyCommits)
     }
 }

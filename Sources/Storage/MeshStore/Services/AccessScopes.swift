@@ -15,25 +15,25 @@ package struct AccessScopes {
     struct State {
         fileprivate var catchUp = CatchUp()
         /// A peer's last Merkle roots for each unconfirmed scope, which `recheck` compares again.
-        fileprivate var awaited: [Scope: ScopeAgreement] = [:]
+        fileprivate var pendingComparisons: [Scope: ScopeAgreement] = [:]
     }
 
     let store: StoreReader
 
-    private var tokens: Scope {
-        Scope(namespace: AppToken.namespace, audience: .site(store.appSite))
+    private var tokenScope: Scope {
+        Scope(namespace: AppToken.namespace, audience: .site(store.defaultSite))
     }
-    private var rebuilds: MissingRecords {
+    private var lostInRebuilds: MissingRecords {
         store.recovery.withLock { $0 }?.missing ?? MissingRecords()
     }
     private var catchUp: CatchUp { store.accessState.withLock { $0.catchUp } }
 
-    package var missing: MissingRecords { catchUp.missing(after: rebuilds) }
+    package var missingRecords: MissingRecords { catchUp.missing(given: lostInRebuilds) }
 
     package var unconfirmed: [Scope] {
-        let (catchUp, rebuilds) = (catchUp, rebuilds)
-        return [NamespacePolicy.scope, Revocation.scope, tokens].filter {
-            !catchUp.isComplete($0, after: rebuilds)
+        let (catchUp, lostInRebuilds) = (catchUp, lostInRebuilds)
+        return [NamespacePolicy.scope, Revocation.scope, tokenScope].filter {
+            !catchUp.isComplete($0, given: lostInRebuilds)
         }
     }
 
@@ -41,16 +41,18 @@ package struct AccessScopes {
     package var isNewOrRestored: Bool { catchUp.isNewOrRestored }
 
     /// True if no token can be missing here, so that an unknown one can be rejected as invalid.
-    package var hasAllTokens: Bool { catchUp.isComplete(tokens, after: rebuilds) }
+    package var hasAllTokens: Bool { catchUp.isComplete(tokenScope, given: lostInRebuilds) }
 
     /// True if no policy can be missing here, so that an unknown namespace does not exist.
-    package var hasAllPolicies: Bool { catchUp.isComplete(NamespacePolicy.scope, after: rebuilds) }
+    package var hasAllPolicies: Bool {
+        catchUp.isComplete(NamespacePolicy.scope, given: lostInRebuilds)
+    }
 
     /// False while this server may lack the revocation of a stored token, or of its author.
     package func mayAcceptTokens(uptime: Duration) -> Bool {
-        let (catchUp, rebuilds) = (catchUp, rebuilds)
-        return catchUp.isUsable(tokens, after: rebuilds, uptime: uptime)
-            && catchUp.isUsable(Revocation.scope, after: rebuilds, uptime: uptime)
+        let (catchUp, lostInRebuilds) = (catchUp, lostInRebuilds)
+        return catchUp.isUsable(tokenScope, given: lostInRebuilds, uptime: uptime)
+            && catchUp.isUsable(Revocation.scope, given: lostInRebuilds, uptime: uptime)
     }
 
     /// Whether any namespace is defined here. Without one, nothing has come from the centre.
@@ -67,48 +69,50 @@ package struct AccessScopes {
 
     /// Call this when a new or restored database has everything that its peers have.
     package func finish() {
-        store.accessState.withLock { ($0.catchUp.isNewOrRestored, $0.awaited) = (false, [:]) }
+        store.accessState.withLock {
+            ($0.catchUp.isNewOrRestored, $0.pendingComparisons) = (false, [:])
+        }
     }
 
     /// Treats a scope as complete, because no other server can supply it.
-    package func confirm(_ scope: Scope) { note(.confirmed, of: scope) }
+    package func confirm(_ scope: Scope) { record(.confirmed, of: scope) }
 
     /// Checks whether the records that a peer was seen to have are now stored here too.
     package func recheck() throws {
-        let awaited = store.accessState.withLock { $0.awaited }
-        if awaited.isEmpty { return }
+        let pendingComparisons = store.accessState.withLock { $0.pendingComparisons }
+        if pendingComparisons.isEmpty { return }
         try store.readDigests { index in
-            for (scope, agreement) in awaited {
+            for (scope, agreement) in pendingComparisons {
                 guard let evidence = try Self.evidence(in: agreement, for: scope, index),
                     evidence != .differs
                 else { continue }
-                note(evidence, of: scope, awaiting: agreement)
+                record(evidence, of: scope, awaiting: agreement)
             }
         }
     }
 
-    func note(_ agreement: ScopeAgreement, in index: some RecordIndex) throws {
+    func record(_ agreement: ScopeAgreement, in index: some RecordIndex) throws {
         for scope in unconfirmed {
             guard let evidence = try Self.evidence(in: agreement, for: scope, index) else {
                 continue
             }
             // A comparison can be repeated later only if the peer sent its Merkle roots.
-            note(evidence, of: scope, awaiting: agreement.isRepeatable ? agreement : nil)
+            record(evidence, of: scope, awaiting: agreement.canRecheck ? agreement : nil)
         }
     }
 
-    private func note(
-        _ evidence: CatchUp.Evidence, of scope: Scope, awaiting agreement: ScopeAgreement? = nil
+    private func record(
+        _ evidence: CatchUp.Finding, of scope: Scope, awaiting agreement: ScopeAgreement? = nil
     ) {
         store.accessState.withLock { state in
-            state.catchUp.note(evidence, of: scope)
-            state.awaited[scope] = evidence == .confirmed ? nil : agreement
+            state.catchUp.record(evidence, of: scope)
+            state.pendingComparisons[scope] = evidence == .confirmed ? nil : agreement
         }
     }
 
     private static func evidence(
         in agreement: ScopeAgreement, for scope: Scope, _ index: some RecordIndex
-    ) throws -> CatchUp.Evidence? {
+    ) throws -> CatchUp.Finding? {
         guard let isEqual = try agreement.isEqual(scope, in: index) else { return nil }
         guard isEqual else { return .differs }
         // Agreement counts only with policies present, as two empty new servers would agree too.
@@ -120,15 +124,15 @@ package struct AccessScopes {
 
 extension StoreReader {
     /// Responds to a peer's anti-entropy message, and records which scopes it proves complete here.
-    package func answer(_ turn: SyncTurn, in session: inout SyncSession) throws
+    package func answer(_ turn: SyncMessage, in session: inout SyncSession) throws
         -> SyncSession.Outcome
     {
         try readDigests { index in
             var outcome = try session.receive(turn, index)
-            if session.turns == 1 { outcome.backfills = historyGaps }
-            guard let agreement = outcome.scopes else { return outcome }
-            try accessScopes.note(agreement, in: index)
-            try recovery.withLock { $0 }?.noteAgreement {
+            if session.messagesReceived == 1 { outcome.backfills = historyGaps }
+            guard let agreement = outcome.scopeAgreement else { return outcome }
+            try accessScopes.record(agreement, in: index)
+            try recovery.withLock { $0 }?.peerAgrees {
                 try agreement.isEqual($0, in: index) == true
             }
             return outcome

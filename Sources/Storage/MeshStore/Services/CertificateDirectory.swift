@@ -32,8 +32,8 @@ package struct CertificateDirectory: Sendable {
 
     func reloadOwn() throws {
         let current = store.identity.certificate
-        let facts = try store.records.read { try $0.fetch(.certificates(of: current.node)) }
-        cache.own.withLock { $0 = facts.certificates[current.node] ?? [current] }
+        let results = try store.records.read { try $0.fetch(.certificates(of: current.node)) }
+        cache.own.withLock { $0 = results.certificates[current.node] ?? [current] }
     }
 
     /// Every known certificate of a node, the newest first.
@@ -65,7 +65,7 @@ package struct CertificateDirectory: Sendable {
         // `repairCopies` adds a copy that cannot be stored now.
         let bytes = certificate.encoded
         store.attempt("store the copy of a certificate") {
-            try store.notes.put(.certificate, Blake2b.hash(bytes).array, value: bytes)
+            try store.localState.put(.certificate, Blake2b.hash(bytes).array, value: bytes)
         }
         if certificate.node == store.identity.certificate.node { try reloadOwn() }
     }
@@ -107,8 +107,8 @@ package struct CertificateDirectory: Sendable {
     private static func sorted(_ certificates: [Certificate]) -> [Certificate] {
         var newest: [NodeID: Certificate] = [:]
         for candidate in certificates {
-            let known = newest[candidate.node]?.ticket.serial ?? []
-            if known.lexicographicallyPrecedes(candidate.ticket.serial) {
+            let newestSerial = newest[candidate.node]?.ticket.serial ?? []
+            if newestSerial.lexicographicallyPrecedes(candidate.ticket.serial) {
                 newest[candidate.node] = candidate
             }
         }
@@ -137,12 +137,12 @@ package struct CertificateDirectory: Sendable {
                 uniquingKeysWith: { certificate, _ in certificate })
         }
         guard let all = store.attempt("read the certificates", { try self.all() }),
-            let notes = store.attempt(
-                "read the copies of certificates", { try store.notes.all(.certificate) })
+            let copyRows = store.attempt(
+                "read the copies of certificates", { try store.localState.all(.certificate) })
         else {
             return
         }
-        let (originals, copies) = (byHash(all.map(\.encoded)), byHash(notes.map(\.value)))
+        let (originals, copies) = (byHash(all.map(\.encoded)), byHash(copyRows.map(\.value)))
         for (hash, bytes) in copies where originals[hash] == nil {
             guard let certificate = try? Certificate(decoding: bytes, root: store.identity.root)
             else {
@@ -154,7 +154,7 @@ package struct CertificateDirectory: Sendable {
         let missing = originals.filter { copies[$0.key] == nil }
         if !missing.isEmpty {
             store.attempt("store the copies of certificates") {
-                try store.notes.put(.certificate, missing.map { ($0.key.array, $0.value) })
+                try store.localState.put(.certificate, missing.map { ($0.key.array, $0.value) })
             }
         }
     }

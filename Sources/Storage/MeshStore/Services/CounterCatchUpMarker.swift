@@ -10,8 +10,8 @@ internal import Synchronization
 /// A copied or restored database may lack some, and could subtract the same units again, so its
 /// server must first catch up with its peers. It then saves the database's fingerprint
 /// (`CopyIdentity`). After a plain restart that still matches, and the server need not wait.
-package struct CopyNote {
-    private static let name: [UInt8] = Array("confirmed".utf8)
+package struct CounterCatchUpMarker {
+    private static let rowName: [UInt8] = Array("confirmed".utf8)
 
     private let store: StoreReader
 
@@ -21,35 +21,35 @@ package struct CopyNote {
     ///
     /// - Parameter origin: differs in each copy of the directory. If given, the fingerprint uses it
     ///   instead of the database's `copyID`, which even a `chown` would change.
-    package func identify(origin: String?, isFirstStart: Bool) {
-        store.process.setOriginID(origin.map { SeriesAllocator.hash($0) })
+    package func identifyDirectory(origin: String?, isFirstStart: Bool) {
+        store.process.setDirectoryID(origin.map { SeriesAllocator.hash($0) })
         if isFirstStart { store.rights.apply(.firstStart) }
     }
 
     private var identity: CopyIdentity {
         CopyIdentity(
-            copyID: store.process.read { $0.originID ?? $0.copyID },
+            copyID: store.process.read { $0.directoryID ?? $0.copyID },
             certificate: store.identity.certificate.encoded,
             isNewOrRestored: store.accessScopes.isNewOrRestored)
     }
 
     /// The value to save now: the fingerprint, or a placeholder while the server catches up.
-    package var current: [UInt8] {
+    package var currentValue: [UInt8] {
         store.rights.directory.isCatchingUp ? CopyIdentity.unconfirmed : identity.encoded
     }
 
     /// True if the disk was rolled back, the fingerprint has changed, or none was saved and a
     /// rebuild has lost records. Call this before the first write, which clears `wasRolledBack`.
-    package func mayLackSales(stored: [UInt8]?) -> Bool {
-        store.process.read { $0.wasRolledBack } || !identity.continues(stored)
+    package func mayLackDecrements(stored: [UInt8]?) -> Bool {
+        store.process.read { $0.wasRolledBack } || !identity.isSameDatabase(stored)
             || (stored == nil && store.recovery.withLock { $0 }?.awaitsRefill == true)
     }
 
     package func read() throws -> [UInt8]? {
-        try store.notes.all(.copy, named: [Self.name]).first?.value
+        try store.localState.all(.copy, named: [Self.rowName]).first?.value
     }
 
     package func write(_ value: [UInt8]) throws {
-        try store.notes.put(.copy, Self.name, value: value)
+        try store.localState.put(.copy, Self.rowName, value: value)
     }
 }

@@ -32,16 +32,16 @@ struct BookmarkCache {
     private static let countMax = 256
 
     private var position = FeedPosition.beginning
-    private var byName: [String: Bookmark] = [:]
+    private var byCacheKey: [String: Bookmark] = [:]
 
-    func find(_ name: String, at position: FeedPosition) -> Bookmark? {
-        position == self.position ? byName[name] : nil
+    func find(_ cacheKey: String, at position: FeedPosition) -> Bookmark? {
+        position == self.position ? byCacheKey[cacheKey] : nil
     }
 
-    mutating func insert(_ bookmark: Bookmark, of name: String) {
-        if bookmark.position != position || byName.count >= Self.countMax { byName = [:] }
+    mutating func insert(_ bookmark: Bookmark, of cacheKey: String) {
+        if bookmark.position != position || byCacheKey.count >= Self.countMax { byCacheKey = [:] }
         position = bookmark.position
-        byName[name] = bookmark
+        byCacheKey[cacheKey] = bookmark
     }
 }
 
@@ -49,7 +49,7 @@ struct BookmarkCache {
 package struct ConsumerStart: Sendable {
     /// Until anti-entropy runs, two servers at the same sequence numbers can show different values.
     /// So a failover resends the values that changed within the longest anti-entropy interval.
-    fileprivate static let overlap: Duration = .seconds(20)
+    fileprivate static let resendWindow: Duration = .seconds(20)
 
     let position: FeedPosition
     /// The previous server's checkpoint, and where this server's feed ended at the failover.
@@ -71,7 +71,7 @@ package struct ConsumerStart: Sendable {
                 ScopeFollower.needsEvent(
                     version, among: versions,
                     wasSent: { $0.position < version.position || isDelivered($0, in: scope) },
-                    willFollow: {
+                    comesLater: {
                         $0.position > version.position && !isDelivered($0, in: scope)
                             && $0.position == state?.versions.first?.position
                     })
@@ -84,14 +84,14 @@ package struct ConsumerStart: Sendable {
 
     private func isDelivered(_ version: StoredVersion, in scope: Scope) -> Bool {
         guard let (checkpoint, end) = failover else { return false }
-        let isSettled: Bool =
+        let mayBeSkipped: Bool =
             switch version.merge {
             case .log: version.position <= end
-            case .register: version.position <= end.earlier(by: Self.overlap)
+            case .register: version.position <= end.earlier(by: Self.resendWindow)
             // The value also depends on the key's other versions.
             case .counter, .fields: false
             }
-        return isSettled && checkpoint.covers(version.dot, in: scope)
+        return mayBeSkipped && checkpoint.covers(version.dot, in: scope)
     }
 }
 
@@ -113,25 +113,25 @@ package struct FeedBookmarks: Sendable {
     ///   - corruptReadsBefore: `corruptReads` from before the changes were read. If it has grown, a
     ///     record may have been skipped, so the bookmark is valid only at this server.
     package func make(
-        at position: FeedPosition, of name: String, since corruptReadsBefore: Int,
+        at position: FeedPosition, of cacheKey: String, since corruptReadsBefore: Int,
         _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
-        let bookmark = try bookmark(at: position, of: name, scopes)
+        let bookmark = try bookmark(at: position, of: cacheKey, scopes)
         return store.corruptionEvents == corruptReadsBefore ? bookmark : bookmark?.localOnly
     }
 
     private func bookmark(
-        at position: FeedPosition, of name: String, _ scopes: (Scope) -> Bool
+        at position: FeedPosition, of cacheKey: String, _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
-        if let known = store.caches.bookmarks.withLock({ $0.find(name, at: position) }) {
-            return known
+        if let cached = store.caches.bookmarks.withLock({ $0.find(cacheKey, at: position) }) {
+            return cached
         }
         let bookmark = try store.read { snapshot -> Bookmark? in
             guard try snapshot.feed(after: position, limit: 1).isEmpty else { return nil }
             return Bookmark(
                 position: position, checkpoint: try checkpoint(of: scopes, snapshot)?.encoded)
         }
-        if let bookmark { store.caches.bookmarks.withLock { $0.insert(bookmark, of: name) } }
+        if let bookmark { store.caches.bookmarks.withLock { $0.insert(bookmark, of: cacheKey) } }
         return bookmark
     }
 
@@ -162,8 +162,8 @@ package struct FeedBookmarks: Sendable {
         var checkpoint = Checkpoint(by: store.identity.certificate.node)
         let followed = try snapshot.scopes().filter(scopes)
         guard followed.count <= Checkpoint.scopesMax else { return nil }
-        var ended: [LogName] = []
-        var listedCount = 0
+        var compactable: [LogName] = []
+        var explicitCount = 0
         for scope in followed {
             guard let heads = try Self.heads(of: scope, snapshot) else { return nil }
             var nodes: Set<NodeID> = []
@@ -173,27 +173,27 @@ package struct FeedBookmarks: Sendable {
                 // Only a node's latest log can still grow, so those are listed explicitly. If space
                 // runs out, the other fully delivered logs are reduced to checksums.
                 let isLatest = nodes.insert(log.author.node).inserted
-                if isLatest, listedCount < StoreLimits.checkpointLogsListed {
-                    listedCount += 1
+                if isLatest, explicitCount < StoreLimits.checkpointLogsListed {
+                    explicitCount += 1
                 } else if delivered.through == head.frontier {
-                    ended.append(log)
+                    compactable.append(log)
                 }
             }
         }
         if checkpoint.encoded != nil { return checkpoint }
         return checkpoint.compacting(
-            ended, salt: UInt64(littleEndianBytes: store.process.random(8)))
+            compactable, salt: UInt64(littleEndianBytes: store.process.random(8)))
     }
 
     /// Classifies a cursor. It is `foreign` if another server issued it, `invalidated` if the feed
     /// was since purged or restarted, and `rowMissing` if only its own entry is gone.
     func validity(
-        of position: FeedPosition, in epoch: [UInt8], isOwn: Bool
-    ) throws -> ScopeProgress.Cursor {
+        of position: FeedPosition, in epoch: [UInt8], wasIssuedHere: Bool
+    ) throws -> ScopeProgress.CursorValidity {
         if store.purging.isBeforeHorizon(position) { return .invalidated }
         if try store.resume(position, of: epoch) != nil { return .valid }
-        guard isOwn else { return .unusable }
-        return try store.resume(.beginning, of: epoch) == nil ? .invalidated : .unverified
+        guard wasIssuedHere else { return .foreign }
+        return try store.resume(.beginning, of: epoch) == nil ? .invalidated : .rowMissing
     }
 
     /// Finds where a consumer of some scopes resumes. Returns nil if it must reload all records.
@@ -202,11 +202,12 @@ package struct FeedBookmarks: Sendable {
     ) throws -> ConsumerStart? {
         // A malformed checkpoint counts as none, because the position may suffice.
         let checkpoint: Checkpoint? = bookmark.checkpoint.flatMap { try? Checkpoint(decoding: $0) }
-        let isOwn: Bool = checkpoint?.isIssuedBy(store.identity.certificate.node) ?? false
-        let validity = try validity(of: bookmark.position, in: epoch, isOwn: isOwn)
+        let wasIssuedHere: Bool = checkpoint?.isIssuedBy(store.identity.certificate.node) ?? false
+        let validity = try validity(of: bookmark.position, in: epoch, wasIssuedHere: wasIssuedHere)
         if validity == .valid { return ConsumerStart(at: bookmark.position) }
         if validity != .invalidated, let checkpoint,
-            let start = try resume(checkpoint, from: isOwn ? bookmark.position : nil, scopes)
+            let start = try resume(
+                checkpoint, from: wasIssuedHere ? bookmark.position : nil, scopes)
         {
             return start
         }
@@ -220,54 +221,59 @@ package struct FeedBookmarks: Sendable {
     /// - Parameter localPosition: The consumer's position, if this server issued the checkpoint.
     /// - Returns: Nil if this server lacks what the consumer has, or if reloading is cheaper.
     private func resume(
-        _ checkpoint: Checkpoint, from own: FeedPosition?, _ scopes: (Scope) -> Bool
+        _ checkpoint: Checkpoint, from localPosition: FeedPosition?, _ scopes: (Scope) -> Bool
     ) throws -> ConsumerStart? {
-        let end: FeedPosition = store.lastPosition
+        let feedEnd: FeedPosition = store.lastPosition
         return try store.read { snapshot in
             // 1. A large checkpoint has only checksums for some logs. Match them to local logs.
             var logs: [Scope: [(log: LogName, head: LogHead)]] = [:]
-            var ends: [LogName: Checkpoint.DeliveredPrefix] = [:]
+            var intactLogEnds: [LogName: Checkpoint.DeliveredPrefix] = [:]
             for scope in try snapshot.scopes().filter(scopes) {
                 guard let heads = try Self.heads(of: scope, snapshot) else { return nil }
                 logs[scope] = heads
                 for (log, head) in heads {
                     if let delivered = head.delivered, delivered.through == head.frontier {
-                        ends[log] = delivered
+                        intactLogEnds[log] = delivered
                     }
                 }
             }
-            guard let checkpoint = checkpoint.expanded(using: ends, in: scopes) else { return nil }
-            var position: FeedPosition = own ?? end.earlier(by: ConsumerStart.overlap)
+            guard let checkpoint = checkpoint.expanded(using: intactLogEnds, in: scopes) else {
+                return nil
+            }
+            var position: FeedPosition =
+                localPosition ?? feedEnd.earlier(by: ConsumerStart.resendWindow)
             for scope in Set(logs.keys).union(checkpoint.counts.keys.filter(scopes)) {
                 let heads = logs[scope] ?? []
-                guard var progress = ScopeProgress(checkpoint, in: scope, held: heads.map(\.log))
+                guard
+                    var progress = ScopeProgress(
+                        checkpoint, in: scope, storedLogs: heads.map(\.log))
                 else { return nil }
                 // 2. Check that this server has the same commits as the consumer.
                 var isVerified: Bool = true
-                let isSameHistory = try progress.compare(with: heads, summarised: [:]) {
+                let isSameHistory = try progress.compare(with: heads, declaredEnds: [:]) {
                     log, last in
                     if let id = try snapshot.commitID(of: log, containing: last) { return id }
                     // Retention removes a commit with its entries, and the feed reports them.
                     let hasExpired: Bool =
-                        try own != nil
+                        try localPosition != nil
                         && snapshot.expiredCount(
                             among: [log.author: [last...last]], in: scope, root: store.identity.root
                         ) > 0
                     if !hasExpired { isVerified = false }
                     return nil
                 }
-                guard isSameHistory, isVerified, !progress.isAhead else { return nil }
+                guard isSameHistory, isVerified, !progress.isAheadOfServer else { return nil }
                 // 3. Move back to just before the earliest unread record.
                 for (log, _) in heads {
-                    let limit: Int = StoreLimits.changesResumed
+                    let limit: Int = StoreLimits.failoverBacklog
                     let unread = try snapshot.firstFeedPosition(
                         of: log, after: progress.frontier(of: log.author), limit: limit)
-                    guard unread.count < limit || own != nil else { return nil }
+                    guard unread.count < limit || localPosition != nil else { return nil }
                     position = min(position, unread.position?.previous ?? .end)
                 }
             }
             var start = ConsumerStart(at: position)
-            if own == nil { start.failover = (checkpoint, end) }
+            if localPosition == nil { start.failover = (checkpoint, feedEnd) }
             return start
         }
     }

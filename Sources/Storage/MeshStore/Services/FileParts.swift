@@ -15,21 +15,21 @@ package struct FileParts: Sendable {
     package struct Orphan: Hashable, Sendable {
         package let copy: FileCopy
         package let author: Author
-        package let isClosed: Bool
+        package let isUploadFinished: Bool
         /// The servers that have replaced or deleted the file.
-        package let successors: Set<NodeID>
+        package let fileReplacedBy: Set<NodeID>
     }
 
     /// A live head that has no complete copy, with one of its deleted copies.
-    package struct BareHead: Sendable {
+    package struct HeadWithoutContent: Sendable {
         package let head: FileHead
         package let copy: FileCopy
-        package let collectors: Set<NodeID>
+        package let deletedBy: Set<NodeID>
     }
 
     package struct Page: Sendable {
         package var orphans: [Orphan] = []
-        package var bareHeads: [BareHead] = []
+        package var headsWithoutContent: [HeadWithoutContent] = []
         /// The key after which the next page starts, if there is one.
         package var next: [UInt8]?
     }
@@ -57,11 +57,12 @@ package struct FileParts: Sendable {
             if let body = try value(of: name.key, snapshot) { return body }
             // Otherwise, find the record that the chunk's tombstone has superseded.
             var reads = ReadSet()
-            for dot in try snapshot.versions(of: name).map(\.held.dot) {
-                reads.undo[LogName(scope: scope, author: dot.author)] = dot.sequence...dot.sequence
+            for dot in try snapshot.versions(of: name).map(\.version.dot) {
+                reads.supersededByRange[LogName(scope: scope, author: dot.author)] =
+                    dot.sequence...dot.sequence
             }
-            return try snapshot.fetch(reads).undo.values.joined()
-                .first { $0.held.record.kind == .put }?.held.record.body
+            return try snapshot.fetch(reads).supersededByRange.values.joined()
+                .first { $0.version.record.kind == .put }?.version.record.body
         }
     }
 
@@ -74,7 +75,7 @@ package struct FileParts: Sendable {
     /// The keys of a copy's chunks in ascending order, including deleted ones.
     package func chunkKeys(of copy: FileCopy) throws -> [RecordKey] {
         try store.read { try keys(withPrefix: copy.chunkPrefix, $0) }
-            .filter { FilePart.owner(of: $0) == copy.owner }
+            .filter { FilePart.fileKey(of: $0) == copy.fileKey }
     }
 
     /// Counts the keys of parts, including deleted ones. It reads each of them from an index.
@@ -94,11 +95,11 @@ package struct FileParts: Sendable {
                 in: scope, from: start, including: false, limit: Self.markersPerRead
             ).filter { $0.key.starts(with: FileCopy.markerPrefix) }
             for entry in markers {
-                guard let key = entry.versions.first?.held.record.key else { continue }
-                let state = KeyState(key, held: entry.versions)
+                guard let key = entry.versions.first?.version.record.key else { continue }
+                let state = KeyState(key, positioned: entry.versions)
                 if let found = try orphan(marker: state, snapshot) { page.orphans.append(found) }
-                if let found = try bareHead(marker: state, erasures: erasures, snapshot) {
-                    page.bareHeads.append(found)
+                if let found = try headWithoutContent(marker: state, erasures: erasures, snapshot) {
+                    page.headsWithoutContent.append(found)
                 }
             }
             // A corrupt head would make its copy look like an orphan.
@@ -113,21 +114,24 @@ package struct FileParts: Sendable {
     ) throws -> FileCopy? {
         let prefix: [UInt8] = FileCopy.markerPrefix + Array(head.upload.utf8)
         return try keys(withPrefix: prefix, snapshot).compactMap { FileCopy(marker: $0) }
-            .filter { try $0.owner == key && value(of: $0.marker, snapshot) != nil }
+            .filter { try $0.fileKey == key && value(of: $0.marker, snapshot) != nil }
             .first { try isComplete($0, for: head, snapshot) }
     }
 
-    private func bareHead(
+    private func headWithoutContent(
         marker state: KeyState, erasures: ErasureSet?, _ snapshot: any RecordSnapshot
-    ) throws -> BareHead? {
+    ) throws -> HeadWithoutContent? {
         guard state.value == nil, let copy = FileCopy(marker: state.key) else { return nil }
-        for (held, _) in try snapshot.versions(of: KeyName(scope: scope, key: copy.owner)) {
-            guard let head = FileHead(contentType: held.record.contentType, body: held.record.body),
-                head.upload == copy.upload, erasures?.covers(held.record, at: held.dot) != true,
-                try completeCopy(of: head, at: copy.owner, snapshot) == nil
+        for (version, _) in try snapshot.versions(of: KeyName(scope: scope, key: copy.fileKey)) {
+            guard
+                let head = FileHead(
+                    contentType: version.record.contentType, body: version.record.body),
+                head.upload == copy.upload,
+                erasures?.covers(version.record, at: version.dot) != true,
+                try completeCopy(of: head, at: copy.fileKey, snapshot) == nil
             else { continue }
-            return BareHead(
-                head: head, copy: copy, collectors: Set(state.stored.map(\.dot.author.node)))
+            return HeadWithoutContent(
+                head: head, copy: copy, deletedBy: Set(state.stored.map(\.dot.author.node)))
         }
         return nil
     }
@@ -137,22 +141,26 @@ package struct FileParts: Sendable {
             let marker = state.stored.first(where: { $0.record.kind == .put }),
             marker.merge == .register
         else { return nil }
-        let isClosed: Bool = marker.record.body == [FileCopy.State.closed.rawValue]
-        let versions = try snapshot.versions(of: KeyName(scope: scope, key: copy.owner)).map(\.held)
+        let isUploadFinished: Bool = marker.record.body == [FileCopy.State.closed.rawValue]
+        let versions = try snapshot.versions(of: KeyName(scope: scope, key: copy.fileKey)).map(
+            \.version)
         for record in versions.map(\.record) where record.contentType == FileHead.contentType {
             // A later release may write heads that this one cannot read.
             guard let head = FileHead(contentType: record.contentType, body: record.body) else {
                 return nil
             }
             guard head.upload == copy.upload else { continue }
-            if try isClosed || isComplete(copy, for: head, snapshot) { return nil }
+            if try isUploadFinished || isComplete(copy, for: head, snapshot) { return nil }
         }
         // If the uploader's log is corrupt or forked, the file's head may merely be missing here.
-        let log: LogHead = try snapshot.head(of: LogName(scope: scope, author: marker.dot.author))
-        guard log.firstHole == nil, isClosed || log.forksAt == nil else { return nil }
+        let logHead: LogHead = try snapshot.head(
+            of: LogName(scope: scope, author: marker.dot.author))
+        guard logHead.firstCorrupt == nil, isUploadFinished || logHead.forkStart == nil else {
+            return nil
+        }
         return Orphan(
-            copy: copy, author: marker.dot.author, isClosed: isClosed,
-            successors: Set(versions.map(\.dot.author.node)))
+            copy: copy, author: marker.dot.author, isUploadFinished: isUploadFinished,
+            fileReplacedBy: Set(versions.map(\.dot.author.node)))
     }
 
     /// Whether every chunk of a copy is stored. Counting keys also counts deleted chunks, but

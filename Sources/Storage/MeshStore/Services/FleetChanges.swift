@@ -25,7 +25,7 @@ package struct FleetChanges: Sendable {
     package var state: FleetState { store.fleetCache.state.withLock { $0 } }
 
     /// This server's certificate with its current groups.
-    package var certificate: Certificate { state.current(store.identity.certificate) }
+    package var certificate: Certificate { state.withCurrentGroups(store.identity.certificate) }
 
     /// Whether this server's site was removed from a scope's group, so it must not be served.
     package func isWithdrawn(_ scope: Scope) -> Bool {
@@ -52,7 +52,8 @@ package struct FleetChanges: Sendable {
             || storedCount == nil
         guard needsAll || touched.scopes.contains(FleetChange.scope) else { return nil }
         let added: [FleetChange]? = store.attempt("read the fleet changes") {
-            try needsAll ? load() : load(touched.permanent.filter { $0.scope == FleetChange.scope })
+            try needsAll
+                ? load() : load(touched.permanentKeys.filter { $0.scope == FleetChange.scope })
         }
         guard let added else {
             store.fleetCache.storedKeys.withLock { $0 = nil }
@@ -69,7 +70,7 @@ package struct FleetChanges: Sendable {
             while true {
                 let page = try snapshot.states(
                     in: FleetChange.scope, from: after, including: false, limit: Self.pageSize)
-                records += page.compactMap { $0.versions.first?.held.record }
+                records += page.compactMap { $0.versions.first?.version.record }
                 guard page.count == Self.pageSize, let last = page.last else { break }
                 after = last.key
             }
@@ -82,7 +83,7 @@ package struct FleetChanges: Sendable {
     private func load(_ names: Set<KeyName>) throws -> [FleetChange] {
         let stored: [RecordKey: FleetChange] = try store.records.read { snapshot in
             validChanges(
-                in: try names.compactMap { try snapshot.versions(of: $0).first?.held.record })
+                in: try names.compactMap { try snapshot.versions(of: $0).first?.version.record })
         }
         store.fleetCache.storedKeys.withLock { keys in
             keys?.subtract(names.map(\.key))

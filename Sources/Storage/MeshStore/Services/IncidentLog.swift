@@ -14,10 +14,10 @@ package struct IncidentLog: Sendable {
         package private(set) var ofAllSites: Int = 0
         package private(set) var bySite: [String: Int] = [:]
 
-        mutating func note(_ touched: TouchedKeys) {
+        mutating func didCommit(_ touched: TouchedKeys) {
             guard touched.touchesSystemScopes else { return }
             if touched.areUnknown { ofAllSites += 1 }
-            let named = touched.names.filter { $0.key.utf8.starts(with: Incident.keyPrefix.utf8) }
+            let named = touched.keys.filter { $0.key.utf8.starts(with: Incident.keyPrefix.utf8) }
             for site in touched.wholeScopes.union(named.map(\.scope)).compactMap(IncidentLog.site) {
                 bySite[site, default: 0] += 1
             }
@@ -40,14 +40,14 @@ package struct IncidentLog: Sendable {
     /// Loads the findings (detected problems) that the last process may not have published.
     package func loadFindings() throws {
         let bytes: [UInt8] = try store.read { try $0.metadata(Findings.metadataKey) } ?? []
-        let saved: Findings = try Findings(stored: bytes, now: store.milliseconds)
+        let saved: Findings = try Findings(stored: bytes, now: store.nowMs)
         changeFindings { $0.add(saved) }
     }
 
     package func sites() throws -> [String] { try store.scopes().compactMap(Self.site).sorted() }
 
     package func isWritable(_ site: String) -> Bool {
-        store.fleet.certificate.allows(.write, Self.scope(of: site))
+        store.fleetConfig.certificate.allows(.write, Self.scope(of: site))
     }
 
     package func ticket(of server: NodeID) throws -> Ticket? {
@@ -77,7 +77,7 @@ package struct IncidentLog: Sendable {
         let key: RecordKey = try RecordKey(incident.key)
         let state: KeyState? = try store.get(key, in: Self.scope(of: site))
         guard let new = change(state.flatMap(Self.incident)) else { return nil }
-        let condition: Write.Condition = state.map { .matches([$0.etag]) } ?? .holdsNone
+        let condition: Write.Condition = state.map { .matches([$0.etag]) } ?? .hasNoValue
         return WriteRequest(
             scope: Self.scope(of: site),
             writes: [Write(.put, key, body: new.encoded, condition: condition)])

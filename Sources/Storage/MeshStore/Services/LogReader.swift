@@ -59,8 +59,8 @@ package struct LogReader: Sendable {
             else { return .zero }
             // A record that no client wrote, such as the tombstone of an expired key, has the
             // timestamp of the version that it replaced. Its time of arrival is used instead.
-            if row.held.record.isAutomatic { return row.position.age(at: now) }
-            return .milliseconds(now - min(now, row.held.record.stamp.milliseconds))
+            if row.version.record.isAutomatic { return row.position.age(at: now) }
+            return .milliseconds(now - min(now, row.version.record.stamp.milliseconds))
         }
     }
 
@@ -69,13 +69,13 @@ package struct LogReader: Sendable {
         try source.read { snapshot in
             let logs = try snapshot.logsWithEvidence(in: nil).filter { log in
                 let headers = try snapshot.evidence(of: log).map(\.header)
-                return LogHead.Evidence(headers, in: mesh)?.forksAt != nil
+                return LogHead.Evidence(headers, in: mesh)?.forkStart != nil
             }
             return Set(logs.map(\.author)).sorted()
         }
     }
 
-    package func nodesWithLosers() throws -> [NodeID] {
-        try source.read { try $0.nodesWithLosers() }
+    package func nodesWithLosingCommits() throws -> [NodeID] {
+        try source.read { try $0.nodesWithLosingCommits() }
     }
 }

@@ -56,7 +56,7 @@ package struct PolicyCatalog: Sendable {
         guard let name = SystemNamespaces.policyKey(of: namespace) else { return [] }
         let versions: [StoredVersion] = try store.read { try $0.state(of: name) }?.versions ?? []
         // A namespace stays dropped even if the record that dropped it is lost.
-        let drop: [[UInt8]] = store.purging.drops[namespace].map { [$0.encoded] } ?? []
+        let drop: [[UInt8]] = store.purging.droppedNamespaces[namespace].map { [$0.encoded] } ?? []
         let documents = PolicyDocument.ordered(
             versions.map(\.record.body) + drop, root: store.identity.root)
         var seen: Set<PolicyID> = []
@@ -75,6 +75,8 @@ package struct PolicyCatalog: Sendable {
         let stored: [String] = try store.list(
             NamespacePolicy.scope, prefix: prefix, after: nil, limit: .max
         ).compactMap { NamespacePolicy.namespace(of: $0.key) }
-        return try Set(stored).union(store.purging.drops.keys).sorted().flatMap { try all(of: $0) }
+        return try Set(stored).union(store.purging.droppedNamespaces.keys).sorted().flatMap {
+            try all(of: $0)
+        }
     }
 }

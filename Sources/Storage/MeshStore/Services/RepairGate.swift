@@ -17,11 +17,11 @@ package struct RepairGate: Sendable {
     let store: StoreReader
 
     /// Nil while the gate is off.
-    private var journal: (any RecoveryStatus)? { store.recovery.withLock { $0 } }
+    private var recoveryStatus: (any RecoveryStatus)? { store.recovery.withLock { $0 } }
 
     /// Turns the gate on. A serving node calls this; offline tools do not, and read what is there.
-    package func enable(following journal: any RecoveryStatus) {
-        store.recovery.withLock { $0 = journal }
+    package func enable(following recoveryStatus: any RecoveryStatus) {
+        store.recovery.withLock { $0 = recoveryStatus }
     }
 
     private var recentCorruptionAge: Duration? {
@@ -29,7 +29,7 @@ package struct RepairGate: Sendable {
     }
 
     /// True only if no scope is being repaired. Does no I/O.
-    package var isIdle: Bool { journal?.awaitsRefill != true && recentCorruptionAge == nil }
+    package var isIdle: Bool { recoveryStatus?.awaitsRefill != true && recentCorruptionAge == nil }
 
     /// Whether a scope may lack records that a peer has yet to send again.
     ///
@@ -37,12 +37,12 @@ package struct RepairGate: Sendable {
     package func isRepairing(_ scope: Scope, in snapshot: (any RecordSnapshot)? = nil) throws
         -> Bool
     {
-        guard let journal else { return false }
-        if journal.awaitsRefill(of: scope) { return true }
+        guard let recoveryStatus else { return false }
+        if recoveryStatus.awaitsRefill(of: scope) { return true }
         guard let age = recentCorruptionAge else { return false }
         // Corruption that a read has just found is not yet counted in the database.
         if age < .seconds(1) { return true }
-        return try snapshot?.holeCount(in: scope) ?? store.lostRecordCount(in: scope) > 0
+        return try snapshot?.lostRecordCount(in: scope) ?? store.lostRecordCount(in: scope) > 0
     }
 
     /// Throws `StoreError.repairing` while a scope is repaired.
@@ -57,24 +57,28 @@ package struct RepairGate: Sendable {
 
     /// - Parameter site: Whose scope to check; nil for every scope of the namespace.
     package func requireComplete(namespace: String, site: String?) throws {
-        guard let journal, journal.awaitsRefill || recentCorruptionAge != nil else { return }
+        guard let recoveryStatus, recoveryStatus.awaitsRefill || recentCorruptionAge != nil else {
+            return
+        }
         var scopes = try site == nil ? store.scopes().filter { $0.namespace == namespace } : []
         if let policy = try store.policies.current(of: namespace) {
-            scopes.append(policy.scope(of: namespace, site: site ?? store.appSite))
+            scopes.append(policy.scope(of: namespace, site: site ?? store.defaultSite))
         }
         for scope in scopes { try requireComplete(scope) }
     }
 
     /// Submits a write, but refuses one whose condition could be decided by a key that a rebuild
     /// has lost and peers have not yet resent. Does no I/O.
-    func write(
+    func submitIfSafe(
         _ request: WriteRequest, to queue: WriterQueue,
         done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {
-        guard let journal, journal.awaitsRefill else { return queue.submit(.write(request, done)) }
+        guard let recoveryStatus, recoveryStatus.awaitsRefill else {
+            return queue.submit(.write(request, done))
+        }
         let parts = ([request.first] + request.others).filter { part in
             part.writes.contains { $0.condition != .none } && !part.scope.isBuiltIn
-                && journal.awaitsRefill(of: part.scope)
+                && recoveryStatus.awaitsRefill(of: part.scope)
         }
         guard let scope = parts.first?.scope else { return queue.submit(.write(request, done)) }
         if parts.contains(where: { $0.writes.contains(where: \.condition.acceptsAbsentKey) }) {
@@ -94,8 +98,8 @@ extension Write.Condition {
     /// Whether this is a condition, and one that a key without any record fulfils.
     fileprivate var acceptsAbsentKey: Bool {
         switch self {
-        case .none, .matches, .holdsValue: false
-        case .holdsNone, .differs: true
+        case .none, .matches, .hasValue: false
+        case .hasNoValue, .differs: true
         case .both(let one, let other):
             self != .both(.none, .none)
                 && [one, other].allSatisfy { $0 == .none || $0.acceptsAbsentKey }

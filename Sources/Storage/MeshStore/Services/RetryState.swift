@@ -22,15 +22,17 @@ package struct RetryState {
         } catch {
             var counts = RuleCounts()
             counts.retriesUnverified = 1
-            store.statistics.note(counts)
+            store.statistics.addTransaction(counts)
         }
     }
 
     /// Cancels the duplicate increments that were found while the database still lacked records.
     /// Every transaction does so too, so this call matters only on an idle server.
     package func reconcileDeferred() {
-        let deferred: DeferredClaims = store.process.read { $0.deferredClaims }
-        if deferred.areDue(despite: store.accessScopes.missing) { writer.submit(.reconcileRetries) }
+        let deferred: DeferredDuplicates = store.process.read { $0.deferredDuplicates }
+        if deferred.hasCancellable(given: store.accessScopes.missingRecords) {
+            writer.submit(.reconcileRetries)
+        }
     }
 
     /// Promises never to apply a request. `done` is told whether that promise is on disk.

@@ -19,7 +19,7 @@ package struct Revocations: Sendable {
     /// Keeps inventories from the planning of a revocation until the operator has signed it.
     final class Plans: Sendable {
         /// For each node, the encoded inventories by their hash.
-        fileprivate let lists = Mutex<[NodeID: [[UInt8]: [UInt8]]]>([:])
+        fileprivate let inventoriesByNode = Mutex<[NodeID: [[UInt8]: [UInt8]]]>([:])
     }
 
     /// Stores a revocation, and completes with whether it is new here.
@@ -43,35 +43,35 @@ package struct Revocations: Sendable {
     private func writeInventories(
         of revocation: Revocation, then done: @escaping @Sendable () -> Void
     ) {
-        let names = Set(revocation.cutoffs.flatMap(\.lists))
-        let inventories = writer.revocationPlans.lists.withLock { planned in
+        let hashes = Set(revocation.cutoffs.flatMap(\.lists))
+        let inventories = writer.revocationPlans.inventoriesByNode.withLock { planned in
             let all = planned[revocation.node] ?? [:]
             // Keep the other planned inventories, which another revocation of the node may need.
-            let remaining = all.filter { !names.contains($0.key) }
+            let remaining = all.filter { !hashes.contains($0.key) }
             planned[revocation.node] = remaining.isEmpty ? nil : remaining
-            return all.filter { names.contains($0.key) }
+            return all.filter { hashes.contains($0.key) }
         }
-        let lists = revocation.cutoffs.flatMap { cutoff in
-            cutoff.lists.compactMap { name in
-                inventories[name].map { list in
+        let requests = revocation.cutoffs.flatMap { cutoff in
+            cutoff.lists.compactMap { hash in
+                inventories[hash].map { body in
                     let write = Write(
-                        .put, Inventory.key(of: name), contentType: Inventory.contentType,
-                        body: list)
+                        .put, Inventory.key(of: hash), contentType: Inventory.contentType,
+                        body: body)
                     return WriteRequest(scope: Inventory.scope(of: cutoff.scope), writes: [write])
                 }
             }
         }
-        write(lists[...], then: done)
+        write(requests[...], then: done)
     }
 
     private func write(
-        _ lists: ArraySlice<WriteRequest>, then done: @escaping @Sendable () -> Void
+        _ requests: ArraySlice<WriteRequest>, then done: @escaping @Sendable () -> Void
     ) {
-        guard let next = lists.first else { return done() }
+        guard let next = requests.first else { return done() }
         writer.write(next) { result in
             // The revocation itself is stored, so its caller sees no failure.
             store.reportUnlessExists(result, of: "store the inventory of a revocation")
-            self.write(lists.dropFirst(), then: done)
+            self.write(requests.dropFirst(), then: done)
         }
     }
 
@@ -141,19 +141,20 @@ package struct Revocations: Sendable {
     ///
     /// - Parameter revokedFrom: Unix milliseconds. Nil keeps all stored commits valid.
     package func planCutoffs(
-        of node: NodeID, before since: UInt64?
+        of node: NodeID, before revokedFrom: UInt64?
     ) throws -> [(cutoff: Revocation.Cutoff, frontier: UInt64)] {
         var inventories: [[UInt8]: [UInt8]] = [:]
         let logs = try store.read { snapshot in
             var reads = ReadSet()
-            reads.logsOf = [node]
-            let logs = try snapshot.fetch(reads).logsOf[node] ?? [:]
-            reads.families = Set(logs.keys.map { LogFamilyID(scope: $0.scope, node: node) })
-            let families = try snapshot.fetch(reads).families
+            reads.allLogsOfNodes = [node]
+            let logs = try snapshot.fetch(reads).allLogsOfNodes[node] ?? [:]
+            reads.logsByNode = Set(logs.keys.map { NodeLogsID(scope: $0.scope, node: node) })
+            let logsByNode = try snapshot.fetch(reads).logsByNode
             return try logs.compactMap {
                 log, frontier -> (cutoff: Revocation.Cutoff, frontier: UInt64)? in
-                guard let family = families[LogFamilyID(scope: log.scope, node: node)],
-                    var plan = CutoffPlan(of: log, frontier: frontier, family: family, since: since)
+                guard let nodeLogs = logsByNode[NodeLogsID(scope: log.scope, node: node)],
+                    var plan = CutoffPlan(
+                        of: log, frontier: frontier, nodeLogs: nodeLogs, since: revokedFrom)
                 else { return nil }
                 let headers = try snapshot.headers(of: log)
                 for header in headers.commits where !plan.isDecided {
@@ -161,14 +162,14 @@ package struct Revocations: Sendable {
                     plan.add(header, records: rows.compactMap { try? Record(decoding: $0.bytes) })
                 }
                 guard
-                    let (cutoff, lists) = plan.cutoff(
+                    let (cutoff, bodies) = plan.cutoff(
                         of: headers, corruption: snapshot.corruptItems, in: snapshot.mesh)
                 else { return nil }
-                for list in lists { inventories[Inventory.name(of: list)] = list }
+                for body in bodies { inventories[Inventory.name(of: body)] = body }
                 return (cutoff, frontier)
             }.sorted { $0.cutoff < $1.cutoff }
         }
-        writer.revocationPlans.lists.withLock {
+        writer.revocationPlans.inventoriesByNode.withLock {
             if $0.count >= StoreLimits.revocationPlans { $0.removeAll() }
             $0[node] = inventories
         }

@@ -15,11 +15,11 @@ internal import Synchronization
 /// - A `RightsCustody`, by which a server lends its rights to a neighbour or returns borrowed ones.
 package struct RightsRegistry: Sendable {
     private static let commonPrefix: String = "rights-"
-    private static let prefix: String = "rights-released/"
+    private static let releasePrefix: String = "rights-released/"
     /// The key of the local state that lists the former servers whose last decrements have arrived.
     /// Its value is a format byte (1), followed by 32-byte node IDs. Its kind is `.copy`, because
     /// it describes this copy of the database.
-    private static let inheritedNoteName: [UInt8] = Array("inherited".utf8)
+    private static let formerServersKey: [UInt8] = Array("inherited".utf8)
     private static let pageSize: Int = 500
     private static let releasesMax: Int = 1024
 
@@ -34,7 +34,7 @@ package struct RightsRegistry: Sendable {
     package func counterScopes(of site: String) throws -> [Scope] {
         let scopes: [Scope] = try store.policies.all().filter { $0.policy.merge == .counter }
             .map { $0.policy.scope(of: $0.namespace, site: site) }
-        return Set(scopes).sorted().filter { store.fleet.certificate.allows(.read, $0) }
+        return Set(scopes).sorted().filter { store.fleetConfig.certificate.allows(.read, $0) }
     }
 
     /// Counts this site's counters to which given servers have rights, ignoring loans and releases.
@@ -44,13 +44,13 @@ package struct RightsRegistry: Sendable {
     ///     number of counters to which `a` or `b` has rights.
     ///   - limit: the search ends after about this many counters.
     package func countCounters(
-        by groups: [UInt64: UInt64], examining limit: Int
+        groupedBy groupByHolder: [UInt64: UInt64], examining limit: Int
     ) throws -> (counts: [UInt64: Int], isComplete: Bool) {
-        if groups.isEmpty { return ([:], true) }
+        if groupByHolder.isEmpty { return ([:], true) }
         var counts: [UInt64: Int] = [:]
         var examined: Int = 0
-        for scope in try counterScopes(of: store.appSite) {
-            let succession: RightsSuccession = directory.succession(in: scope).withoutHeirs
+        for scope in try counterScopes(of: store.defaultSite) {
+            let succession: RightsSuccession = directory.succession(in: scope).withoutStandIns
             var page: [KeyState] = []
             repeat {
                 guard examined < limit else { return (counts, false) }
@@ -58,7 +58,7 @@ package struct RightsRegistry: Sendable {
                 examined += page.count
                 for counter in page {
                     let holders = CounterRights(counter.cells, succession: succession).holders
-                    for group in Set(holders.compactMap { groups[$0.shortID] }) {
+                    for group in Set(holders.compactMap { groupByHolder[$0.shortID] }) {
                         counts[group, default: 0] += 1
                     }
                 }
@@ -81,88 +81,91 @@ package struct RightsRegistry: Sendable {
         }
         // Two system scopes say which counters exist and who may decrement them. Compare them
         // before reading the policies, so that no policy can arrive unnoticed.
-        let basis: Set<Scope> = Set([NamespacePolicy.scope, scope].filter(session.mayShare))
-        let equalBasis: Set<Scope> = try equal(among: basis)
-        var sites: Set<String> = (session.sites ?? []).union([store.appSite])
-        if session.sites == nil {
+        let prerequisites: Set<Scope> = Set(
+            [NamespacePolicy.scope, scope].filter(session.mayShare))
+        let equalPrerequisites: Set<Scope> = try equal(among: prerequisites)
+        var sites: Set<String> = (session.peerSites ?? []).union([store.defaultSite])
+        if session.peerSites == nil {
             for case .site(let site) in try store.scopes().map(\.audience) { sites.insert(site) }
         }
         let counters: Set<Scope> = Set(try sites.flatMap(counterScopes).filter(session.mayShare))
         var comparison = CounterComparison(
-            counters: counters, basis: basis, complete: equalBasis.union(try equal(among: counters))
+            counterScopes: counters, prerequisites: prerequisites,
+            caughtUp: equalPrerequisites.union(try equal(among: counters))
         )
         // A round sends only the tails of logs, so it cannot fill the gaps that a rebuild has left.
         let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
-        comparison.streamed = counters.union([scope]).filter {
-            agreement.covers($0) && holes?.mayAffect($0) != true
+        comparison.coveredByRound = counters.union([scope]).filter {
+            agreement.isCompared($0) && holes?.mayAffect($0) != true
         }
         return comparison
     }
 
     /// Ends the wait for missed decrements, so that rights can be used; nil stands for all scopes.
-    package func confirm(_ scopes: Set<Scope>?) { publish(.confirmed(scopes)) }
+    package func markCaughtUp(_ scopes: Set<Scope>?) { publish(.confirmed(scopes)) }
 
     /// Blocks the use of rights after a restore from a VM snapshot, which forgets later decrements.
-    func withholdIfRestored() {
+    func blockIfVMRestored() {
         let isRestored = store.process.observeRestore { apply(.restored) }
         if isRestored { store.observers.rightsChanged(.restored) }
     }
 
     /// Stops waiting for possibly missing decrements, at an operator's request.
     package func resume() throws {
-        confirm(nil)
-        publish(.inherited(directory.predecessors))
-        try saveInherited()
+        markCaughtUp(nil)
+        publish(.caughtUpWithFormer(directory.formerNeighbours))
+        try saveFormerServers()
     }
 
-    package func saveInherited() throws {
-        guard let nodes = directory.inherited, store.suspension == nil else { return }
-        try store.notes.put(
-            .copy, Self.inheritedNoteName, value: [1] + nodes.sorted().flatMap(\.array))
+    package func saveFormerServers() throws {
+        guard let nodes = directory.caughtUpWithFormer, store.suspension == nil else { return }
+        try store.localState.put(
+            .copy, Self.formerServersKey, value: [1] + nodes.sorted().flatMap(\.array))
     }
 
-    package func loadInherited() throws {
-        guard let note = try store.notes.all(.copy, named: [Self.inheritedNoteName]).first else {
+    package func loadFormerServers() throws {
+        guard let entry = try store.localState.all(.copy, named: [Self.formerServersKey]).first
+        else {
             return
         }
-        let nodes: [NodeID] = stride(from: 1, to: note.value.count, by: 32).compactMap {
-            NodeID(Array(note.value[$0...].prefix(32)))
+        let nodes: [NodeID] = stride(from: 1, to: entry.value.count, by: 32).compactMap {
+            NodeID(Array(entry.value[$0...].prefix(32)))
         }
-        publish(.inherited(Set(nodes)))
+        publish(.caughtUpWithFormer(Set(nodes)))
     }
 
     // MARK: Handovers
 
     /// The total length of each node's logs in each counter scope.
-    package func progress(of nodes: Set<NodeID>) throws -> ShareCustody.Progress {
+    package func logLengths(of nodes: Set<NodeID>) throws -> RightsCustody.LogLengths {
         let scopes: [Scope] = try counterScopes(of: store.site)
         return try store.records.read { snapshot in
-            var progress: ShareCustody.Progress = [:]
+            var logLengths: RightsCustody.LogLengths = [:]
             for scope in scopes {
                 for (log, head) in try snapshot.heads(in: scope, limit: .max)
                 where nodes.contains(log.author.node) {
-                    progress[scope, default: [:]][log.author.node, default: 0] &+= head.frontier
+                    logLengths[scope, default: [:]][log.author.node, default: 0] &+= head.frontier
                 }
             }
-            return progress
+            return logLengths
         }
     }
 
-    package func request(recording share: ShareCustody) throws -> WriteRequest {
-        let key = try RecordKey(Self.key(of: share))
+    package func request(recording custody: RightsCustody) throws -> WriteRequest {
+        let key = try RecordKey(Self.key(of: custody))
         return WriteRequest(
-            scope: scope, writes: [Write(.put, key, contentType: "", body: share.encoded)])
+            scope: scope, writes: [Write(.put, key, contentType: "", body: custody.encoded)])
     }
 
     /// Each author has its own key, so that a late write cannot supersede a newer handover.
-    private static func key(of share: ShareCustody) -> String {
-        "\(commonPrefix)custody/\(share.owner)/\(share.giver)"
+    private static func key(of custody: RightsCustody) -> String {
+        "\(commonPrefix)custody/\(custody.owner)/\(custody.giver)"
     }
 
-    private static func custody(in version: HeldVersion) -> ShareCustody? {
+    private static func decodeCustody(in version: RecordVersion) -> RightsCustody? {
         // Releases and tombstones share the prefix, and do not decode.
-        let share = try? ShareCustody(decoding: version.record.body, by: version.dot.author.node)
-        return share.map(key) == version.record.key.description ? share : nil
+        let custody = try? RightsCustody(decoding: version.record.body, by: version.dot.author.node)
+        return custody.map(key) == version.record.key.description ? custody : nil
     }
 
     // MARK: Releases
@@ -171,13 +174,15 @@ package struct RightsRegistry: Sendable {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
     }
 
-    package func request(releasing: [NodeID] = [], restoring: [NodeID]) throws -> WriteRequest {
+    package func request(releasing: [NodeID] = [], endingReleases: [NodeID]) throws -> WriteRequest
+    {
         func write(_ kind: Record.Kind, _ node: NodeID) throws -> Write {
-            let key = try RecordKey("\(Self.prefix)\(node)")
+            let key = try RecordKey("\(Self.releasePrefix)\(node)")
             return Write(kind, key, contentType: "", body: kind == .put ? node.array : [])
         }
         let writes: [Write] =
-            try releasing.map { try write(.put, $0) } + restoring.map { try write(.delete, $0) }
+            try releasing.map { try write(.put, $0) }
+            + endingReleases.map { try write(.delete, $0) }
         return WriteRequest(scope: scope, writes: writes)
     }
 
@@ -187,7 +192,7 @@ package struct RightsRegistry: Sendable {
         let scope: Scope = scope
         let isTouched: Bool =
             touched.areUnknown || touched.wholeScopes.contains(scope)
-            || touched.names.contains {
+            || touched.keys.contains {
                 $0.scope == scope && $0.key.utf8.starts(with: Self.commonPrefix.utf8)
             }
         if isTouched { store.attempt("read the releases of counter rights", load) }
@@ -197,7 +202,7 @@ package struct RightsRegistry: Sendable {
     /// deletion of it, so that all servers agree without clocks.
     package func load() throws {
         let prefix: [UInt8] = Array(Self.commonPrefix.utf8)
-        let versions: [HeldVersion] = try store.records.read { snapshot in
+        let versions: [RecordVersion] = try store.records.read { snapshot in
             let keys: [[UInt8]] = try snapshot.keys(
                 in: scope, from: prefix, including: false, limit: Self.releasesMax
             ).filter { $0.starts(with: prefix) }
@@ -206,10 +211,10 @@ package struct RightsRegistry: Sendable {
             }
             return try keys.flatMap { key in
                 try snapshot.versions(of: KeyName(scope: scope, key: RecordKey(validating: key)))
-                    .map(\.held)
+                    .map(\.version)
             }
         }
-        let custody = ShareCustody.latest(of: versions.compactMap(Self.custody))
+        let custody = RightsCustody.latest(of: versions.compactMap(Self.decodeCustody))
         if custody != directory.custody { publish(.custody(custody)) }
         let released: Set<NodeID> = Set(versions.map(\.record).compactMap(Self.releasedNode))
         if released != directory.released { publish(.released(released)) }
@@ -222,7 +227,7 @@ package struct RightsRegistry: Sendable {
 
     private static func releasedNode(in record: Record) -> NodeID? {
         guard record.kind == .put, let node = NodeID(record.body) else { return nil }
-        return record.key.description == "\(prefix)\(node)" ? node : nil
+        return record.key.description == "\(releasePrefix)\(node)" ? node : nil
     }
 }
 

@@ -4,18 +4,18 @@ package import MeshCore
 package import MeshTrust
 
 /// What this node remembers about its peers across restarts.
-package struct PeerNotes: Sendable {
-    private let notes: any NoteStore
+package struct SavedPeers: Sendable {
+    private let localState: any LocalStateStore
     private let wallMilliseconds: @Sendable () -> UInt64
 
-    init(notes: any NoteStore, wallMilliseconds: @escaping @Sendable () -> UInt64) {
-        self.notes = notes
+    init(localState: any LocalStateStore, wallMilliseconds: @escaping @Sendable () -> UInt64) {
+        self.localState = localState
         self.wallMilliseconds = wallMilliseconds
     }
 
     /// Stores the address at which a node was last reached.
     package func remember(_ node: NodeID, at address: Address) throws {
-        try notes.put(.address, node.array, value: Array(address.description.utf8))
+        try localState.put(.address, node.array, value: Array(address.description.utf8))
     }
 
     package func addresses() throws -> [NodeID: Address] {
@@ -24,26 +24,27 @@ package struct PeerNotes: Sendable {
 
     /// Stores a node's leave message; nil deletes it when the node is back.
     package func recordDeparture(of node: NodeID, message: [UInt8]?) throws {
-        try notes.put(.departure, node.array, value: message)
+        try localState.put(.departure, node.array, value: message)
     }
 
     package func departures() throws -> [NodeID: [UInt8]] { try byNode(.departure) }
 
     /// Stores which node used an enrolment ticket, unless another node used it first.
     package func recordTicketUse(_ certificate: Certificate) throws {
-        try notes.putIfAbsent(.ticket, certificate.ticket.serial, value: certificate.node.array)
+        try localState.putIfAbsent(
+            .ticket, certificate.ticket.serial, value: certificate.node.array)
     }
 
     /// The node that was the first to be seen with each ticket, by serial.
     package func firstTicketUsers() throws -> [[UInt8]: NodeID] {
-        let pairs = try notes.all(.ticket).compactMap { note in
-            NodeID(note.value).map { (note.name, $0) }
+        let pairs = try localState.all(.ticket).compactMap { row in
+            NodeID(row.value).map { (row.name, $0) }
         }
         return Dictionary(pairs, uniquingKeysWith: { first, _ in first })
     }
 
     package func save(reports: [(node: NodeID, report: [UInt8], age: Duration)]) throws {
-        try notes.put(
+        try localState.put(
             .report,
             reports.map { node, report, age in
                 var writer = WireWriter()
@@ -66,9 +67,9 @@ package struct PeerNotes: Sendable {
         }
     }
 
-    private func byNode(_ kind: NoteKind) throws -> [NodeID: [UInt8]] {
-        let pairs = try notes.all(kind).compactMap { note in
-            NodeID(note.name).map { ($0, note.value) }
+    private func byNode(_ kind: LocalStateKind) throws -> [NodeID: [UInt8]] {
+        let pairs = try localState.all(kind).compactMap { row in
+            NodeID(row.name).map { ($0, row.value) }
         }
         return Dictionary(pairs, uniquingKeysWith: { first, _ in first })
     }

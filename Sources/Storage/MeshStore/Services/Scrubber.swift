@@ -19,8 +19,8 @@ package struct Scrubber: Sendable {
 
     /// Where the last process stopped scrubbing.
     package var savedCursor: ScrubCursor {
-        let notes = store.attempt("read the scrub cursor") { try store.notes.all(.scrub) }
-        guard let bytes = notes?.first?.value else { return .beginning }
+        let rows = store.attempt("read the scrub cursor") { try store.localState.all(.scrub) }
+        guard let bytes = rows?.first?.value else { return .beginning }
         var reader = WireReader(bytes)
         let numbers = (0..<3).compactMap { _ in try? reader.u64() }
         return numbers.count == 3 ? ScrubCursor(numbers: numbers) : .beginning
@@ -31,7 +31,7 @@ package struct Scrubber: Sendable {
         var writer = WireWriter()
         for number in cursor.numbers { writer.u64(number) }
         store.attempt("save the scrub cursor") {
-            try store.notes.put(.scrub, [], value: writer.bytes)
+            try store.localState.put(.scrub, [], value: writer.bytes)
         }
     }
 
@@ -65,7 +65,7 @@ package struct Scrubber: Sendable {
         return step
     }
 
-    private static func faults(of commit: HeldCommit, _ rows: [StoredRow]) -> Set<CorruptItem> {
+    private static func faults(of commit: StoredCommit, _ rows: [StoredRow]) -> Set<CorruptItem> {
         let log = commit.header.log
         let ids = Dictionary(
             rows.map { ($0.sequence, $0.id) }, uniquingKeysWith: { first, _ in first })

@@ -98,8 +98,8 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
             }
             return try other.store?.reader.escrowedKeys.key(key.keyID, of: node.id) == key.key
         case .receipt:
-            let applied = FleetReceipt(store.reader.fleet.state, site: other.site)
-            return try store.reader.fleet.receipt(of: other.identity.certificate) == applied
+            let applied = FleetReceipt(store.reader.fleetConfig.state, site: other.site)
+            return try store.reader.fleetConfig.receipt(of: other.identity.certificate) == applied
         }
     }
 }

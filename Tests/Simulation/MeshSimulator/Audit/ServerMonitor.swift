@@ -23,8 +23,9 @@ final class ServerMonitor {
     private let counterMarks: [(counter: KeyPath<RuleCounts, Int>, mark: CoverageMark)] = [
         (\.recordsRevoked, .recordsRevoked), (\.recordsRestored, .recordsRestored),
         (\.forks, .forked), (\.rewritten, .rewritten), (\.corrupt, .rotFound),
-        (\.waiting, .logWaited), (\.resigned, .signedAgain),
-        (\.transferred, .rightsGiven), (\.summarised, .sealed), (\.logsRemoved, .logForgotten),
+        (\.commitsDeferred, .logWaited), (\.commitsRebuilt, .signedAgain),
+        (\.rightsTransfers, .rightsGiven), (\.lineageSummaries, .sealed),
+        (\.logsRemoved, .logForgotten),
         (\.retriesReconciled, .retryReconciled),
     ]
     private let log: RunLog
@@ -84,7 +85,7 @@ final class ServerMonitor {
         case .rebuildFinished(_, let repairs):
             log.mark(.rebuilt)
             if repairs.corrupt > 0 { log.mark(.rotFound) }
-            if repairs.resigned > 0 { log.mark(.signedAgain) }
+            if repairs.commitsRebuilt > 0 { log.mark(.signedAgain) }
         case .notesCorrupt(let cause, let keptRows):
             log.debug("\(node.name) finds corrupt notes: \(cause)")
             guard case .failure(let failure) = keptRows else { return }
@@ -112,7 +113,7 @@ final class ServerMonitor {
         switch input {
         case .ingested(_, let ticket, let outcome):
             log.debug(Self.describe(ticket.message, outcome, at: node))
-        case .compared(_, _, .outcome(let outcome)) where !outcome.streams.isEmpty:
+        case .syncComputed(_, _, .outcome(let outcome)) where !outcome.streams.isEmpty:
             log.mark(.compared)
         default: break
         }
@@ -122,7 +123,7 @@ final class ServerMonitor {
         _ message: CommitsMessage, _ outcome: IngestOutcome, at node: SimulatedNode
     ) -> String {
         let content: String =
-            message.isRun
+            message.advancesLog
             ? "after \(message.after) through \(message.through)"
             : message.commits.map { commit in
                 let header = commit.header

@@ -40,10 +40,10 @@ final class StockAudit {
     /// Reads a running server's counters, unless its store is unchanged.
     func read(_ node: SimulatedNode) {
         guard let store = node.store else { return }
-        if let last = lastRead[node.index], last == (node.process, store.reader.writtenCount) {
+        if let last = lastRead[node.index], last == (node.process, store.reader.transactionCount) {
             return
         }
-        lastRead[node.index] = (node.process, store.reader.writtenCount)
+        lastRead[node.index] = (node.process, store.reader.transactionCount)
         for site in ledgers.keys.sorted() where [site, "centre"].contains(node.site) {
             let ids: Set<StockLedger.ID>? = node.readStore(reportingTo: log) {
                 try increments(in: Self.scope(of: site), of: $0)

@@ -46,9 +46,9 @@ struct Connector {
         to node: SimulatedNode, _ store: Store, pageSize: Int, resets: Bool
     ) throws {
         var subscription = FeedSubscription()
-        (subscription.cursor, subscription.resets) = (cursor.flatMap(PagedCursor.init), resets)
+        (subscription.cursor, subscription.wantsReset) = (cursor.flatMap(PagedCursor.init), resets)
         for (scope, entries) in progress {
-            var restored = ScopeProgress(filter: 0)
+            var restored = ScopeProgress(filterHash: 0)
             guard entries.allSatisfy({ restored.restore($0, $1) }) else {
                 throw RunFailure(reason: "the feed refuses its own progress of \(scope)")
             }
@@ -74,7 +74,7 @@ struct Connector {
             return false
         }
         for item in page.items { apply(item, model: model) }
-        let (position, changes) = open.feed.takeProgress()
+        let (position, changes) = open.feed.drainProgress()
         (cursor, connection) = (position.text, open)
         for (scope, entries) in changes {
             for (name, value) in entries { progress[scope, default: [:]][name] = value }
@@ -115,7 +115,7 @@ struct Connector {
     func cells(
         comparedWith shown: [Oracle.Cell: [Oracle.WriteID]], at store: Store
     ) throws -> [Oracle.Cell: [Oracle.WriteID]] {
-        let revoked = try store.reader.read { try $0.fetch(ReadSet()).revoked }
+        let revoked = try store.reader.read { try $0.fetch(ReadSet()).revokedLogs }
         var all: [Oracle.Cell: Set<Oracle.WriteID>] = [:]
         for (scope, rows) in table {
             for row in rows.values {

@@ -51,7 +51,7 @@ final class Adversary {
             broadcast(forger.note(key, seen: [Dot(author: invented, sequence: 1)]), from: node)
             keysWithInventedDots[victim.id, default: []].append(key)
         case .inheritance:
-            let own = Inheritance(generation: store.reader.author.generation, through: 1 << 20)
+            let own = LineageEntry(generation: store.reader.author.generation, through: 1 << 20)
             broadcast(forger.note(key, inherits: [own]), from: node)
             keysWithInventedDots[node.id, default: []].append(key)
         case .jump: broadcast(forger.note(key, first: 1 << 62), from: node)
@@ -115,11 +115,11 @@ final class Adversary {
     private func summariseTwice(_ key: RecordKey, from node: SimulatedNode) {
         exempt(key)
         equivocators.insert(node.id)
-        var lineage: [Inheritance] = []
+        var lineage: [LineageEntry] = []
         for _ in 0..<3 {
             let forger: Forger = newForger(node)
             broadcast(forger.note(key, inherits: lineage), from: node)
-            lineage.append(Inheritance(generation: forger.author.generation, through: 1))
+            lineage.append(LineageEntry(generation: forger.author.generation, through: 1))
         }
         let forger = Forger(node.identity, generation: WriterGeneration(summary: scheduler.draw()))
         let summaries: [CommitsMessage] = [

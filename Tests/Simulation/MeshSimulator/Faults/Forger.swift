@@ -20,7 +20,7 @@ struct Forger {
 
     /// Forges a value in the namespace `notes`, which every server may write.
     func note(
-        _ key: RecordKey, seen: [Dot] = [], first: UInt64 = 1, inherits: [Inheritance] = [],
+        _ key: RecordKey, seen: [Dot] = [], first: UInt64 = 1, inherits: [LineageEntry] = [],
         policy: PolicyID? = nil
     ) -> CommitsMessage {
         let record: [UInt8] = record(key, seen: seen)
@@ -43,7 +43,7 @@ struct Forger {
     }
 
     /// Forges a lineage summary: a commit without records that lists earlier writer generations.
-    func summary(of lineage: [Inheritance]) -> CommitsMessage {
+    func summary(of lineage: [LineageEntry]) -> CommitsMessage {
         let header = CommitHeader(
             scope: ClientModel.notes, author: author, first: 1, count: 1, previous: .zero,
             root: .zero,
@@ -69,7 +69,7 @@ struct Forger {
     }
 
     private func sign(
-        _ record: [UInt8], in scope: Scope, first: UInt64 = 1, inherits: [Inheritance] = [],
+        _ record: [UInt8], in scope: Scope, first: UInt64 = 1, inherits: [LineageEntry] = [],
         policy: PolicyID? = nil
     ) -> Commit {
         Commit(

@@ -80,7 +80,7 @@ final class MachineFaults {
     /// Saves a running machine with its memory.
     func takeSnapshot(of node: SimulatedNode) {
         guard let store = node.store else { return }
-        let process = SimulatedNode.SavedProcess(start: store.memory, wall: node.clock.wall)
+        let process = SimulatedNode.SavedProcess(start: store.resumedState, wall: node.clock.wall)
         snapshots[node.index] = (image(of: node), process)
     }
 
@@ -166,7 +166,7 @@ final class MachineFaults {
         guard case .to(let id) = decision,
             let target = network.peers(of: node).first(where: { $0.id == id && $0.isUp })
         else {
-            if case .to = decision { servers.post(.stay, to: node) }
+            if case .to = decision { servers.post(.cancelDeparture, to: node) }
             node.store?.writer.refuseWrites(false)
             return log.mark(.stayed)
         }

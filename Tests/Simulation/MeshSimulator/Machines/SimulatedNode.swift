@@ -22,11 +22,11 @@ final class SimulatedNode {
     }
 
     /// Memory that survives a process but not a power cut.
-    final class Memory: StartMarkStore {
-        private let mark = Mutex<StartMark?>(nil)
+    final class Memory: WatermarkStore {
+        private let mark = Mutex<WriteWatermark?>(nil)
 
-        func read() -> StartMark? { mark.withLock { $0 } }
-        func write(_ mark: StartMark) { self.mark.withLock { $0 = mark } }
+        func read() -> WriteWatermark? { mark.withLock { $0 } }
+        func write(_ mark: WriteWatermark) { self.mark.withLock { $0 = mark } }
         func unlock() {}
         func lose() { mark.withLock { $0 = nil } }
     }
@@ -117,14 +117,15 @@ final class SimulatedNode {
                 notify(event)
             } makeStore: { records, notes in
                 try Store(
-                    records: records, notes: notes, identity: identity, lock: nil,
+                    records: records, localState: notes, identity: identity, lock: nil,
                     cipher: storageKey,
-                    random: host.random, wallMilliseconds: { clock.wall }, markStore: machine,
-                    memory: memory?.start, lineageLengthMax: lineageLengthMax)
+                    random: host.random, wallMilliseconds: { clock.wall }, watermarkStore: machine,
+                    resumedState: memory?.start, lineageLengthMax: lineageLengthMax)
             }
         } catch { throw StoreError(error) }
         storage.store.identifyCopy(as: "\(inode)")
-        CopyNote(storage.store.reader).identify(origin: nil, isFirstStart: !wasOpened && !isClone)
+        CounterCatchUpMarker(storage.store.reader).identifyDirectory(
+            origin: nil, isFirstStart: !wasOpened && !isClone)
         wasOpened = true
         storage.store.heartbeat(at: memory?.wall ?? clock.wall)
         return storage

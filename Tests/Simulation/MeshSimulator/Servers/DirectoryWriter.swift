@@ -64,7 +64,7 @@ struct DirectoryWriter {
         node.identity = node.identity.with(seeds: seeds.proven.sorted().map(\.description))
         later(at: node, after: .zero) {
             let request = node.readStore(reportingTo: log) {
-                try $0.reader.fleet.request(recording: receipt)
+                try $0.reader.fleetConfig.request(recording: receipt)
             }
             if let request { servers.write(request, at: node) }
         }

@@ -43,8 +43,8 @@ final class ExpiryWorkers {
             ?? Worker(
                 process: node.process, startedAt: now,
                 expirer: Expirer(store.writer) { [clock = scheduler.clock] in clock.now })
-        let duty = ExpiryDuty(
-            of: store.reader, members: engine.membership.byNode, exchanges: engine.syncStates,
+        let duty = ExpiryTurns(
+            of: store.reader, members: engine.membership.byNode, syncStates: engine.syncStates,
             uptime: now.since(worker.startedAt), now: now)
         do {
             while try worker.expirer.step(duty, write: { write($0, to: store) }) {}

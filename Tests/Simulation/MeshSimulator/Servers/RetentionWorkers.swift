@@ -37,7 +37,7 @@ struct RetentionWorkers {
                 }
             }
         }
-        if worker.purger.isDue, let evidence = node.engine?.purgeEvidence(now: now) {
+        if worker.purger.isDue, let evidence = node.engine?.purgeConditions(now: now) {
             try worker.purger.run(evidence) {}
         }
         workers[node.index] = worker

@@ -259,7 +259,7 @@ final class Servers {
                 with: before == .working ? .unavailable("the disk hangs") : nil)
             var host = HostState()
             host.diskCondition = server.stall.condition
-            server.mailbox.post(.host(host))
+            server.mailbox.post(.hostState(host))
         }
         server.runtime.tick(wall: node.clock.wall)
         drain(node)
@@ -382,7 +382,7 @@ final class Servers {
             return (number, call.request)
         }
         let (store, mailbox, writes) = (server.store, server.mailbox, server.runtime.writes)
-        let transactions: Int = store.reader.writtenCount
+        let transactions: Int = store.reader.transactionCount
         let inputs: [Input] = mailbox.intercept {
             writes.write(requests[0].request, within: Self.clientTimeout) { response in
                 mailbox.add { $0.responses.append((requests[0].number, response)) }
@@ -395,7 +395,9 @@ final class Servers {
             store.writer.waitUntilIdle()
         }
         guard noteChanges(of: store, at: node) else { return }
-        if calls.count > 2, store.reader.writtenCount == transactions + 2 { log.mark(.groupCommit) }
+        if calls.count > 2, store.reader.transactionCount == transactions + 2 {
+            log.mark(.groupCommit)
+        }
         monitor.record(localCommits: inputs)
         var mail: Mailbox.Mail = mailbox.takeMail()
         respond(exchange(&mail.responses, with: []), from: server, at: node, thenPosting: inputs)

@@ -24,7 +24,7 @@ struct SimulatedHost: NodeHost {
     }
 
     func close(_ link: LinkID, reason: CloseReason) {
-        if reason == .silence { log.mark(.linkLost) }
+        if reason == .timedOut { log.mark(.linkLost) }
         network.close(link, at: node, reason: "\(reason)")
     }
 

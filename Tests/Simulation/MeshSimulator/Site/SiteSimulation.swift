@@ -212,19 +212,23 @@ package final class SiteSimulation {
                 self.post(target, .datagram(bytes, from: "h\(server.index)"))
             }
         case .beacon: beacon(server)
-        case .store(.compare(let id, let session, _)):
-            schedule(after: .milliseconds(1)) { self.post(server, .compared(id, session, .failed)) }
+        case .store(.computeSync(let id, let session, _)):
+            schedule(after: .milliseconds(1)) {
+                self.post(server, .syncComputed(id, session, .failed))
+            }
         case .ingest(let id, let ticket): ingest(server, id, ticket: ticket)
         case .store(.saveCertificate(let id, let bytes)):
-            post(server, .certificate(id, certificates[bytes]))
+            post(server, .certificateVerified(id, certificates[bytes]))
         case .store(.findCertificates(let id, let node)):
             post(server, .certificatesFound(id, encodedCertificates[node].map { [$0] } ?? []))
         // These servers have no store, no keys to change and no clients.
-        case .store, .setWriteTimer, .correctClock, .note, .adopt, .enrol, .handedOver,
+        case .store, .setWriteTimer, .correctClock, .log, .saveMeshSecret, .saveApproval,
+            .handedOver,
             .saveKeyHolder,
-            .fleetApplied,
-            .acknowledged, .transfer, .rightsSought, .rightsChanged, .storeFence, .fenceRoundEnded,
-            .readyToStop, .moveShares:
+            .saveFleetReceipt,
+            .acknowledged, .transferRights, .rightsSearchEnded, .rightsChanged, .storeFence,
+            .fenceRoundEnded,
+            .readyToStop, .changeCustody:
             break
         }
     }

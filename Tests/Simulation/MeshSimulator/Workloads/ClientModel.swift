@@ -176,9 +176,9 @@ final class ClientModel {
         _ state: KeyState?, _ isFirst: Bool, random: inout SeededGenerator
     ) -> Write.Condition {
         guard random.next() % 3 == 0, isFirst else { return .none }
-        guard let state else { return .holdsNone }
+        guard let state else { return .hasNoValue }
         switch random.next() % 4 {
-        case 0 where state.value != nil: return .holdsValue
+        case 0 where state.value != nil: return .hasValue
         case 1: return .differs(["another"])
         default: return .matches([state.etag])
         }

@@ -61,7 +61,7 @@ final class Clients {
             case (0, let state?): write.condition = .differs([state.etag])
             case (1, let state?): (before, write.condition) = ([write], .matches([state.etag]))
             case (2, _): write.condition = .matches(["another"])
-            default: write.condition = holdsValue ? .holdsNone : .holdsValue
+            default: write.condition = holdsValue ? .hasNoValue : .hasValue
             }
             let request = WriteRequest(scope: ClientModel.notes, writes: before + [write])
             servers.write(request, at: node) { [log] response in

@@ -74,7 +74,7 @@ final class MeshOperator {
     /// Releases a stopped server's rights, which are its shares of the bounded counters.
     func releaseRights(of node: SimulatedNode, through other: SimulatedNode) {
         let request: WriteRequest? = other.readStore(reportingTo: log) {
-            try $0.reader.rights.request(releasing: [node.id], restoring: [other.id])
+            try $0.reader.rights.request(releasing: [node.id], endingReleases: [other.id])
         }
         guard let request, !node.isUp else {
             return log.fail("a release needs \(node.name) down and \(other.name) up")

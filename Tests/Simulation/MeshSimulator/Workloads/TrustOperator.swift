@@ -43,7 +43,7 @@ struct TrustOperator {
             .seeds([seed.address]), created: node.clock.wall)
         guard
             let request = node.readStore(
-                reportingTo: log, { try $0.reader.fleet.request(for: change) })
+                reportingTo: log, { try $0.reader.fleetConfig.request(for: change) })
         else { return log.fail("\(node.name) cannot be asked to change the seeds") }
         servers.write(request, at: node)
     }

@@ -46,7 +46,7 @@ struct ArchiveConsumer {
                 if isVerbose { print("the consumer receives \(Self.describe(item))") }
                 apply(item, mesh: store.reader.identity.root.meshID)
             }
-            let (position, changes) = feed.takeProgress()
+            let (position, changes) = feed.drainProgress()
             cursor = position.text
             for (scope, entries) in changes {
                 for (name, value) in entries { progress[scope, default: [:]][name] = value }
@@ -62,7 +62,7 @@ struct ArchiveConsumer {
         subscription.wantsErasures = true
         subscription.cursor = cursor.flatMap(PagedCursor.init)
         for (scope, entries) in progress {
-            var restored = ScopeProgress(filter: 0)
+            var restored = ScopeProgress(filterHash: 0)
             guard entries.allSatisfy({ restored.restore($0, $1) }) else {
                 throw RunFailure(reason: "the feed refuses its own progress of \(scope)")
             }

@@ -131,7 +131,7 @@ struct ShopOperator {
         guard !states.isEmpty else { throw RunFailure(reason: "\(scope) is empty") }
         let state = pick(states)
         cluster.log.debug("\(state.key) of \(scope) is erased")
-        let misdated = try chain.store(of: centre).writer.purges.misdatedDots(in: scope)
+        let misdated = try chain.store(of: centre).writer.purges.futureDatedDots(in: scope)
         let erasure = try cluster.trust.erasure(
             of: state.key, in: scope, before: chain.trueTime,
             context: Context(state.stored.flatMap { $0.record.context.dots + [$0.dot] } + misdated))

@@ -24,7 +24,7 @@ import Testing
         let target = hasUplink ? f.link(site: "hq") : neighbour
         let message = try f.mesh.message(f.own)
         var acknowledger = Acknowledger(own: f.own, mesh: EngineHarness.mesh)
-        acknowledger.committed(message)
+        acknowledger.didCommit(message)
         let write = AckTracker.PendingWrite(
             number: 1, log: message.log, through: 1, level: .central,
             deadline: f.now.advanced(by: .seconds(5)))
@@ -47,7 +47,7 @@ import Testing
         #expect(f.messages(to: link).isEmpty)
         var outcome = IngestOutcome()
         (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
-        responder.stored(
+        responder.didStore(
             message, outcome: outcome, isFromAuthor: true, isDraining: isDraining, &f.out)
         #expect(f.messages(to: link).count == (isDraining ? 0 : 1))
     }

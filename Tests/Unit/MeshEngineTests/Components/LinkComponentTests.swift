@@ -96,7 +96,7 @@ import Testing
         let (neighbour, _) = (f.link(), f.link(site: "hq"))
         var gateway = GatewayRole()
         let notified = (0..<3).map { _ in
-            gateway.uplinkSaturated(links: f.links, now: f.now, &f.out)
+            gateway.signalBusyWAN(links: f.links, now: f.now, &f.out)
             f.advance(.seconds(1))
             return f.effects().sent.map(\.id)
         }
@@ -107,7 +107,7 @@ import Testing
     func `refer a site to other central servers while draining`(isDraining: Bool) {
         let centre = f.mesh.identity("a", site: "hq", central: true).certificate
         var enrolment = Enrolment(own: centre, limits: EngineLimits(), tuning: f.tuning)
-        let isReferred = MeshEngine.Partitions(own: centre).referIfMisplaced(
+        let isReferred = MeshEngine.ShardTopology(own: centre).referIfMisplaced(
             LinkID(1), peer: f.own, isDraining: isDraining, enrolment: &enrolment, now: f.now,
             &f.out)
         #expect(isReferred == isDraining)

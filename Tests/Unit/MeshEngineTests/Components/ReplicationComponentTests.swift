@@ -92,8 +92,8 @@ import Testing
     @Test mutating func `refuses a turn from the responder`() {
         let link = f.link(dialled: true)
         rounds.add(link, now: f.now)
-        #expect(throws: PeerFault.violation(.unsolicitedTurn, .syncRefused)) {
-            try rounds.receive(turn: SyncTurn().encoded, on: link, &f.out)
+        #expect(throws: PeerFault.violation(.unsolicitedSync, .syncRefused)) {
+            try rounds.receive(request: SyncMessage().encoded, on: link, &f.out)
         }
     }
 }
@@ -132,7 +132,7 @@ import Testing
         let ticket = try #require(f.effects().ingested.first)
         var outcome = IngestOutcome()
         outcome.waitsFor = .revocation
-        _ = receiver.settle(
+        _ = receiver.finishIngest(
             ticket, outcome: outcome, on: link.id, credentials: &credentials, now: f.now, &f.out)
         _ = receiver.resume(after: .policy, &f.out)
         #expect(f.effects().isEmpty)
@@ -144,7 +144,7 @@ import Testing
     /// offered to the author on every new link until the author has confirmed its receipt.
     @Test func `offer losing commits again only after an interrupted transfer`() {
         let link = f.link()
-        var losers = ForkLosers(limits: EngineLimits(), tuning: f.tuning)
+        var losers = LosingCommitSender(limits: EngineLimits(), tuning: f.tuning)
         func relinkAndOffer() -> Bool {
             losers.linkDown(link)
             losers.add(link.id)
@@ -172,7 +172,7 @@ import Testing
         let message = try f.mesh.message(f.own)
         replicator.committed(message, links: f.links, isLargeSite: false, &f.out)
         #expect(f.effects().sent.map(\.id) == [neighbour.id])
-        #expect(replicator.progress[absent.node]?.missedUnlinked == 1)
+        #expect(replicator.progress[absent.node]?.offlineBacklog == 1)
     }
 
     /// Rights are the amount that a server may subtract from a bounded counter. With a limit of
@@ -190,7 +190,7 @@ import Testing
             return f.effects().count
         }
         #expect(try [ask(), ask()] == [1, 0])
-        broker.requestDecided(on: link.id)
+        broker.transferFinished(on: link.id)
         #expect(try ask() == 1)
     }
 }

@@ -36,7 +36,7 @@ private let scope: Scope = RulesFixture.registers
     @Test func `changes nothing for a commit with a wrong signature`() throws {
         var fixture = try RulesFixture()
         let run: CommitsMessage = fixture.neighbour.message(
-            scope, [try fixture.neighbour.record("a")], key: fixture.copy.identity.nodeKey)
+            scope, [try fixture.neighbour.record("a")], key: fixture.clone.identity.nodeKey)
         #expect(try fixture.ingest(run).refusal == .badSignature)
         #expect(fixture.work.takeChanges().isEmpty)
     }
@@ -44,13 +44,13 @@ private let scope: Scope = RulesFixture.registers
     /// The record claims to have seen record 9 of another log, which has not arrived.
     @Test func `keeps only the header of a commit whose context is unknown`() throws {
         var fixture = try RulesFixture()
-        let record: Record = try fixture.neighbour.record("a", seen: [fixture.copy.dot(9)])
+        let record: Record = try fixture.neighbour.record("a", seen: [fixture.clone.dot(9)])
         let outcome: IngestOutcome = try fixture.ingest(fixture.neighbour.message(scope, [record]))
         #expect(
             outcome.waitsFor
-                == .record(LogName(scope: scope, author: fixture.copy.author), sequence: 9))
+                == .record(LogName(scope: scope, author: fixture.clone.author), sequence: 9))
         // The signed header still shows that the neighbour's log reaches sequence number 1.
-        #expect(outcome.provenTo == 1)
+        #expect(outcome.signedThrough == 1)
         #expect(try fixture.values("a").isEmpty)
     }
 
@@ -69,15 +69,15 @@ private let scope: Scope = RulesFixture.registers
         try fixture.ingest(peer.run([commit]))
         try fixture.write(WriteRequest(scope: scope, writes: [try RulesFixture.put("a", "new")]))
         // The peer evidently lacks "new", so the outcome asks to send it this node's record 1.
-        let successor: StreamRequest = .dots(scope, fixture.copy.author, SyncPart.entries([1]))
-        #expect(try fixture.ingest(peer.fill([commit])).evidence == [successor])
+        let successor: StreamRequest = .dots(scope, fixture.clone.author, SyncPart.entries([1]))
+        #expect(try fixture.ingest(peer.fill([commit])).replies == [successor])
     }
 
     /// Such a commit reveals a clone or a restore, so the node moves to new logs. The fixture
     /// supplies the ID of their generation in advance.
     @Test func `starts a new writer generation on receiving an own commit that it lacks`() throws {
         var fixture = try RulesFixture()
-        try fixture.ingest(fixture.copy.message(scope, [try fixture.copy.record("a")]))
+        try fixture.ingest(fixture.clone.message(scope, [try fixture.clone.record("a")]))
         #expect(fixture.writer.author.current.generation == RulesFixture.spareGeneration)
     }
 
@@ -91,11 +91,11 @@ private let scope: Scope = RulesFixture.registers
         try fixture.append("a", "own")
         let last: Digest = try #require(fixture.sign().last).header.id(in: fixture.context.mesh)
         try fixture.ingest(
-            fixture.copy.message(
-                scope, [try fixture.copy.record("a", "copy")], first: 2,
+            fixture.clone.message(
+                scope, [try fixture.clone.record("a", "copy")], first: 2,
                 previous: isChained ? last : nil))
-        let rescued: [Dot] = fixture.followUps.takeRewrites().map(\.origin)
-        #expect(rescued == (isChained ? [] : [fixture.copy.dot(1)]))
+        let rescued: [Dot] = fixture.followUps.takeRewrites().map(\.originalDot)
+        #expect(rescued == (isChained ? [] : [fixture.clone.dot(1)]))
     }
 }
 
@@ -118,9 +118,9 @@ private let scope: Scope = RulesFixture.registers
     func `rewrites this node's losing record once, as a sibling of the winner`(order: [Int]) throws
     {
         var fixture = try RulesFixture()
-        let branches = try fixture.fork(by: fixture.copy)
-        try fixture.ingest(fixture.copy.run([branches[order[0]].commit]))
-        try fixture.ingest(fixture.copy.fill([branches[order[1]].commit]))
+        let branches = try fixture.fork(by: fixture.clone)
+        try fixture.ingest(fixture.clone.run([branches[order[0]].commit]))
+        try fixture.ingest(fixture.clone.fill([branches[order[1]].commit]))
         let rewrites: [Rewrite] = fixture.followUps.takeRewrites()
         for lost in rewrites + rewrites {
             RecordRewriter(erasures: [:])
@@ -161,7 +161,10 @@ private let scope: Scope = RulesFixture.registers
         let log = LogName(scope: scope, author: fixture.neighbour.author)
         fixture.followUps.restoreRecords(supersededBy: 7...9, of: log)
         fixture.followUps.restoreRecords(supersededBy: 2...3, of: log)
-        #expect(fixture.followUps.takeRestoration(fixture.context).reads.undo == [log: 2...9])
+        #expect(
+            fixture.followUps.takeRestoration(fixture.context).initialReads.supersededByRange == [
+                log: 2...9
+            ])
         #expect(!fixture.followUps.needsRestoration)
     }
 }

@@ -20,7 +20,7 @@ import Testing
     private let other: NodeID = TestMesh.bytes(2, 2)
     private let writer = WriterGeneration(9000)
     private let name: KeyName
-    private var live: [HeldVersion] = []
+    private var live: [RecordVersion] = []
     private var cache = RuleCache()
 
     init() throws {
@@ -29,13 +29,13 @@ import Testing
             version(of: own, generations: cell * 64..<cell * 64 + 64)
         }
         live.append(version(of: own, generations: 9000..<9001))
-        cache.summarize(name, live: live, writer: writer)
+        cache.cacheSubtotal(name, live: live, writer: writer)
     }
 
     /// Returns a cell in which each generation has added 3, and has given the other server the
     /// right to subtract 1. By default, an increment's ID is the number of its generation.
     private func version(of node: NodeID, generations: Range<UInt64>, incrementID: UInt64? = nil)
-        -> HeldVersion
+        -> RecordVersion
     {
         let entries: [CounterCell.Entry] = generations.map { generation in
             var entry = CounterCell.Entry(generation: WriterGeneration(generation))
@@ -45,7 +45,7 @@ import Testing
             return entry
         }
         let record: Record = CounterCell(entries).record(name.key, stamp: HybridTime(1))
-        return HeldVersion(
+        return RecordVersion(
             dot: Dot(
                 author: Author(
                     node: node, generation: WriterGeneration(generations.upperBound - 1)),
@@ -55,15 +55,16 @@ import Testing
 
     /// Checks that a view gives the same results as reading every cell, and returns its number of
     /// active cells. `adding` is the ID of the increment, and is unused so far by default.
-    private func check(_ live: [HeldVersion], _ cache: RuleCache, adding: UInt64 = .max) -> Int {
+    private func check(_ live: [RecordVersion], _ cache: RuleCache, adding: UInt64 = .max) -> Int {
         let increment = Increment(id: adding, amount: 3)
         let view = CounterView(
-            live, summary: cache.summary(of: name), writer: writer, adding: increment)
+            live, summary: cache.subtotal(of: name), writer: writer, adding: increment)
         #expect(view.value == live.counterValue)
         #expect(CounterRights(view.cells).holders == CounterRights(live.cellsByNode).holders)
         let grown: [CounterCell] = [view.active, live].map {
             .incremented(
-                by: increment, of: Author(node: own, generation: writer), beside: $0.writtenCells)
+                by: increment, of: Author(node: own, generation: writer),
+                liveCells: $0.cellsWithAuthors)
         }
         #expect(grown[0] == grown[1])
         return view.active.count
@@ -83,7 +84,7 @@ import Testing
         // Each case is a set of cells, and how many of them stay active under a new summary. The
         // last two add a cell that repeats increment 70 or generation 70. Three cells are then
         // active: the new cell, the cell that it overlaps, and the current cell.
-        let changes: [([HeldVersion], Int)] = [
+        let changes: [([RecordVersion], Int)] = [
             (Array(live.dropFirst()), 1),
             (live + [version(of: other, generations: 8000..<8001, incrementID: 70)], 3),
             (live + [version(of: own, generations: 70..<71, incrementID: 8000)], 3),
@@ -91,7 +92,7 @@ import Testing
         for (changed, active) in changes {
             var cache: RuleCache = cache
             #expect(check(changed, cache) == changed.count)
-            cache.summarize(name, live: changed, writer: writer)
+            cache.cacheSubtotal(name, live: changed, writer: writer)
             #expect(check(changed, cache) == active)
         }
     }

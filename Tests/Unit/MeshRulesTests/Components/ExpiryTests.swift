@@ -21,7 +21,7 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
             kind: .put, stamp: HybridTime(start), key: try RecordKey("cart"), context: .empty,
             contentType: "", body: [], extensions: Extensions(field.map { [$0] } ?? []))
         let author = Author(node: try node(UInt8(versions.count)), generation: WriterGeneration(1))
-        let held = HeldVersion(
+        let held = RecordVersion(
             dot: Dot(author: author, sequence: 1), id: .zero, record: record, merge: .register)
         versions.append(StoredVersion(held, at: .beginning))
     }
@@ -38,18 +38,18 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
         let stored: ExpiryTimer? = try earlier.map { try ExpiryTimer(decoding: $0.encoded) }
         return ExpiryTimer(
             try #require(key), in: Scope(namespace: "carts", audience: .all), continuing: stored,
-            at: ExpiryTime(running: running, confirmed: confirmed))
+            at: ExpiryTime(totalUptime: running, wallClock: confirmed))
     }
 
     @Test func `uses the longest lifetime of concurrent versions, if all have one`() throws {
-        #expect(try timer(lifetime(10, 60), running: 500).wake == 60_500)
+        #expect(try timer(lifetime(10, 60), running: 500).nextCheck == 60_500)
         #expect(try lifetime(10, nil) == nil)
     }
 
     @Test func `starts again only for a renewal`() throws {
         let first: ExpiryTimer = try timer(lifetime(60), running: 0)
-        #expect(try timer(lifetime(60), after: first, running: 9000).wake == 60_000)
-        #expect(try timer(lifetime(60, start: 2), after: first, running: 9000).wake == 69_000)
+        #expect(try timer(lifetime(60), after: first, running: 9000).nextCheck == 60_000)
+        #expect(try timer(lifetime(60, start: 2), after: first, running: 9000).nextCheck == 69_000)
     }
 
     @Test func `counts downtime between two confirmed readings with a margin`() throws {
@@ -59,27 +59,29 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
             key, after: undated, running: 10_000, confirmed: 9_000_000)
         // At the first confirmed reading, 50 s were left. With the margin of 300 s, the key is due
         // 350 s later by the wall clock. Until then the timer keeps its original wake-up time.
-        #expect(try timer(key, after: dated, running: 11_000, confirmed: 9_349_999).wake == 60_000)
-        #expect(try timer(key, after: dated, running: 11_000, confirmed: 9_350_000).wake == 11_000)
+        #expect(
+            try timer(key, after: dated, running: 11_000, confirmed: 9_349_999).nextCheck == 60_000)
+        #expect(
+            try timer(key, after: dated, running: 11_000, confirmed: 9_350_000).nextCheck == 11_000)
     }
 }
 
 /// Servers take turns of five seconds to delete an expired key, so that usually only one does.
 @Suite struct `The expiry duty` {
     /// The first second at which server 5 expires a key that server 9 of the site wrote.
-    private func turn(at site: String, shop: [ExpiryDuty.Peer]?) throws -> Int? {
-        let peers: [String: [ExpiryDuty.Peer]] = shop.map { ["shop": $0] } ?? [:]
-        let duty = ExpiryDuty(of: try node(5), at: site, uptime: .seconds(100), peers: peers)
+    private func turn(at site: String, shop: [ExpiryTurns.Peer]?) throws -> Int? {
+        let peers: [String: [ExpiryTurns.Peer]] = shop.map { ["shop": $0] } ?? [:]
+        let duty = ExpiryTurns(of: try node(5), at: site, uptime: .seconds(100), peers: peers)
         let writer: NodeID = try node(9)
         return (0..<1000).first {
-            duty.mayExpire(writtenBy: writer, home: "shop", overdue: .seconds($0))
+            duty.mayExpire(writtenBy: writer, homeSite: "shop", overdue: .seconds($0))
         }
     }
 
     private func peer(_ number: UInt8, isAlive: Bool = true, synced: Duration? = nil) throws
-        -> ExpiryDuty.Peer
+        -> ExpiryTurns.Peer
     {
-        ExpiryDuty.Peer(try node(number), isAlive: isAlive, syncAge: synced)
+        ExpiryTurns.Peer(try node(number), isAlive: isAlive, syncAge: synced)
     }
 
     @Test func `passes from the writer to its neighbours in turn`() throws {

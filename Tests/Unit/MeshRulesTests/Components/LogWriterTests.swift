@@ -17,8 +17,8 @@ private let scope: Scope = RulesFixture.registers
 @Suite struct `The local author` {
     @Test func `leaves its initial generation only once`() throws {
         var fixture = try RulesFixture()
-        fixture.writer.author.leaveInitialGeneration(in: &fixture.work)
-        fixture.writer.author.leaveInitialGeneration(in: &fixture.work)
+        fixture.writer.author.ensureNewGeneration(in: &fixture.work)
+        fixture.writer.author.ensureNewGeneration(in: &fixture.work)
         #expect(fixture.writer.author.current.generation == RulesFixture.spareGeneration)
         #expect(fixture.writer.author.newEpoch == fixture.input.spareEpoch)
         // The first call stored a generation and an epoch. The second call stored nothing.
@@ -27,7 +27,7 @@ private let scope: Scope = RulesFixture.registers
 
     @Test func `can change its generation and keep the feed's epoch`() throws {
         var fixture = try RulesFixture()
-        fixture.writer.author.leaveInitialGeneration(keepingEpoch: true, in: &fixture.work)
+        fixture.writer.author.ensureNewGeneration(keepingEpoch: true, in: &fixture.work)
         #expect(!fixture.writer.author.isInInitialGeneration)
         #expect(fixture.writer.author.newEpoch == nil)
     }
@@ -69,8 +69,8 @@ private let scope: Scope = RulesFixture.registers
         var fixture = try RulesFixture()
         try fixture.append("a", "1")
         fixture.writer.reserve(
-            records: 1, bytes: RuleLimits.draftBytes, of: scope,
-            under: fixture.copy.policy(of: "prices"), in: &fixture.work)
+            records: 1, bytes: RuleLimits.sharedCommitBytesMax, of: scope,
+            under: fixture.clone.policy(of: "prices"), in: &fixture.work)
         try fixture.append("b", "2")
         let headers: [CommitHeader] = fixture.sign().map(\.header)
         try #require(headers.map(\.range) == [1...1, 2...2])
@@ -81,17 +81,17 @@ private let scope: Scope = RulesFixture.registers
     /// *inherits* them, so its records supersede theirs.
     @Test func `inherits an intact earlier generation`() throws {
         var fixture = try RulesFixture(ownHeads: [
-            earlier: LogHead(frontier: 5, id: .zero, inherits: [])
+            earlier: LogHead(frontier: 5, id: .zero, lineage: [])
         ])
         try fixture.append("a", "1")
         #expect(
             fixture.sign().map(\.header.inherits) == [
-                [Inheritance(generation: earlier, through: 5)]
+                [LineageEntry(generation: earlier, through: 5)]
             ])
     }
 
     @Test func `inherits no generation with a corrupt record`() throws {
-        let head = LogHead(frontier: 5, id: .zero, inherits: [], firstHole: 3)
+        let head = LogHead(frontier: 5, id: .zero, lineage: [], firstCorrupt: 3)
         var fixture = try RulesFixture(ownHeads: [earlier: head])
         try fixture.append("a", "1")
         #expect(fixture.sign().map(\.header.inherits) == [[]])
@@ -101,7 +101,7 @@ private let scope: Scope = RulesFixture.registers
     /// If it inherited the forked log, the rewritten records would supersede the winners.
     @Test func `inherits nothing in a rescue generation`() throws {
         var fixture = try RulesFixture(ownHeads: [
-            earlier: LogHead(frontier: 5, id: .zero, inherits: [])
+            earlier: LogHead(frontier: 5, id: .zero, lineage: [])
         ])
         fixture.writer.beginRescueGeneration(in: &fixture.work)
         try fixture.append("a", "1")
@@ -117,10 +117,10 @@ private let scope: Scope = RulesFixture.registers
         let (first, second) = (WriterGeneration(4 << 32), WriterGeneration(5 << 32))
         var fixture = try RulesFixture(
             ownHeads: [
-                earlier: LogHead(frontier: 5, id: .zero, inherits: []),
-                first: LogHead(frontier: 1, id: .zero, inherits: []),
+                earlier: LogHead(frontier: 5, id: .zero, lineage: []),
+                first: LogHead(frontier: 1, id: .zero, lineage: []),
                 second: LogHead(
-                    frontier: 1, id: .zero, inherits: [Inheritance(generation: first, through: 1)]),
+                    frontier: 1, id: .zero, lineage: [LineageEntry(generation: first, through: 1)]),
             ], lineageLength: 2)
         try fixture.append("a", "1")
         // The summary is signed before the commit with the record.
@@ -131,7 +131,7 @@ private let scope: Scope = RulesFixture.registers
 
     @Test(arguments: [nil, 3] as [UInt64?])
     func `leaves its generation only if a record of it is corrupt`(hole: UInt64?) throws {
-        let head = LogHead(frontier: 5, id: .zero, inherits: [], firstHole: hole)
+        let head = LogHead(frontier: 5, id: .zero, lineage: [], firstCorrupt: hole)
         var fixture = try RulesFixture(ownHeads: [RulesFixture.generation: head])
         fixture.writer.avoidSupersedingLostRecords(of: scope, in: &fixture.work)
         #expect(fixture.writer.author.isInInitialGeneration == (hole == nil))

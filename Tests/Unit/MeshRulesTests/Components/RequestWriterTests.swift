@@ -30,7 +30,9 @@ private let scope: Scope = RulesFixture.registers
                 )
             ])
         // The increment is refused, because it has no idempotency key.
-        #expect(throws: WriteRefusal.unnamed(try RecordKey("a"))) { try fixture.write(request) }
+        #expect(throws: WriteRefusal.missingIdempotencyKey(try RecordKey("a"))) {
+            try fixture.write(request)
+        }
         #expect(fixture.work.takeChanges().isEmpty)
     }
 
@@ -75,15 +77,15 @@ private let scope: Scope = RulesFixture.registers
     private func plan(_ writes: [Write]) throws -> WritePlan {
         let fixture = try RulesFixture()
         let planner = WritePlanner(
-            author: fixture.copy.author, merge: .register,
-            replays: ReplayLookup(missing: MissingRecords()), succession: RightsSuccession())
+            author: fixture.clone.author, merge: .register,
+            replays: ReplayLookup(missingRecords: MissingRecords()), succession: RightsSuccession())
         return try planner.plan(
             WriteRequest(scope: scope, writes: writes).parts[0], in: fixture.work)
     }
 
     @Test func `checks a condition against the earlier writes of the request`() throws {
-        let create: Write = try RulesFixture.put("a", "1", if: .holdsNone)
-        #expect(try plan([create, RulesFixture.put("a", "2", if: .holdsValue)]).recordCount == 2)
+        let create: Write = try RulesFixture.put("a", "1", if: .hasNoValue)
+        #expect(try plan([create, RulesFixture.put("a", "2", if: .hasValue)]).recordCount == 2)
         #expect(throws: WriteRefusal.self) { try plan([create, create]) }
     }
 
@@ -109,11 +111,12 @@ private let scope: Scope = RulesFixture.registers
         var fixture = try RulesFixture()
         try fixture.write(RulesFixture.increment(10, named: "delivery"))
         try transfer(4, on: &fixture)
-        let live: [HeldVersion] = fixture.work.live(try RecordKey("a"), in: RulesFixture.counters)
+        let live: [RecordVersion] = fixture.work.liveVersions(
+            try RecordKey("a"), in: RulesFixture.counters)
         let rights = CounterRights(live.cellsByNode, succession: RightsSuccession())
         #expect(live.counterValue == 10)
         #expect(
-            rights.of(fixture.copy.author.node) == 10
+            rights.of(fixture.clone.author.node) == 10
                 - CounterRights.transferAmount(requested: 4, of: 10))
         #expect(throws: WriteRefusal.self) {
             try fixture.write(RulesFixture.increment(-10, named: "sale", hasFloor: true))

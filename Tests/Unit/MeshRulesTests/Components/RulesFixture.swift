@@ -26,7 +26,7 @@ struct RulesFixture {
     ]
 
     /// A second machine with this node's key and generation.
-    let copy: PeerWriter
+    let clone: PeerWriter
     let neighbour: PeerWriter
     let context: RuleContext
     let input: RuleInput
@@ -44,16 +44,17 @@ struct RulesFixture {
             PeerWriter(mesh.identity($0), generation: Self.generation.value)
         }
         for index in peers.indices { peers[index].policies = Self.policies }
-        (copy, neighbour) = (peers[0], peers[1])
+        (clone, neighbour) = (peers[0], peers[1])
         context = RuleContext(
-            root: mesh.root, key: copy.identity.nodeKey, certificates: [copy.identity.certificate],
+            root: mesh.root, key: clone.identity.nodeKey,
+            certificates: [clone.identity.certificate],
             lineageLengthMax: lineageLength)
         input = RuleInput(
             generation: Self.generation, earlierGenerations: [], hasClockJumped: false,
             isFeedAhead: false,
-            spareGeneration: Self.spareGeneration, spareEpoch: [7], stamp: HybridTime(0),
-            wall: 1_700_000_000_000,
-            rights: RightsDirectory(own: peers[0].author.node, site: "s1"))
+            spareGeneration: Self.spareGeneration, spareEpoch: [7], lastTimestamp: HybridTime(0),
+            wallMilliseconds: 1_700_000_000_000,
+            rightsDirectory: RightsDirectory(own: peers[0].author.node, site: "s1"))
         writer = LogWriter(context, input: input)
         ingester = CommitIngester(context, input: input)
 
@@ -64,7 +65,7 @@ struct RulesFixture {
                 kind: .put, stamp: HybridTime(1), key: write.key, context: .empty, contentType: "",
                 body: write.body)
             loaded.keys[KeyName(scope: NamespacePolicy.scope, key: write.key)] = [
-                HeldVersion(dot: peers[1].dot(1), id: .zero, record: record, merge: .log)
+                RecordVersion(dot: peers[1].dot(1), id: .zero, record: record, merge: .log)
             ]
         }
         for scope in [Self.registers, Self.counters] {
@@ -77,15 +78,15 @@ struct RulesFixture {
                 loaded.certificates[peer.author.node] = [peer.identity.certificate]
             }
         }
-        loaded.families[LogFamilyID(scope: Self.registers, node: context.node)] = LogFamily(
+        loaded.logsByNode[NodeLogsID(scope: Self.registers, node: context.node)] = NodeLogs(
             ownHeads)
         work.load(loaded)
     }
 
-    var gaps: HistoryGaps { ingester.gaps.current }
+    var gaps: HistoryGaps { ingester.counterGaps.gaps }
 
     func values(_ key: String) throws -> [String] {
-        work.live(try RecordKey(key), in: Self.registers)
+        work.liveVersions(try RecordKey(key), in: Self.registers)
             .map { String(decoding: $0.record.body, as: UTF8.self) }.sorted()
     }
 
@@ -93,10 +94,10 @@ struct RulesFixture {
     @discardableResult
     mutating func append(_ key: String, _ text: String) throws -> Dot {
         let dot: Dot = writer.nextDot(
-            of: Self.registers, under: copy.policy(of: "prices"), merge: .register, in: &work,
+            of: Self.registers, under: clone.policy(of: "prices"), merge: .register, in: &work,
             followUps: &followUps)
         writer.append(
-            try copy.record(key, text), at: dot, merge: .register, to: Self.registers, in: &work,
+            try clone.record(key, text), at: dot, merge: .register, to: Self.registers, in: &work,
             followUps: &followUps)
         return dot
     }
@@ -122,7 +123,7 @@ struct RulesFixture {
         return ingester.ingest(
             ReceivedCommits(message, from: sender),
             records: try message.commits.map { try $0.records.map { try Record(decoding: $0) } },
-            author: &writer.author, in: &work, followUps: &followUps)
+            localAuthor: &writer.author, in: &work, followUps: &followUps)
     }
 
     /// Returns a fork: two commits that one author signed for sequence number 1, each of which

@@ -24,7 +24,7 @@ struct AntiEntropy {
         /// Call `begin`, unless the link is about to be closed.
         case initiate
         /// Call `begin` with the initiator's first message.
-        case respond(to: SyncTurn)
+        case respond(to: SyncMessage)
         /// Call `schedule`.
         case idle
     }
@@ -39,11 +39,11 @@ struct AntiEntropy {
         /// Exactly one of the two roles is set.
         var initiator: SyncInitiator?
         var responder: SyncResponder?
-        var request: RoundRequest = RoundRequest()
-        var coverage: Coverage = Coverage()
+        var earlyRound: RoundRequest = RoundRequest()
+        var equalRounds: EqualRounds = EqualRounds()
         /// The scopes in which the Merkle trees are not compared for now, but only log lengths.
         var descentPauses: DescentPauses = DescentPauses()
-        var pushed: PushedRuns = PushedRuns()
+        var pushed: PushedRanges = PushedRanges()
         /// Whether the round began before this server started to leave, and may miss its last
         /// write.
         var isRoundStale: Bool = false
@@ -77,7 +77,7 @@ struct AntiEntropy {
     // MARK: Scheduling
 
     /// Asks for a round soon. Requests within `syncPause` of each other share one round.
-    mutating func requestRound(_ id: LinkID) { states[id]?.request.open() }
+    mutating func requestRound(_ id: LinkID) { states[id]?.earlyRound.request() }
 
     mutating func requestRoundsEverywhere() {
         for id in Array(states.keys) { requestRound(id) }
@@ -86,7 +86,7 @@ struct AntiEntropy {
     /// Whether `tick` may have something to do.
     func isDue(_ id: LinkID, now: Instant) -> Bool {
         guard let state = states[id] else { return false }
-        return state.request.isDue(pause: tuning.syncPause, now: now)
+        return state.earlyRound.isDue(pause: tuning.syncPause, now: now)
             || state.initiator.map { !$0.isIdle || $0.isDue(now: now) } == true
     }
 
@@ -101,16 +101,17 @@ struct AntiEntropy {
         if !isTransferring, states[id]?.initiator?.giveUp(after: timeout, now: now) == true {
             out.count(.syncUnanswered)
             states[id]?.hasBegunRound = false
-            states[id]?.coverage.restart()
+            states[id]?.equalRounds.restart()
             return .idle
         }
-        let isRequested: Bool = states[id]?.request.isDue(pause: tuning.syncPause, now: now) == true
+        let isRequested: Bool =
+            states[id]?.earlyRound.isDue(pause: tuning.syncPause, now: now) == true
         if let initiator = states[id]?.initiator {
             return initiator.isIdle && (isRequested || initiator.isDue(now: now))
                 ? .initiate : nil
         }
         if isRequested {
-            states[id]?.request.grant(now: now)
+            states[id]?.earlyRound.markServed(now: now)
             out.send(.syncPlease, to: id)
         }
         return nil
@@ -132,59 +133,59 @@ struct AntiEntropy {
     ///   - logs: those that cannot be stored at present, and that the peer should not send.
     ///   - comparesCounters: whether to also find out which counter scopes have caught up.
     mutating func begin(
-        on link: Link, answering turn: SyncTurn?, skipping logs: Set<LogName>,
+        on link: Link, answering message: SyncMessage?, skipping logs: Set<LogName>,
         comparesCounters: Bool, links: LinkTable,
         now: Instant, _ out: inout Output
     ) {
         guard var state = states[link.id] else { return }
-        (state.pushed, state.isRoundStale) = (PushedRuns(), false)
+        (state.pushed, state.isRoundStale) = (PushedRanges(), false)
         state.hasBegunRound = true
-        if turn == nil {
+        if message == nil {
             state.initiator?.begin(now: now)
-            state.request.grant(now: now)
+            state.earlyRound.markServed(now: now)
         }
         states[link.id] = state
         let (own, peer) = (links.own, link.peer)
         var session = SyncSession(
-            role: turn == nil ? .initiator : .responder, salt: peer.salt,
+            role: message == nil ? .initiator : .responder, salt: peer.salt,
             round: state.initiator?.roundsBegun ?? 0, paused: logs,
             wasShared: links.everShared(on: link),
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
         session.comparesCounters = comparesCounters
-        session.sites = peer.certificate.readableSites
-        session.withoutDescent = state.descentPauses.scopes(at: now)
-        out.request(.compare(link.id, session, turn))
+        session.peerSites = peer.certificate.readableSites
+        session.frontierOnlyScopes = state.descentPauses.scopes(at: now)
+        out.request(.computeSync(link.id, session, message))
     }
 
     mutating func receive(
-        turn bytes: [UInt8], on link: Link, _ out: inout Output
+        request bytes: [UInt8], on link: Link, _ out: inout Output
     ) throws(PeerFault) -> Action? {
         guard states[link.id]?.responder != nil else {
-            throw .violation(.unsolicitedTurn, .syncRefused)
+            throw .violation(.unsolicitedSync, .syncRefused)
         }
-        let turn: SyncTurn = try Self.decode(bytes)
+        let message: SyncMessage = try Self.decode(bytes)
         return Self.respond(
-            to: states[link.id]?.responder?.receive(turn, limits: limits), on: link, &out)
+            to: states[link.id]?.responder?.receive(message, limits: limits), on: link, &out)
     }
 
     mutating func receive(
         answer bytes: [UInt8], on id: LinkID, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         switch states[id]?.initiator?.receiveResponse(now: now) {
-        case .response(let session): out.request(.compare(id, session, try Self.decode(bytes)))
+        case .response(let session): out.request(.computeSync(id, session, try Self.decode(bytes)))
         case .late: out.count(.syncLate)
-        case .unsolicited, nil: throw .violation(.unsolicitedTurn, .syncRefused)
+        case .unsolicited, nil: throw .violation(.unsolicitedSync, .syncRefused)
         }
     }
 
     /// Adds an outcome to the proof that both ends are in sync, or restarts the proof.
     mutating func evaluate(_ outcome: SyncSession.Outcome, on id: LinkID) -> Finding {
         if states[id]?.isRoundStale == true {
-            states[id]?.coverage.restart()
+            states[id]?.equalRounds.restart()
         } else if outcome.isInSync {
-            if states[id]?.coverage.add(of: outcome.windows) == true { return .inSync }
+            if states[id]?.equalRounds.add(needed: outcome.subsetCount) == true { return .inSync }
         } else {
-            if !outcome.reply.parts.isEmpty { states[id]?.coverage.restart() }
+            if !outcome.reply.parts.isEmpty { states[id]?.equalRounds.restart() }
             return .differs
         }
         return .undecided
@@ -196,26 +197,28 @@ struct AntiEntropy {
     ///   - isInSync: whether `evaluate` returned `.inSync` for this result.
     ///   - isDrained: whether all streams for the peer have been sent.
     mutating func advance(
-        _ result: SyncTurnResult, of session: SyncSession, on link: Link, isInSync: Bool,
+        _ result: SyncStepResult, of session: SyncSession, on link: Link, isInSync: Bool,
         isDrained: Bool, _ out: inout Output
     ) -> Action? {
         let id: LinkID = link.id
         guard case .outcome(let outcome) = result else {
             out.count(.syncFailed)
-            states[id]?.coverage.restart()
-            if session.role == .responder { return answer(SyncTurn(), next: nil, on: link, &out) }
-            return Self.follow(states[id]?.initiator?.failed(), on: id, &out)
+            states[id]?.equalRounds.restart()
+            if session.role == .responder {
+                return answer(SyncMessage(), next: nil, on: link, &out)
+            }
+            return Self.perform(states[id]?.initiator?.failed(), on: id, &out)
         }
         if session.role == .responder {
             return answer(outcome.reply, next: outcome.isInSync ? nil : session, on: link, &out)
         }
         let next = states[id]?.initiator?.compared(session, outcome, areAllEqual: isInSync)
         if next == .wait, isDrained { streamsSent(on: id, &out) }
-        return Self.follow(next, on: id, &out)
+        return Self.perform(next, on: id, &out)
     }
 
     private mutating func answer(
-        _ reply: SyncTurn, next session: SyncSession?, on link: Link, _ out: inout Output
+        _ reply: SyncMessage, next session: SyncSession?, on link: Link, _ out: inout Output
     ) -> Action? {
         out.send(.syncAnswer(reply.encoded), to: link.id)
         let queued: SyncResponder.Arrival? = states[link.id]?.responder?.responded(
@@ -229,8 +232,9 @@ struct AntiEntropy {
         to arrival: SyncResponder.Arrival?, on link: Link, _ out: inout Output
     ) -> Action? {
         switch arrival {
-        case .begins(let turn): return .respond(to: turn)
-        case .continues(let session, let turn): out.request(.compare(link.id, session, turn))
+        case .begins(let message): return .respond(to: message)
+        case .continues(let session, let message):
+            out.request(.computeSync(link.id, session, message))
         case .refused(let reason):
             out.count(.syncRefused)
             out.close(link, reason)
@@ -239,20 +243,20 @@ struct AntiEntropy {
         return nil
     }
 
-    private static func follow(
+    private static func perform(
         _ next: SyncInitiator.Next?, on id: LinkID, _ out: inout Output
     ) -> Action? {
         switch next {
         case .begin: return .initiate
         case .idle: return .idle
-        case .send(let turn): out.send(.syncTurn(turn.encoded), to: id)
+        case .send(let message): out.send(.syncTurn(message.encoded), to: id)
         case .wait, nil: break
         }
         return nil
     }
 
-    private static func decode(_ bytes: [UInt8]) throws(PeerFault) -> SyncTurn {
-        do { return try SyncTurn(decoding: bytes) } catch {
+    private static func decode(_ bytes: [UInt8]) throws(PeerFault) -> SyncMessage {
+        do { return try SyncMessage(decoding: bytes) } catch {
             throw .violation(.malformed(.turn, error), .syncRefused)
         }
     }
@@ -275,7 +279,7 @@ struct AntiEntropy {
             return false
         }
         if states[id]?.responder?.receiveEnd(limits: limits) == false {
-            throw .violation(.turnsTooMany, .syncRefused)
+            throw .violation(.tooManySyncMessages, .syncRefused)
         }
         return true
     }
@@ -284,7 +288,7 @@ struct AntiEntropy {
     mutating func finishRound(on id: LinkID, _ out: inout Output) -> Action? {
         let next: SyncInitiator.Next? = states[id]?.initiator?.ingestedAll(tuning)
         if next == .idle { out.count(.syncFruitless) }
-        return Self.follow(next, on: id, &out)
+        return Self.perform(next, on: id, &out)
     }
 
     // MARK: Events during a round
@@ -312,7 +316,7 @@ struct AntiEntropy {
 
     mutating func invalidateRound(on id: LinkID) {
         let isStale: Bool = isInRound(id)
-        states[id]?.coverage.restart()
+        states[id]?.equalRounds.restart()
         states[id]?.isRoundStale = isStale
     }
 }

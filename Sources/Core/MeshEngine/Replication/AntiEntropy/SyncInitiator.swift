@@ -29,7 +29,7 @@ struct SyncInitiator {
         case wait
         /// Begin another round at once.
         case begin
-        case send(SyncTurn)
+        case send(SyncMessage)
         /// Call `scheduleNext`.
         case idle
     }

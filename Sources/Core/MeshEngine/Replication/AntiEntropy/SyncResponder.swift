@@ -9,15 +9,15 @@ struct SyncResponder {
     private enum Phase {
         case idle
         /// The store is computing a response. Messages that arrive meanwhile are queued.
-        case reading(waiting: [SyncTurn])
+        case reading(waiting: [SyncMessage])
         /// A response was sent, and the peer will send another message or `syncEnd`.
         case awaitingTurn(SyncSession)
     }
 
     /// How a received message relates to the current round.
     enum Arrival {
-        case begins(SyncTurn)
-        case continues(SyncSession, SyncTurn)
+        case begins(SyncMessage)
+        case continues(SyncSession, SyncMessage)
         case queued
         case refused(CloseReason)
     }
@@ -28,20 +28,20 @@ struct SyncResponder {
 
     var isIdle: Bool { if case .idle = phase { true } else { false } }
 
-    mutating func receive(_ turn: SyncTurn, limits: EngineLimits) -> Arrival {
+    mutating func receive(_ message: SyncMessage, limits: EngineLimits) -> Arrival {
         switch phase {
         case .reading(var waiting):
-            guard waiting.count < limits.turnsWaiting else { return .refused(.turnsTooMany) }
-            waiting.append(turn)
+            guard waiting.count < limits.turnsWaiting else { return .refused(.tooManySyncMessages) }
+            waiting.append(message)
             phase = .reading(waiting: waiting)
             return .queued
         case .idle:
-            guard turn.isFirst else { return .refused(.turnTooEarly) }
+            guard message.isFirst else { return .refused(.syncBeforeSummary) }
             phase = .reading(waiting: [])
-            return .begins(turn)
+            return .begins(message)
         case .awaitingTurn(let session):
             phase = .reading(waiting: [])
-            return turn.isFirst ? .begins(turn) : .continues(session, turn)
+            return message.isFirst ? .begins(message) : .continues(session, message)
         }
     }
 

@@ -38,7 +38,11 @@ struct Broadcast {
 
     /// The links that may carry a scope. A lookup by site avoids scanning a large fleet's links.
     static func candidates(for scope: Scope, in links: LinkTable) -> [LinkID] {
-        if case .site(let site) = scope.audience { links.ids(concerning: site) } else { links.ids }
+        if case .site(let site) = scope.audience {
+            links.ids(carryingSite: site)
+        } else {
+            links.ids
+        }
     }
 
     /// Returns how a link carries a commit, or nil if the peer gets it another way or not at all.
@@ -64,7 +68,7 @@ struct Broadcast {
     }
 
     mutating func markSeen(_ message: CommitsMessage, _ out: inout Output) {
-        if !seen.note(message.log, through: message.through) { out.count(.logsHeardOverLimit) }
+        if !seen.record(message.log, through: message.through) { out.count(.seenLogsOverLimit) }
     }
 
     /// Asks a peer that sent a duplicate for announcements only. Links between sites stay eager.
@@ -88,7 +92,7 @@ struct Broadcast {
         if branches[id]?.announced(log, through: through, due: due, limit: announcementsMax)
             == false
         {
-            out.count(.promiseOverLimit)
+            out.count(.announcementsOverLimit)
         }
     }
 

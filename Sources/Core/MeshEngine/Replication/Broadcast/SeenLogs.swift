@@ -16,7 +16,7 @@ struct SeenLogs {
 
     /// - Returns: false if the table was full and had to be cleared. That costs at most a needless
     ///   anti-entropy round.
-    mutating func note(_ log: LogName, through: UInt64) -> Bool {
+    mutating func record(_ log: LogName, through: UInt64) -> Bool {
         let isFull = heads[log] == nil && heads.count >= limit
         if isFull { heads = [:] }
         heads[log] = max(heads[log] ?? 0, through)

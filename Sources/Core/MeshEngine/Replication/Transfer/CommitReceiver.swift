@@ -92,7 +92,7 @@ struct CommitReceiver {
     /// Handles the store's result: parks the message, or returns its flow-control credit.
     ///
     /// - Returns: false if the message was parked.
-    mutating func settle(
+    mutating func finishIngest(
         _ request: IngestRequest, outcome: IngestOutcome, on id: LinkID,
         credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) -> Bool {
@@ -125,7 +125,7 @@ struct CommitReceiver {
         let author: NodeID = log.author.node
         // The peer's certificate for this author did not help, so asking again would loop.
         guard !credentials.hasReceivedCertificate(of: author, on: id) else {
-            out.count(.certificateInVain)
+            out.count(.authorStillUnknown)
             return nil
         }
         if states[id]?.parked.waits(for: .certificate(author)) == false {
@@ -169,7 +169,7 @@ struct CommitReceiver {
     /// Resumes the refused logs of group scopes, after an operator has changed the groups.
     ///
     /// - Returns: whether any log was blocked.
-    mutating func unblockGroups() -> Bool {
+    mutating func resumeGroupLogs() -> Bool {
         pausedLogs.resume { log, cause in
             if case .blocked = cause { log.scope.hasGroupAudience } else { false }
         }
@@ -216,8 +216,8 @@ struct CommitReceiver {
     private mutating func backOff(
         _ log: LogName, cause: PausedLogs.Cause, now: Instant, _ out: inout Output
     ) {
-        if case .waits = cause { out.count(.logWaits) }
-        if !pausedLogs.pause(log, cause, now: now) { out.count(.logsHeldOverLimit) }
+        if case .waits = cause { out.count(.logPaused) }
+        if !pausedLogs.pause(log, cause, now: now) { out.count(.pausedLogsOverLimit) }
     }
 
     private mutating func returnCredit(

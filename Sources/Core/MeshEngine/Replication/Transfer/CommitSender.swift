@@ -28,15 +28,15 @@ struct CommitSender {
         /// Logs whose newest commit was pushed while older ones were still being read, so that the
         /// peer saw a gap and dropped it. Normally the next round resends it. During a file
         /// transfer, these logs are moved to `deferred`, which resends it without a round.
-        var overtaken: DeferredLogs = DeferredLogs()
+        var pushedOutOfOrder: DeferredLogs = DeferredLogs()
         /// The outbox and the deferred logs take turns.
         var isDeferredNext: Bool = false
         /// Whether a round has ended without waiting for a deferred log.
-        var owesRound: Bool = false
+        var needsAnotherRound: Bool = false
         var load: ScopeLoad = ScopeLoad()
         /// After this site leaves a group of sites, its earlier writes to the group must still
         /// reach the centre. This is the last sequence number queued for each such log.
-        var withdrawn: [LogName: UInt64] = [:]
+        var formerGroupLogs: [LogName: UInt64] = [:]
         var recordsSent: UInt64 = 0
         var rate: TransferRate = TransferRate()
 
@@ -54,7 +54,7 @@ struct CommitSender {
         }
 
         func mayRead(_ scope: Scope, as peer: Certificate) -> Bool {
-            peer.allows(.read, scope) || withdrawn.keys.contains { $0.scope == scope }
+            peer.allows(.read, scope) || formerGroupLogs.keys.contains { $0.scope == scope }
         }
 
         mutating func nextDeferred(for peer: Certificate) -> StreamRequest? {
@@ -70,7 +70,9 @@ struct CommitSender {
             var queues: Outbox = exchange(&outbox, with: Outbox())
             defer { outbox = queues }
             if !window.hasCredit {
-                guard window.hasReserve, queues.prefer({ hasCredit(for: $0) }) else { return nil }
+                guard window.hasReserve, queues.moveToFront({ hasCredit(for: $0) }) else {
+                    return nil
+                }
             }
             let next = queues.next { request in
                 request.scope.map { !mayRead($0, as: peer) } ?? false
@@ -92,21 +94,23 @@ struct CommitSender {
         {
             if deferred.isReading { return deferred.didRead(messages, hasMore: rest != nil) }
             var rest: StreamRequest? = rest
-            if let run = messages.last(where: \.isRun) {
+            if let lastRead = messages.last(where: \.advancesLog) {
                 let entry = DeferredLogs.Entry(
-                    log: run.log, after: run.through, isPaced: run.hasFileChunk)
+                    log: lastRead.log, after: lastRead.through, isPaced: lastRead.hasFileChunk)
                 if case .tail? = rest, entry.isPaced, deferred.add(entry) {
                     // The stream has reached a file, so the rest of its log is deferred.
                     rest = nil
-                    owesRound = true
-                } else if rest == nil, isMultiplexed, seen.frontier(of: run.log) > run.through {
+                    needsAnotherRound = true
+                } else if rest == nil, isMultiplexed,
+                    seen.frontier(of: lastRead.log) > lastRead.through
+                {
                     // The stream has ended, but the log grew while it was being read.
-                    _ = overtaken.add(entry)
+                    _ = pushedOutOfOrder.add(entry)
                 }
             }
             outbox.didRead(rest: rest)
-            if !deferred.isEmpty { deferred.add(contentsOf: overtaken) }
-            if !deferred.isEmpty || outbox.isEmpty { overtaken = DeferredLogs() }
+            if !deferred.isEmpty { deferred.add(contentsOf: pushedOutOfOrder) }
+            if !deferred.isEmpty || outbox.isEmpty { pushedOutOfOrder = DeferredLogs() }
             return messages
         }
     }
@@ -114,11 +118,11 @@ struct CommitSender {
     private let limits: EngineLimits
     private var states: [LinkID: State] = [:]
     /// The bytes that each link may have in flight in either direction, out of a common budget.
-    private var share: Int
+    private var windowPerLink: Int
 
     init(limits: EngineLimits) {
         self.limits = limits
-        share = limits.bytesInFlight
+        windowPerLink = limits.bytesInFlight
     }
 
     var isOverLimit: Bool { states.values.contains { $0.outbox.count > limits.streams } }
@@ -156,16 +160,16 @@ struct CommitSender {
 
     /// - Returns: whether `windowPerLink` has changed, so that every link needs `updateWindow`.
     mutating func divideBudget(among linkCount: Int) -> Bool {
-        let previous: Int = share
-        share = limits.share(amongLinks: linkCount)
-        return share != previous
+        let previous: Int = windowPerLink
+        windowPerLink = limits.share(amongLinks: linkCount)
+        return windowPerLink != previous
     }
 
     /// Applies `windowPerLink` to a link and advertises it, and returns whether it was new.
     mutating func updateWindow(_ id: LinkID, _ out: inout Output) -> Bool {
-        guard let old = states[id]?.window.share, old != share else { return false }
-        states[id]?.window.share = share
-        out.send(.window(UInt32(clamping: share)), to: id)
+        guard let old = states[id]?.window.share, old != windowPerLink else { return false }
+        states[id]?.window.share = windowPerLink
+        out.send(.window(UInt32(clamping: windowPerLink)), to: id)
         return true
     }
 
@@ -190,9 +194,11 @@ struct CommitSender {
     /// Defers a new commit if its log is already deferred, or a file transfer leaves it no credit.
     ///
     /// - Returns: whether it did, so that the commit must not be pushed.
-    mutating func deferIfBlocked(_ message: CommitsMessage, isChunk: Bool, on id: LinkID) -> Bool {
-        guard isChunk || states[id]?.deferred.isEmpty == false else { return false }
-        let entry = DeferredLogs.Entry(log: message.log, after: message.after, isPaced: isChunk)
+    mutating func deferIfBlocked(_ message: CommitsMessage, isFileChunk: Bool, on id: LinkID)
+        -> Bool
+    {
+        guard isFileChunk || states[id]?.deferred.isEmpty == false else { return false }
+        let entry = DeferredLogs.Entry(log: message.log, after: message.after, isPaced: isFileChunk)
         guard states[id]?.deferred.contains(entry.log) == true || states[id]?.maySend(entry) != true
         else { return false }
         return states[id]?.deferred.add(entry) ?? false
@@ -223,14 +229,14 @@ struct CommitSender {
     }
 
     /// Queues what a round has found missing. A deferred log continues from the position found.
-    mutating func queue(found streams: [StreamRequest], to id: LinkID, _ out: inout Output) {
+    mutating func queue(missing streams: [StreamRequest], to id: LinkID, _ out: inout Output) {
         var others: [StreamRequest] = []
         for stream in streams {
             if case .tail(let scope, let author, let after) = stream,
                 states[id]?.deferred.reposition(LogName(scope: scope, author: author), after: after)
                     == true
             {
-                states[id]?.owesRound = true
+                states[id]?.needsAnotherRound = true
             } else {
                 others.append(stream)
             }
@@ -239,16 +245,16 @@ struct CommitSender {
     }
 
     /// Returns true once if a round has left a deferred log behind, so that another should follow.
-    mutating func takeOwedRound(_ id: LinkID) -> Bool {
-        defer { states[id]?.owesRound = false }
-        return states[id]?.owesRound ?? false
+    mutating func takeRoundRequest(_ id: LinkID) -> Bool {
+        defer { states[id]?.needsAnotherRound = false }
+        return states[id]?.needsAnotherRound ?? false
     }
 
     /// Queues the part of a former group's log that this link has not carried, if there is any.
-    mutating func queue(withdrawn tail: LogTail, to id: LinkID, _ out: inout Output) -> Bool {
-        let start: UInt64 = max(states[id]?.withdrawn[tail.log] ?? 0, tail.after)
+    mutating func queue(ofFormerGroup tail: LogTail, to id: LinkID, _ out: inout Output) -> Bool {
+        let start: UInt64 = max(states[id]?.formerGroupLogs[tail.log] ?? 0, tail.after)
         guard start < tail.through else { return false }
-        states[id]?.withdrawn[tail.log] = tail.through
+        states[id]?.formerGroupLogs[tail.log] = tail.through
         queue([.tail(tail.log.scope, tail.log.author, after: start)], to: id, &out)
         return true
     }
@@ -276,7 +282,7 @@ struct CommitSender {
         guard !isDrained(link.id),
             let stream = states[link.id]?.nextRead(for: link.certificate, &out)
         else { return }
-        out.request(.readStream(link.id, link.sharesClients ? stream.forNeighbour : stream))
+        out.request(.readStream(link.id, link.sharesClients ? stream.withRetryHistory : stream))
     }
 
     /// - Returns: the messages that are still worth sending.

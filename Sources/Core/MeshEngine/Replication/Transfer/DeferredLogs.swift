@@ -71,7 +71,7 @@ struct DeferredLogs {
             entries[index].after == read.entry.after
         else { return [] }
         var entry: Entry = entries.remove(at: index)
-        if let run = messages.last(where: \.isRun) {
+        if let run = messages.last(where: \.advancesLog) {
             (entry.after, entry.isPaced) = (run.through, run.hasFileChunk)
         }
         if hasMore || read.hasGrown { entries.append(entry) }

@@ -8,7 +8,7 @@ internal import MeshReplication
 ///
 /// A fork is two commits by one author for the same sequence number, of which one wins. No digest
 /// covers the losing commit, so anti-entropy does not deliver it.
-struct ForkLosers {
+struct LosingCommitSender {
     private let forwardedMax: Int
     private let resendInterval: Duration
     /// The nodes for which the store keeps losing commits.
@@ -20,8 +20,8 @@ struct ForkLosers {
     private var streams: [LinkID: LosingCommitStream] = [:]
 
     init(limits: EngineLimits, tuning: EngineTuning) {
-        forwardedMax = limits.losersForwarded
-        resendInterval = tuning.losersResendInterval
+        forwardedMax = limits.losingCommitsForwarded
+        resendInterval = tuning.losingCommitsResendInterval
     }
 
     var allStreams: [StreamRequest] { authors.sorted().map { .losers(of: $0) } }
@@ -49,7 +49,7 @@ struct ForkLosers {
         authors.insert(author)
         if link == nil { confirmedAt[author] = nil }
         guard forwarded[author, default: 0] < forwardedMax else {
-            out.count(.losersOverLimit)
+            out.count(.losingCommitsOverLimit)
             return false
         }
         forwarded[author, default: 0] += 1

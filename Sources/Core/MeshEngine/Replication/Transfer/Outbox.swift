@@ -15,13 +15,13 @@ struct Outbox {
     /// One queue for each scope if the outbox is fair, otherwise a single one.
     private var queues: [Scope?: [StreamRequest]] = [:]
     /// The keys of `queues`, in the order in which they are served.
-    private var turns: [Scope?] = []
+    private var roundRobin: [Scope?] = []
     private(set) var count = 0
 
     /// - Parameter isFair: whether scopes take turns. Streams of one scope always stay in order.
     init(isFair: Bool = false) { self.isFair = isFair }
 
-    var isEmpty: Bool { phase == .idle && turns.isEmpty }
+    var isEmpty: Bool { phase == .idle && roundRobin.isEmpty }
 
     var isReading: Bool { phase == .reading }
 
@@ -41,9 +41,9 @@ struct Outbox {
     }
 
     /// Gives the next turn to the first scope with flow-control credit; false if none has any.
-    mutating func prefer(_ hasCredit: (Scope?) -> Bool) -> Bool {
-        guard let index = turns.firstIndex(where: hasCredit) else { return false }
-        turns.insert(turns.remove(at: index), at: 0)
+    mutating func moveToFront(_ hasCredit: (Scope?) -> Bool) -> Bool {
+        guard let index = roundRobin.firstIndex(where: hasCredit) else { return false }
+        roundRobin.insert(roundRobin.remove(at: index), at: 0)
         return true
     }
 
@@ -56,9 +56,9 @@ struct Outbox {
     ) -> (stream: StreamRequest?, refused: Int) {
         guard phase == .idle else { return (nil, 0) }
         var refused = 0
-        while let key = turns.first, let stream = queues[key]?.removeFirst() {
+        while let key = roundRobin.first, let stream = queues[key]?.removeFirst() {
             count -= 1
-            turns.removeFirst()
+            roundRobin.removeFirst()
             if queues[key]?.isEmpty == true { queues[key] = nil } else { schedule(key) }
             guard isRefused(stream) else {
                 phase = .reading
@@ -86,7 +86,7 @@ struct Outbox {
 
     /// System scopes go first: other records wait for the policies in them.
     private mutating func schedule(_ key: Scope?) {
-        let index = key?.isBuiltIn == true ? turns.firstIndex { $0?.isBuiltIn != true } : nil
-        turns.insert(key, at: index ?? turns.endIndex)
+        let index = key?.isBuiltIn == true ? roundRobin.firstIndex { $0?.isBuiltIn != true } : nil
+        roundRobin.insert(key, at: index ?? roundRobin.endIndex)
     }
 }

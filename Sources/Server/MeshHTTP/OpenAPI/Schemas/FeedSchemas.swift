@@ -29,7 +29,7 @@ enum FeedSchemas {
                     "type": "object", "additionalProperties": ["type": "integer"],
                     "description": "By scope, the log entries that expired before they were read.",
                 ],
-                "missing": PartitionSchemas.missing,
+                "missing": ShardSchemas.missing,
             ], required: ["events", "progress", "caught_up"]))
 
     static let backlog: Schema = .named(

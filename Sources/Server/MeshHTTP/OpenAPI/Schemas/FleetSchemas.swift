@@ -27,7 +27,7 @@ enum FleetSchemas {
                     "disk_free_bytes": .count("Free space on its disk."),
                     "holes": .count("Corrupt records that wait to be fetched again."),
                     "interfaces": .texts("Interfaces that send beacons."),
-                    "addresses": .list(address, "Dialled addresses."), "trouble": lines,
+                    "addresses": .list(address, "Dialled addresses."), "trouble": issueLines,
                 ],
                 optional: unsent.merging([
                     // If the centre is sharded, its applications see all shards as this one site.
@@ -45,8 +45,8 @@ enum FleetSchemas {
         .versioned(
             required: [
                 "node": .text("The responding server."),
-                "peers": .list(peer, "All servers, by site and name."), "trouble": lines,
-            ], optional: ["issues": issues, "missing": PartitionSchemas.missing]))
+                "peers": .list(peer, "All servers, by site and name."), "trouble": issueLines,
+            ], optional: ["issues": issues, "missing": ShardSchemas.missing]))
 
     private static let peer: Schema = {
         let state: Schema = [
@@ -83,10 +83,10 @@ enum FleetSchemas {
             required: [
                 "node": .text("The responding server."), "sites": .list(site, "Worst first."),
             ],
-            optional: ["missing": PartitionSchemas.missing]))
+            optional: ["missing": ShardSchemas.missing]))
 
     private static let site: Schema = {
-        let trouble: Schema = .object(
+        let siteIssue: Schema = .object(
             required: [
                 "node": .text("The server."), "code": .text("The issue code."),
                 "detail": .text("What is wrong, in English."),
@@ -100,7 +100,7 @@ enum FleetSchemas {
                     "state": .text("`dark`, `partly`, `troubled`, `behind`, `unknown` or `well`."),
                     "servers": .count("Its servers."), "alive": .count("Its reachable servers."),
                     "versions": .texts("The versions of meshd there."),
-                    "trouble": .list(trouble, "The issues of its servers."),
+                    "trouble": .list(siteIssue, "The issues of its servers."),
                 ],
                 optional: unsent.merging([
                     "state_seconds": .real("Seconds since it became `dark` or `partly`."),
@@ -143,7 +143,7 @@ enum FleetSchemas {
                     "node": .text("The server."), "is_enabled": .flag("Whether multicast is on."),
                     "interfaces": .list(interface, "Interfaces that send beacons."),
                     "addresses": .list(address, "Dialled addresses."),
-                    "strangers": .list(rejectedHost, "Rejected hosts."), "causes": lines,
+                    "strangers": .list(rejectedHost, "Rejected hosts."), "causes": issueLines,
                 ], optional: ["issues": issues]))
     }()
 
@@ -153,7 +153,7 @@ enum FleetSchemas {
         "LogLines",
         .versioned(required: ["node": .text("The server."), "lines": .texts("Oldest first.")]))
 
-    static let left: Schema = .named(
+    static let leaveResult: Schema = .named(
         "Left",
         .versioned(required: [:], optional: ["heir": .text("The peer that holds all its records.")])
     )
@@ -240,5 +240,5 @@ enum FleetSchemas {
 
     static let role: Schema = ["type": "string", "enum": ["central", "edge"]]
     private static let issues: Schema = .list(issue, "What is wrong; empty if healthy.")
-    private static let lines: Schema = .texts("The issues as lines of English.")
+    private static let issueLines: Schema = .texts("The issues as lines of English.")
 }

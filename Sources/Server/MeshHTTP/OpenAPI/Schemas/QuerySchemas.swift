@@ -56,7 +56,7 @@ enum QuerySchemas {
                     "total": .count("The total number of matches."), "scan": scan,
                     "facets": .list(facet, "How often each value occurs."),
                     "warnings": .list(warning, "Why the result may not be what was meant."),
-                    "missing": PartitionSchemas.missing, "stale": PartitionSchemas.stale,
+                    "missing": ShardSchemas.missing, "stale": ShardSchemas.stale,
                 ], required: ["v", "records"]))
     }()
 

@@ -2,7 +2,7 @@
 
 /// The schemas of `/v1/partitions` and of partial responses. In the API, a partition is a shard of
 /// the centre, which serves a hash range of sites.
-enum PartitionSchemas {
+enum ShardSchemas {
     /// The member `missing` of a response that can be partial.
     static let missing: Schema = {
         let range: Schema = .object(
@@ -41,12 +41,12 @@ enum PartitionSchemas {
                 optional: ["missing": missing, "stale": stale]))
     }()
 
-    static let partitions: Schema = {
+    static let shards: Schema = {
         let load: Schema = .object(required: [
             "sites": .count("The sites that it knows in its range."),
             "links": .count("Its links to them."), "records": .count("Live application records."),
         ])
-        let partition: Schema = .object(
+        let shard: Schema = .object(
             required: [
                 "partition": .text("Its site."), "range": .text("Its hash slots."),
                 "state": .text("`serving`, `filling` or `unreachable`."),
@@ -59,7 +59,7 @@ enum PartitionSchemas {
             "Partitions",
             .versioned(required: [
                 "centre": .text("The central site that all shards share."),
-                "partitions": .list(partition, "By range."),
+                "partitions": .list(shard, "By range."),
                 "uncovered": .texts("The ranges without a shard."),
                 "outdated": .list(outdated, "The servers that prevent the first split."),
             ]))

@@ -11,34 +11,34 @@ internal import NIOHTTP1
 ///
 /// Each shard ("partition" in the API) owns a hash range of sites. Depending on the route's
 /// `Placement`, a request is handled here, forwarded to one shard, or sent to all and merged.
-struct PartitionRouter: Sendable {
+struct ShardRequestRouter: Sendable {
     /// The header by which a client chooses the shard, if its request is not about a single site.
-    private static let selector = FieldName("Mesh-Partition")
+    private static let shardHeader = FieldName("Mesh-Partition")
 
     let resources: Resources
-    private var partitions: PartitionService { resources.partitions }
+    private var shards: ShardService { resources.shards }
     private var forwarder: ShardForwarder { ShardForwarder(resources: resources) }
 
     /// Returns a warning if `Mesh-Partition` names a shard that this route cannot forward to.
     func warning(about request: Request, to route: Route) -> String? {
-        guard let name = request.headers[Self.selector] else { return nil }
+        guard let name = request.headers[Self.shardHeader] else { return nil }
         let ticket = resources.ticket
-        let isDivided: Bool = resources.isPartitioned
+        let mayForward: Bool = resources.mayForwardToShards
         let isSupported: Bool =
             switch route.placement {
             case .local: name == ticket.site
-            case .feed: !isDivided && name == ticket.site
-            default: isDivided || name == ticket.site
+            case .feed: !mayForward && name == ticket.site
+            default: mayForward || name == ticket.site
             }
-        return isSupported ? nil : HeaderCheck.warning(ignoring: Self.selector.text)
+        return isSupported ? nil : HeaderCheck.warning(ignoring: Self.shardHeader.text)
     }
 
     /// Returns nil, without reading the database, if this server handles the request alone.
     func dispatch(_ call: Call, to route: Route) -> HandlerResult? {
-        guard resources.isPartitioned, !route.placement.isLocal else { return nil }
-        guard partitions.hasMap else {
+        guard resources.mayForwardToShards, !route.placement.isLocal else { return nil }
+        guard shards.hasMap else {
             return .later {
-                try await partitions.waitForMap()
+                try await shards.waitForMap()
                 guard let routed = dispatch(call, to: route) else {
                     return try await forwarder.local(call)
                 }
@@ -50,30 +50,32 @@ struct PartitionRouter: Sendable {
             return .later { try await make(try FleetFeed(call, forwarder: forwarder)) }
         }
         // Nothing needs forwarding while this shard owns every site.
-        guard partitions.isSharded else { return nil }
+        guard shards.needsOtherShards else { return nil }
         let site = Self.site(of: call, route)
-        if let name = call.request.headers[Self.selector], site == nil || site == "*" {
-            return .later { try await response(to: call, fromPartition: name) }
+        if let name = call.request.headers[Self.shardHeader], site == nil || site == "*" {
+            return .later { try await response(to: call, fromShard: name) }
         }
         if let site, Name.isValid(site) { return forward(call, toOwnerOf: site) }
         switch route.placement {
-        case .site: return site == "*" ? .later { try await partial(call, route) } : nil
-        case .partial: return .later { try await partial(call, route) }
+        case .site: return site == "*" ? .later { try await respondPartially(call, route) } : nil
+        case .partial: return .later { try await respondPartially(call, route) }
         case .checkedByHandler:
             return .later { try await forwarder.local(omittingOtherShards(call)) }
         case .scope: return forward(call, toOwnerOf: Self.site(inScope: call.name))
-        case .inquiryOrNeighbour:
+        case .serverIfQualified:
             // The handler reports a malformed name.
-            guard (try? Call.subject(call.last))?.contains("/") == true else { return nil }
-            return .later { try await routeByServer(call, .inquiry) }
-        case .server, .inquiry, .diagnosis:
+            guard (try? Call.decodeSubject(call.lastPathVariable))?.contains("/") == true else {
+                return nil
+            }
+            return .later { try await routeByServer(call, .serverOrCentral) }
+        case .server, .serverOrCentral, .diagnosis:
             return .later { try await routeByServer(call, route.placement) }
         case .revocation: return .later { try await revoke(call) }
         case .erasure:
             return forward(call, toOwnerOf: resources.erasures.service.site(of: call.request.body))
-        case .gathered(let merge):
+        case .allShards(let merge):
             return .later { try await ScatterGather.response(to: call, forwarder, merge: merge) }
-        case .local, .selected, .replicated, .feed: return nil
+        case .local, .selectedShard, .replicated, .feed: return nil
         }
     }
 
@@ -100,34 +102,34 @@ struct PartitionRouter: Sendable {
     /// Forwards the call to the shard that owns `site`. Returns nil if it should be handled here.
     private func forward(_ call: Call, toOwnerOf site: String?) -> HandlerResult? {
         let ticket = resources.ticket
-        guard let site, site != ticket.site, site != ticket.appSite else { return nil }
-        let share = partitions.map.share(of: site)
-        guard share.owner != partitions.home else { return nil }
+        guard let site, site != ticket.site, site != ticket.defaultSite else { return nil }
+        let range = shards.map.ownedRange(of: site)
+        guard range.owner != shards.localShard else { return nil }
         return .later {
             var failure: (any Error)?
-            if let owner = share.owner {
+            if let owner = range.owner {
                 do { return try await forwarder.response(to: call, from: owner) } catch {
                     failure = error
                 }
             }
             throw Problem(
                 .partitionUnavailable,
-                "cannot reach the site \(site): \(MissingRange(share, failure).message)")
+                "cannot reach the site \(site): \(MissingRange(range, failure).message)")
         }
     }
 
     private func response(to call: Call, fromOwnerOf site: String?) async throws -> Response {
-        guard let answer = forward(call, toOwnerOf: site) else {
+        guard let forwarded = forward(call, toOwnerOf: site) else {
             return try await forwarder.local(call)
         }
-        return try await answer.response()
+        return try await forwarded.response()
     }
 
-    private func response(to call: Call, fromPartition name: String) async throws -> Response {
-        guard partitions.map.partitions.contains(where: { $0.site == name }) else {
+    private func response(to call: Call, fromShard name: String) async throws -> Response {
+        guard shards.map.shards.contains(where: { $0.site == name }) else {
             throw Problem.notFound("there is no shard '\(name)'; see /v1/partitions")
         }
-        guard name != partitions.home else { return try await forwarder.local(call) }
+        guard name != shards.localShard else { return try await forwarder.local(call) }
         do { return try await forwarder.response(to: call, from: name) } catch {
             // Released versions of meshctl strip this prefix, so its wording must stay.
             throw Problem(.partitionUnavailable, "partition \(name) is unavailable: \(error)")
@@ -138,15 +140,15 @@ struct PartitionRouter: Sendable {
     /// `SITE/NAME` contains its site. A bare server name has to be looked up in all shards.
     private func routeByServer(_ call: Call, _ placement: Placement) async throws -> Response {
         let isDiagnosis: Bool = if case .diagnosis = placement { true } else { false }
-        let isInquiry: Bool = if case .inquiry = placement { true } else { false }
-        let subject = try Call.subject(call.last)
+        let forwardsCentral: Bool = if case .serverOrCentral = placement { true } else { false }
+        let subject = try Call.decodeSubject(call.lastPathVariable)
         let site: String?
         if subject.contains("@") {
             site = Self.site(inScope: subject)
         } else if let slash = subject.firstIndex(of: "/") {
             site = String(subject[..<slash])
         } else {
-            do { site = try await partitions.directory.locate(subject)?.site } catch let problem
+            do { site = try await shards.directory.locate(subject)?.site } catch let problem
                 as Problem where problem.status == 503 && isDiagnosis
             {
                 // A namespace or an address can be diagnosed without the other shards.
@@ -157,14 +159,14 @@ struct PartitionRouter: Sendable {
                 return try await diagnose(subject, call)
             }
         }
-        let isCentral = partitions.map.partitions.contains { $0.site == site }
-        let staysHere = isCentral && !isInquiry
-        return try await response(to: call, fromOwnerOf: staysHere ? nil : site)
+        let isCentral = shards.map.shards.contains { $0.site == site }
+        let isHandledLocally = isCentral && !forwardsCentral
+        return try await response(to: call, fromOwnerOf: isHandledLocally ? nil : site)
     }
 
     /// Diagnoses an address or a namespace. A per-site namespace is diagnosed on all shards.
     private func diagnose(_ subject: String, _ call: Call) async throws -> Response {
-        guard Name.isValidNamespace(subject), try partitions.directory.isKnownPerSite(subject)
+        guard Name.isValidNamespace(subject), try shards.directory.isKnownPerSite(subject)
         else {
             return try await forwarder.local(call)
         }
@@ -177,7 +179,7 @@ struct PartitionRouter: Sendable {
         if let id = resources.revocations.revocations.subject(of: call.request.body),
             // A revocation must take effect even if that shard cannot be found or reached. This
             // server then applies it, and reports any failure of its own.
-            let server = try? await partitions.directory.locate(id), !server.isCentral,
+            let server = try? await shards.directory.locate(id), !server.isCentral,
             let response = try? await response(to: call, fromOwnerOf: server.site)
         {
             return response
@@ -187,7 +189,7 @@ struct PartitionRouter: Sendable {
 
     private func omittingOtherShards(_ call: Call) -> Call {
         var call: Call = call
-        call.omission = Omission(othersThan: partitions)
+        call.omittedSites = OmittedSites(othersThan: shards)
         return call
     }
 
@@ -198,23 +200,23 @@ struct PartitionRouter: Sendable {
             return route.queryNames.contains("namespace") ? call.namespaces : []
         }
         guard route.traits.contains(.siteInBody) else { return [call.name] }
-        return try resources.queries.namespaces(ofPosted: call)
+        return try resources.queries.namespaces(inBodyOf: call)
     }
 
     /// Responds from this shard, and marks that as partial unless every shard has the same data.
-    private func partial(_ call: Call, _ route: Route) async throws -> Response {
+    private func respondPartially(_ call: Call, _ route: Route) async throws -> Response {
         let namespaces: [String] = try self.namespaces(of: call, route)
         let isPartial: Bool =
-            try namespaces.isEmpty || namespaces.contains(where: partitions.directory.isPerSite)
-        let own: Call = isPartial ? omittingOtherShards(call) : call
+            try namespaces.isEmpty || namespaces.contains(where: shards.directory.isPerSite)
+        let localCall: Call = isPartial ? omittingOtherShards(call) : call
         var response: Response
-        do { response = try await forwarder.local(own) } catch let problem as Problem
+        do { response = try await forwarder.local(localCall) } catch let problem as Problem
             where problem.code == ErrorCode.notFound.rawValue
         {
             // Another shard may have what this one lacks.
             response = Response(error: problem)
         }
-        if let omission = own.omission { try response.markPartial(omission) }
+        if let omittedSites = localCall.omittedSites { try response.markPartial(omittedSites) }
         return response
     }
 }

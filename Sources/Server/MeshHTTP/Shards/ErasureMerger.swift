@@ -13,20 +13,20 @@ internal import MeshTrust
 struct ErasureMerger: Sendable {
     let gather: ScatterGather
 
-    private var partitions: PartitionService { gather.forwarder.resources.partitions }
+    private var shards: ShardService { gather.forwarder.resources.shards }
     private var erasures: ErasureService { gather.forwarder.resources.erasures.service }
 
     /// Collects the shards' items. An item about one site is taken only from that site's owner.
     private func items<View, Item>(
         of parts: [String: View], _ items: (View) -> [Item], scope: (Item) -> String
     ) -> [Item] {
-        let map = partitions.map
-        return parts.sorted { $0.key < $1.key }.flatMap { partition, view in
+        let map = shards.map
+        return parts.sorted { $0.key < $1.key }.flatMap { shard, view in
             items(view).filter { item in
                 guard let site = Scope(scope(item)).flatMap(erasures.soleSite) else {
                     return true
                 }
-                return map.share(of: site).owner == partition
+                return map.ownedRange(of: site).owner == shard
             }
         }
     }
@@ -35,7 +35,7 @@ struct ErasureMerger: Sendable {
         let parts = try await gather.parts(ErasurePreview.self)
         try parts.requireComplete()
         var scopes: [String: ErasurePreview.Matches] = [:]
-        for part in items(of: parts.byPartition, \.scopes, scope: \.scope) {
+        for part in items(of: parts.byShard, \.scopes, scope: \.scope) {
             var merged = scopes[part.scope] ?? ErasurePreview.Matches(scope: part.scope)
             if part.keys >= merged.keys {
                 (merged.keys, merged.examples, merged.places) = (
@@ -48,7 +48,7 @@ struct ErasureMerger: Sendable {
         }
         var view = parts.local
         view.scopes = scopes.values.sorted { $0.scope < $1.scope }
-        for part in parts.byPartition.values {
+        for part in parts.byShard.values {
             let unmatched = Set(part.unmatched)
             view.unmatched.removeAll { !unmatched.contains($0) }
         }
@@ -58,21 +58,21 @@ struct ErasureMerger: Sendable {
     func list() async throws -> Response {
         let parts = try await gather.parts(ErasuresView.self)
         try parts.requireComplete()
-        let all = merged(parts.byPartition.mapValues(\.erasures))
-        let unlisted = parts.byPartition.values.map { $0.total &- $0.erasures.count }.reduce(0, &+)
+        let all = merged(parts.byShard.mapValues(\.erasures))
+        let unlisted = parts.byShard.values.map { $0.total &- $0.erasures.count }.reduce(0, &+)
         var view = ErasureService.listing(all)
         view.total &+= unlisted
         return try .json(view)
     }
 
     func status() async throws -> Response {
-        let (call, forwarder, home) = (gather.call, gather.forwarder, partitions.home)
-        let (views, missing) = await partitions.gather { partition -> [ErasureView] in
+        let (call, forwarder, home) = (gather.call, gather.forwarder, shards.localShard)
+        let (views, missing) = await shards.gather { shard -> [ErasureView] in
             do {
                 let response =
-                    partition == home
+                    shard == home
                     ? try await forwarder.local(call)
-                    : try await forwarder.response(to: call, from: partition)
+                    : try await forwarder.response(to: call, from: shard)
                 return [try response.decoded()]
             } catch let problem as Problem where problem.status == 404 { return [] }
         }

@@ -8,35 +8,35 @@ internal import MeshStore
 package import MeshTrust
 internal import Synchronization
 
-private final class PartitionState: Sendable {
+private final class ShardState: Sendable {
     let relay = Relay()
     /// The engine's latest shard map, and the gateway: the server that links to other sites.
-    let view = Mutex<(map: PartitionMap, gateway: NodeID?)>((PartitionMap([:]) { _ in false }, nil))
-    let isSharded = Atomic<Bool>(false)
+    let view = Mutex<(map: ShardMap, gateway: NodeID?)>((ShardMap([:]) { _ in false }, nil))
+    let needsOtherShards = Atomic<Bool>(false)
     let handlers = Mutex<[String: @Sendable (RelayCall) async throws -> Void]>([:])
 }
 
 /// Remote calls between the shards of the centre. Each shard serves a hash range of sites.
-package struct PartitionService: Sendable {
+package struct ShardService: Sendable {
     /// How long `gather` waits for another shard.
     private static let timeout = Duration.seconds(5)
 
-    let surveyor: FleetSurveyor
+    let sources: FleetSources
     private let store: StoreReader
     private let handOver: HandOverReceiver
-    private let state = PartitionState()
+    private let state = ShardState()
 
-    init(store: StoreReader, surveyor: FleetSurveyor, handOver: HandOverReceiver) {
-        (self.store, self.surveyor, self.handOver) = (store, surveyor, handOver)
+    init(store: StoreReader, sources: FleetSources, handOver: HandOverReceiver) {
+        (self.store, self.sources, self.handOver) = (store, sources, handOver)
     }
 
     var relay: Relay { state.relay }
 
     /// This server's site, which is the name of its shard.
-    package var home: String { store.site }
+    package var localShard: String { store.site }
 
     /// Which shard owns which sites. At most a second old.
-    package var map: PartitionMap { state.view.withLock { $0.map } }
+    package var map: ShardMap { state.view.withLock { $0.map } }
 
     /// False until the engine has started. The API listens earlier, and `map` is empty until then.
     package var hasMap: Bool { state.view.withLock { $0.gateway != nil } }
@@ -44,46 +44,48 @@ package struct PartitionService: Sendable {
     /// Returns once `map` can be relied on.
     package func waitForMap() async throws {
         if hasMap { return }
-        surveyor.engine.publishMembership()
+        sources.engine.publishMembership()
         // The engine works in order, so the map is published once the snapshot returns.
-        _ = await surveyor.engine.snapshot()
+        _ = await sources.engine.snapshot()
         guard hasMap else {
             throw Problem(.partitionUnavailable, "this server is not running; use another")
         }
     }
 
     /// Whether this is a central server that needs other shards to see every site.
-    package var isSharded: Bool { state.isSharded.load(ordering: .acquiring) }
+    package var needsOtherShards: Bool { state.needsOtherShards.load(ordering: .acquiring) }
 
     /// Whether no other shard is responsible for a site.
-    package func serves(_ site: String) -> Bool { !isSharded || map.share(of: site).owner == home }
+    package func serves(_ site: String) -> Bool {
+        !needsOtherShards || map.ownedRange(of: site).owner == localShard
+    }
 
     /// Stores the shard map and the gateway that the engine has computed.
     ///
     /// - Returns: the ranges that this shard owns; nil unless `needsOtherShards`.
-    func update(_ map: PartitionMap, gateway: NodeID) -> [SiteRange]? {
-        let isSharded: Bool =
-            store.fleet.certificate.ticket.isCentral && map.needsOtherPartitions(from: home)
+    func update(_ map: ShardMap, gateway: NodeID) -> [SiteRange]? {
+        let needsOtherShards: Bool =
+            store.fleetConfig.certificate.ticket.isCentral && map.needsOtherShards(from: localShard)
         state.view.withLock { view in
             view = (map, gateway)
-            state.isSharded.store(isSharded, ordering: .releasing)
+            state.needsOtherShards.store(needsOtherShards, ordering: .releasing)
         }
-        return isSharded ? map.ranges(ownedBy: home) : nil
+        return needsOtherShards ? map.ranges(ownedBy: localShard) : nil
     }
 
     // MARK: Calling
 
     /// Starts a call to the handler of `topic` at a server of a shard.
-    package func open(_ topic: String, at partition: String) throws -> RelayCall {
-        let gateway = partition == home ? nil : state.view.withLock { $0.gateway }
-        return try state.relay.open(topic, at: partition, gateway: gateway)
+    package func open(_ topic: String, at shard: String) throws -> RelayCall {
+        let gateway = shard == localShard ? nil : state.view.withLock { $0.gateway }
+        return try state.relay.open(topic, at: shard, gateway: gateway)
     }
 
     /// Sends one request to another server and returns its response.
     func request<Reply: Decodable>(
-        _ topic: Topic, _ body: some Encodable, at partition: String
+        _ topic: Topic, _ body: some Encodable, at shard: String
     ) async throws -> Reply {
-        let call = try open(topic.rawValue, at: partition)
+        let call = try open(topic.rawValue, at: shard)
         try await call.send(Array(try JSONEncoder().encode(body)))
         return try JSONDecoder().decode(Reply.self, from: Data(try await call.expect()))
     }
@@ -94,7 +96,7 @@ package struct PartitionService: Sendable {
     package func gather<Value: Sendable>(
         _ ask: @escaping @Sendable (String) async throws -> Value
     ) async -> (values: [String: Value], missing: [MissingRange]) {
-        let shares = map.shares
+        let shares = map.ownedRanges
         let results = await each(of: Set(shares.compactMap(\.owner)), ask)
         let missing = shares.compactMap { share -> MissingRange? in
             switch share.owner.flatMap({ results[$0] }) {
@@ -108,15 +110,15 @@ package struct PartitionService: Sendable {
 
     /// Runs `ask` for some shards at the same time. A slow one fails with a timeout.
     package func each<Value: Sendable>(
-        of partitions: Set<String>, _ ask: @escaping @Sendable (String) async throws -> Value
+        of shards: Set<String>, _ ask: @escaping @Sendable (String) async throws -> Value
     ) async -> [String: Result<Value, any Error>] {
         await withTaskGroup(of: (String, Result<Value, any Error>).self) { group in
-            for partition in partitions {
+            for shard in shards {
                 group.addTask {
                     do {
-                        let value = try await Self.withTimeout { try await ask(partition) }
-                        return (partition, .success(value))
-                    } catch { return (partition, .failure(error)) }
+                        let value = try await Self.withTimeout { try await ask(shard) }
+                        return (shard, .success(value))
+                    } catch { return (shard, .failure(error)) }
                 }
             }
             return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
@@ -154,15 +156,16 @@ package struct PartitionService: Sendable {
 
     /// Takes a `relay` message from a link; false if the link has to close.
     func receive(_ bytes: [UInt8], on link: LinkID) -> Bool {
-        state.relay.receive(bytes, on: link, home: home) { call, site, topic, isFromNeighbour in
+        state.relay.receive(bytes, on: link, home: localShard) {
+            call, site, topic, isFromNeighbour in
             Task(executorPreference: store.readers) {
                 do {
-                    if site == home {
+                    if site == localShard {
                         try await handle(call, topic)
                     } else if isFromNeighbour {
                         try await Self.pipe(call, state.relay.open(topic, at: site, gateway: nil))
                     } else {
-                        throw RelayFailure("the call reached \(home)")
+                        throw RelayFailure("the call reached \(localShard)")
                     }
                     call.close(failure: "")
                 } catch { call.close(failure: RelayFailure(error).description) }
@@ -179,11 +182,11 @@ package struct PartitionService: Sendable {
             try await call.send(Array(try JSONEncoder().encode(try await make(request))))
         }
         switch Topic(rawValue: topic) {
-        case .load: try await reply { (_: [String]) in try await directory.load() }
+        case .load: try await reply { (_: [String]) in try await directory.localWorkload() }
         case .locate: try await reply(directory.servers(named:))
         case .holdings: try await reply(handOver.replicatedScopes(of:))
         case .members: try await reply(handOver.adopt)
-        case .policy: try await reply(PolicyReview(partitions: self).objections(to:))
+        case .policy: try await reply(PolicyReview(shards: self).objections(to:))
         case nil:
             guard let handler = state.handlers.withLock({ $0[topic] }) else {
                 throw RelayFailure("it does not serve '\(topic)'")
@@ -204,7 +207,7 @@ package struct PartitionService: Sendable {
 
 extension MissingRange {
     /// - Parameter error: why the range's owner gave no response; nil if it has no owner.
-    package init(_ share: PartitionMap.Share, _ error: (any Error)?) {
+    package init(_ share: ShardMap.OwnedRange, _ error: (any Error)?) {
         self.init(
             range: share.range.description, partition: share.owner,
             reason: error.map { RelayFailure($0).description } ?? "no partition covers it")

@@ -11,7 +11,7 @@ internal import MeshTrust
 /// Under load two servers' digests are hardly ever equal, so log lengths are compared instead. This
 /// server stops taking writes and notes the lengths of its logs. It then waits until each scope has
 /// a successor whose logs are at least that long. A shard is addressed by its site name.
-struct PartitionHandOver {
+struct ShardHandOver {
     /// The limit for each of the two waits. Both fit into the default timeout of `meshctl`.
     private static let timeout = Duration.seconds(20)
     private static let retryDelay = Duration.milliseconds(200)
@@ -20,7 +20,7 @@ struct PartitionHandOver {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     let engine: EngineHandle
-    let service: PartitionService
+    let service: ShardService
 
     /// - Returns: the names of the shards that took over.
     func run() async throws -> [String] {
@@ -37,9 +37,9 @@ struct PartitionHandOver {
         return successors.map(\.site).sorted()
     }
 
-    private func findCandidates() throws -> [PartitionMap.Partition] {
-        let candidates = service.map.partitions.filter {
-            $0.servers != [store.fleet.certificate.node]
+    private func findCandidates() throws -> [ShardMap.Shard] {
+        let candidates = service.map.shards.filter {
+            $0.servers != [store.fleetConfig.certificate.node]
         }
         guard covers(candidates) else {
             throw RelayFailure(
@@ -49,17 +49,17 @@ struct PartitionHandOver {
         return candidates
     }
 
-    private var range: SiteRange { store.fleet.certificate.ticket.servedRange ?? .all }
+    private var range: SiteRange { store.fleetConfig.certificate.ticket.servedRange ?? .all }
 
-    private func covers(_ candidates: [PartitionMap.Partition]) -> Bool {
+    private func covers(_ candidates: [ShardMap.Shard]) -> Bool {
         range.isCovered(by: candidates.map(\.range))
     }
 
     /// Waits until the successors hold everything that this server holds now.
     ///
     /// - Returns: the successors that responded. Together they cover this server's range of sites.
-    private func awaitReplication(_ candidates: [PartitionMap.Partition]) async throws
-        -> [PartitionMap.Partition]
+    private func awaitReplication(_ candidates: [ShardMap.Shard]) async throws
+        -> [ShardMap.Shard]
     {
         let deadline = ContinuousClock.now + Self.timeout
         var pending = try ScopeFrontiers.all(in: store)
@@ -110,7 +110,7 @@ struct PartitionHandOver {
     }
 
     /// Sends certificates and escrowed keys. Successors learn of absent servers only in this way.
-    private func transferMembers(to successors: [PartitionMap.Partition]) async throws {
+    private func transferMembers(to successors: [ShardMap.Shard]) async throws {
         let known = try KnownNode.all(in: store)
         for successor in successors {
             var rest = known.filter {

@@ -33,12 +33,12 @@ struct ShardForwarder: Sendable {
     }
 
     let resources: Resources
-    private var partitions: PartitionService { resources.partitions }
+    private var shards: ShardService { resources.shards }
 
     /// The response of one shard, which may be this one. It is never forwarded again.
-    func response(to call: Call, from partition: String) async throws -> Response {
-        if partition == partitions.home { return try await local(call) }
-        let relay = try partitions.open(Self.topic, at: partition)
+    func response(to call: Call, from shard: String) async throws -> Response {
+        if shard == shards.localShard { return try await local(call) }
+        let relay = try shards.open(Self.topic, at: shard)
         try await relay.send(Array(try JSONEncoder().encode(Self.head(of: call))))
         try await relay.send(call.request.body)
         let head: ResponseHead = try await Self.finalHead(on: relay, body: call.request.bodyReader)
@@ -117,7 +117,8 @@ struct ShardForwarder: Sendable {
         return RequestHead(
             method: request.method.rawValue,
             target: request.query.isEmpty ? request.path : "\(request.path)?\(request.query)",
-            headers: headers.all.map { [$0, $1] }, access: access, share: call.share?.description)
+            headers: headers.all.map { [$0, $1] }, access: access,
+            share: call.siteRange?.description)
     }
 
     private static func call(_ head: RequestHead, body: [UInt8], on relay: RelayCall) throws -> Call
@@ -145,7 +146,7 @@ struct ShardForwarder: Sendable {
             }
         }
         var call = Call(request: request, pathValues: match.pathValues, access: access)
-        call.share = head.share.flatMap { SiteRange($0) }
+        call.siteRange = head.share.flatMap { SiteRange($0) }
         return call
     }
 

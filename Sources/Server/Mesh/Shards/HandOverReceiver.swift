@@ -62,7 +62,8 @@ struct HandOverReceiver: Sendable {
             uniqueKeysWithValues: try ScopeFrontiers.all(in: store, where: scopes.contains)
                 .map { ($0.scope, $0.logs) })
         return try wanted.filter { required in
-            guard let scope = Scope(required.scope), store.fleet.certificate.allows(.read, scope),
+            guard let scope = Scope(required.scope),
+                store.fleetConfig.certificate.allows(.read, scope),
                 required.logs.allSatisfy({ own[required.scope]?[$0.key] ?? 0 >= $0.value })
             else { return false }
             return try store.lostRecordCount(in: scope) == 0
@@ -79,7 +80,7 @@ struct HandOverReceiver: Sendable {
             let certificates = member.certificates.compactMap { Hex.decode($0) }
                 .compactMap { try? Certificate(decoding: $0, root: store.identity.root) }
             guard let certificate = certificates.first,
-                certificate.node != store.fleet.certificate.node
+                certificate.node != store.fleetConfig.certificate.node
             else {
                 continue
             }
@@ -90,7 +91,7 @@ struct HandOverReceiver: Sendable {
             known.append(
                 KnownNode(certificate, departure: member.farewell.flatMap { Hex.decode($0) }))
         }
-        engine.post(.known(known))
+        engine.post(.knownNodes(known))
         return known.count
     }
 

@@ -9,9 +9,9 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-extension PartitionService {
-    package var directory: PartitionDirectory {
-        PartitionDirectory(service: self, surveyor: surveyor)
+extension ShardService {
+    package var directory: ShardDirectory {
+        ShardDirectory(service: self, sources: sources)
     }
 }
 
@@ -19,9 +19,9 @@ extension PartitionService {
 ///
 /// A shard ("partition" in the API) is a site of central servers that serves a hash range of the
 /// edge sites. Its site name is also its shard name.
-package struct PartitionDirectory: Sendable {
+package struct ShardDirectory: Sendable {
     /// The first protocol version that accepts certificates for a hash range of sites.
-    private static let wireVersion: UInt8 = 3
+    private static let shardingWireVersion: UInt8 = 3
 
     package struct Match: Codable, Sendable {
         package let site: String
@@ -31,56 +31,57 @@ package struct PartitionDirectory: Sendable {
         let isMember: Bool
     }
 
-    let service: PartitionService
-    let surveyor: FleetSurveyor
-    private var store: StoreReader { surveyor.store }
+    let service: ShardService
+    let sources: FleetSources
+    private var store: StoreReader { sources.store }
 
     /// The response of `/v1/partitions`.
     package func list() async throws -> PartitionsView {
-        guard store.fleet.certificate.ticket.isCentral else {
+        guard store.fleetConfig.certificate.ticket.isCentral else {
             throw Problem(.forbidden, "only a central server lists the shards; run this there")
         }
-        let survey = try await FleetSurvey(surveyor)
+        let fleet = try await FleetSnapshot(sources)
         let map = service.map
-        let loads = await service.each(of: Set(map.partitions.map(\.site))) { site in
-            site == service.home
-                ? try await load() : try await service.request(.load, [String](), at: site)
+        let workloads = await service.each(of: Set(map.shards.map(\.site))) { shardName in
+            shardName == service.localShard
+                ? try await localWorkload()
+                : try await service.request(.load, [String](), at: shardName)
         }
-        let partitions = map.partitions.sorted {
+        let shards = map.shards.sorted {
             $0.range.slots.lowerBound < $1.range.slots.lowerBound
         }
         return PartitionsView(
-            centre: store.appSite,
-            partitions: partitions.map { partition in
-                let tickets = survey.servers.filter { partition.servers.contains($0.facts.id) }
+            centre: store.defaultSite,
+            partitions: shards.map { shard in
+                let tickets = fleet.servers.filter { shard.servers.contains($0.facts.id) }
                     .map(\.certificate.ticket)
-                let load = try? loads[partition.site]?.get()
+                let load = try? workloads[shard.site]?.get()
                 // A new shard owns no range while it is copying ("filling") from an older one.
-                let isServing = !map.isPartitioned || !map.ranges(ownedBy: partition.site).isEmpty
+                let isServing = !map.isSharded || !map.ranges(ownedBy: shard.site).isEmpty
                 return PartitionView(
-                    partition: partition.site, range: partition.range.description,
+                    partition: shard.site, range: shard.range.description,
                     state: load == nil ? "unreachable" : isServing ? "serving" : "filling",
                     servers: tickets.map(\.node),
-                    addresses: tickets.flatMap { $0.partition?.addresses ?? [] }.map(\.description),
+                    addresses: tickets.flatMap { $0.shard?.addresses ?? [] }.map(\.description),
                     load: load)
             },
-            uncovered: map.shares.filter { $0.owner == nil }.map(\.range.description),
-            outdated: map.isPartitioned ? [] : outdated(survey))
+            uncovered: map.ownedRanges.filter { $0.owner == nil }.map(\.range.description),
+            outdated: map.isSharded ? [] : serversTooOldForShards(fleet))
     }
 
-    private func outdated(_ survey: FleetSurvey) -> [PartitionsView.Outdated] {
-        survey.servers.compactMap { server in
-            let report = survey.snapshot.reports.all[server.facts.id]?.report.content
-            guard server.facts.isMember, server.facts.id != store.fleet.certificate.node,
-                server.link?.wireVersion ?? report?.wireVersion ?? 0 < Self.wireVersion
+    private func serversTooOldForShards(_ fleet: FleetSnapshot) -> [PartitionsView.Outdated] {
+        fleet.servers.compactMap { server in
+            let report = fleet.engineState.reports.all[server.facts.id]?.report.content
+            guard server.facts.isMember, server.facts.id != store.fleetConfig.certificate.node,
+                server.link?.wireVersion ?? report?.wireVersion ?? 0 < Self.shardingWireVersion
             else { return nil }
             return .init(
-                server: server.facts.name, version: server.link?.version ?? report?.program)
+                server: server.facts.name, version: server.link?.version ?? report?.softwareVersion)
         }
     }
 
-    func load() async throws -> PartitionView.Load {
-        let edges = try await FleetSurvey(surveyor).servers.filter {
+    func localWorkload() async throws -> PartitionView.Load {
+        let edges = try await FleetSnapshot(sources).servers.filter {
             $0.facts.isMember && !$0.facts.isCentral
         }
         return PartitionView.Load(
@@ -99,15 +100,17 @@ package struct PartitionDirectory: Sendable {
         // Every shard knows the central servers. A match by `SITE/NAME` or by identity is final,
         // but a bare name may also belong to a server in another shard.
         if !matches.isEmpty, name.contains("/") || matches[0].node != name { return matches[0] }
-        let (found, missing) = await service.gather { site -> [Match] in
-            site == service.home
+        let (matchesByShard, unavailableRanges) = await service.gather { shardName -> [Match] in
+            shardName == service.localShard
                 ? try await servers(named: name)
-                : try await service.request(.locate, name, at: site)
+                : try await service.request(.locate, name, at: shardName)
         }
         let map = service.map
         // For an edge server, trust only the shard that owns its site.
-        for (site, list) in found.sorted(by: { $0.key < $1.key }) {
-            matches += list.filter { !$0.isCentral && map.share(of: $0.site).owner == site }
+        for (shardName, list) in matchesByShard.sorted(by: { $0.key < $1.key }) {
+            matches += list.filter {
+                !$0.isCentral && map.ownedRange(of: $0.site).owner == shardName
+            }
         }
         if matches.contains(where: \.isMember) { matches.removeAll { !$0.isMember } }
         if Set(matches.map(\.site)).count > 1 {
@@ -117,7 +120,7 @@ package struct PartitionDirectory: Sendable {
                 "several servers are called '\(name)': use one of \(names.joined(separator: ", "))")
         }
         // An unavailable shard matters if nothing matched, or if only a bare name did.
-        if let gap = missing.first, matches.first.map({ $0.node == name }) ?? true {
+        if let gap = unavailableRanges.first, matches.first.map({ $0.node == name }) ?? true {
             throw Problem(
                 .partitionUnavailable,
                 "cannot look up '\(name)', because \(gap.message); name a server as SITE/NAME")
@@ -126,7 +129,7 @@ package struct PartitionDirectory: Sendable {
     }
 
     func servers(named name: String) async throws -> [Match] {
-        FleetService.servers(named: name, try await FleetSurvey(surveyor)).map(\.facts).map {
+        FleetService.servers(named: name, try await FleetSnapshot(sources)).map(\.facts).map {
             Match(
                 site: $0.status.site, isCentral: $0.isCentral, node: $0.status.name,
                 id: $0.id.description, isMember: $0.isMember)

@@ -8,9 +8,9 @@ package import MeshCore
 /// hash. Where ranges overlap, the oldest partition owns the slots. A new partition therefore owns
 /// nothing while it copies its predecessor's records, and takes over once the predecessor's last
 /// server has left.
-package struct PartitionMap: Equatable, Sendable {
+package struct ShardMap: Equatable, Sendable {
     /// The central servers of one site.
-    package struct Partition: Equatable, Sendable {
+    package struct Shard: Equatable, Sendable {
         package let site: String
         /// The sites that it may hold.
         package let range: SiteRange
@@ -19,66 +19,67 @@ package struct PartitionMap: Equatable, Sendable {
     }
 
     /// A range with one owner.
-    package struct Share: Hashable, Sendable {
+    package struct OwnedRange: Hashable, Sendable {
         package let range: SiteRange
         /// The partition's site; nil if no partition covers the range.
         package let owner: String?
     }
 
     /// Oldest first.
-    package let partitions: [Partition]
+    package let shards: [Shard]
     /// All slots, ascending.
-    package let shares: [Share]
+    package let ownedRanges: [OwnedRange]
     /// Whether any current member was enrolled as a server of a partition.
-    package let isPartitioned: Bool
+    package let isSharded: Bool
 
     /// - Parameters:
     ///   - tickets: of all central servers, even former ones. A partition is as old as its first.
     ///   - isMember: whether a server has neither left nor been revoked.
     package init(_ tickets: [NodeID: Ticket], isMember: (NodeID) -> Bool) {
         let sites = Dictionary(grouping: tickets, by: \.value.site)
-        let dated = sites.compactMap { site, all -> (serial: [UInt8], partition: Partition)? in
+        let dated = sites.compactMap { site, all -> (serial: [UInt8], partition: Shard)? in
             let all = all.sorted { $0.value.serial.lexicographicallyPrecedes($1.value.serial) }
             let members = all.filter { isMember($0.key) }
             guard let range = members.first?.value.servedRange else { return nil }
-            let partition = Partition(
+            let shard = Shard(
                 site: site, range: range, servers: members.map(\.key).sorted())
-            return (all[0].value.serial, partition)
+            return (all[0].value.serial, shard)
         }
-        partitions = dated.sorted { $0.serial.lexicographicallyPrecedes($1.serial) }.map(
+        shards = dated.sorted { $0.serial.lexicographicallyPrecedes($1.serial) }.map(
             \.partition)
-        shares = Self.shares(of: partitions)
-        isPartitioned = tickets.contains { $0.value.partition != nil && isMember($0.key) }
+        ownedRanges = Self.ownedRanges(of: shards)
+        isSharded = tickets.contains { $0.value.shard != nil && isMember($0.key) }
     }
 
-    private static func shares(of partitions: [Partition]) -> [Share] {
-        let ends = partitions.map(\.range.slots).flatMap {
+    private static func ownedRanges(of shards: [Shard]) -> [OwnedRange] {
+        let ends = shards.map(\.range.slots).flatMap {
             [Int($0.lowerBound), Int($0.upperBound) + 1]
         }
         let bounds = Set(ends + [0, SiteRange.all.slots.count]).sorted()
-        var shares: [Share] = []
+        var ownedRanges: [OwnedRange] = []
         for (start, end) in zip(bounds, bounds.dropFirst()) {
             var low = UInt16(start)
-            let owner = partitions.first { $0.range.slots.contains(low) }?.site
-            if let last = shares.last, last.owner == owner {
-                low = shares.removeLast().range.slots.lowerBound
+            let owner = shards.first { $0.range.slots.contains(low) }?.site
+            if let last = ownedRanges.last, last.owner == owner {
+                low = ownedRanges.removeLast().range.slots.lowerBound
             }
-            shares.append(Share(range: SiteRange(low...UInt16(end - 1)), owner: owner))
+            ownedRanges.append(OwnedRange(range: SiteRange(low...UInt16(end - 1)), owner: owner))
         }
-        return shares
+        return ownedRanges
     }
 
-    package func share(of site: String) -> Share {
+    package func ownedRange(of site: String) -> OwnedRange {
         let slot = SiteRange.slot(of: site)
-        return shares.first { $0.range.slots.contains(slot) } ?? Share(range: .all, owner: nil)
+        return ownedRanges.first { $0.range.slots.contains(slot) }
+            ?? OwnedRange(range: .all, owner: nil)
     }
 
     package func ranges(ownedBy site: String) -> [SiteRange] {
-        shares.filter { $0.owner == site }.map(\.range)
+        ownedRanges.filter { $0.owner == site }.map(\.range)
     }
 
     /// Whether a server of `site` has to involve other partitions to see every site.
-    package func needsOtherPartitions(from site: String) -> Bool {
-        isPartitioned && shares.contains { $0.owner != site }
+    package func needsOtherShards(from site: String) -> Bool {
+        isSharded && ownedRanges.contains { $0.owner != site }
     }
 }

@@ -7,7 +7,7 @@ internal import MeshTrust
 
 /// The sites that a partial response leaves out, because the shards of the centre that
 /// own them were unavailable or were not asked.
-struct Omission: Sendable {
+struct OmittedSites: Sendable {
     let missing: [MissingRange]
     let reason: String
 
@@ -18,9 +18,9 @@ struct Omission: Sendable {
     }
 
     /// Describes the sites of all shards but this server's.
-    init(othersThan partitions: PartitionService) {
-        let (map, home): (PartitionMap, String) = (partitions.map, partitions.home)
-        missing = map.shares.filter { $0.owner != home }.map { share in
+    init(othersThan shards: ShardService) {
+        let (map, home): (ShardMap, String) = (shards.map, shards.localShard)
+        missing = map.ownedRanges.filter { $0.owner != home }.map { share in
             guard let owner = share.owner else { return MissingRange(share, nil) }
             return MissingRange(
                 range: share.range.description, partition: owner,
@@ -37,9 +37,9 @@ struct Omission: Sendable {
 
 extension Response {
     /// Says in the headers, and in the body if that is a JSON object, which sites are left out.
-    mutating func markPartial(_ omission: Omission) throws {
-        headers[FieldName("Mesh-Partial")] = omission.ranges
-        addWarning("this response is partial: \(omission.reason)")
-        try addMember("missing", omission.missing)
+    mutating func markPartial(_ omittedSites: OmittedSites) throws {
+        headers[FieldName("Mesh-Partial")] = omittedSites.ranges
+        addWarning("this response is partial: \(omittedSites.reason)")
+        try addMember("missing", omittedSites.missing)
     }
 }

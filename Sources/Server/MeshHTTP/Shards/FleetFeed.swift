@@ -21,12 +21,12 @@ struct FleetFeed: Sendable {
     }
 
     private let forwarder: ShardForwarder
-    private let shares: [PartitionMap.Share]
+    private let assignments: [ShardMap.OwnedRange]
     /// The client's request, narrowed to each range in `assignments`.
-    private let calls: [Call]
+    private let rangeCalls: [Call]
     private let start: FleetCursor
     private let follows: Bool
-    private var partitions: PartitionService { forwarder.resources.partitions }
+    private var shards: ShardService { forwarder.resources.shards }
 
     /// Splits the request by range and validates the results, which reads the database.
     init(_ call: Call, forwarder: ShardForwarder) throws {
@@ -37,30 +37,34 @@ struct FleetFeed: Sendable {
                 "namespaces", "sites", "prefix", "follow", "start", "reset", "progress", "erasures",
                 "keyed",
             ])
-        let shares = resources.partitions.map.shares
-        let start = try FleetCursor(request.progress?.cursor, ranges: shares.map(\.range))
-        calls = try shares.map { share in
-            var part = call.request
-            part.body = Array(try JSONEncoder().encode(start.request(request, for: share.range)))
-            try resources.changes.changes.validate(
-                part.body, access: call.access, share: share.range)
+        let assignments = resources.shards.map.ownedRanges
+        let start = try FleetCursor(request.progress?.cursor, ranges: assignments.map(\.range))
+        rangeCalls = try assignments.map { assignment in
+            var rangeRequest = call.request
+            rangeRequest.body = Array(
+                try JSONEncoder().encode(start.request(request, for: assignment.range)))
+            try resources.changes.service.validate(
+                rangeRequest.body, access: call.access, siteRange: assignment.range)
             return Call(
-                request: part, pathValues: call.pathValues, access: call.access, share: share.range)
+                request: rangeRequest, pathValues: call.pathValues, access: call.access,
+                siteRange: assignment.range)
         }
-        (self.forwarder, self.shares, self.start) = (forwarder, shares, start)
+        (self.forwarder, self.assignments, self.start) = (forwarder, assignments, start)
         follows = request.follow ?? true
     }
 
     /// Sums the shards' backlogs. It fails if one is missing, so that lag is never understated.
     func backlog() async throws -> Response {
-        let (values, missing) = await partitions.gather { partition in
-            var parts: [FeedBacklog] = []
-            for (share, call) in zip(shares, calls) where share.owner == partition {
-                parts.append(try await forwarder.response(to: call, from: partition).decoded())
+        let (values, missing) = await shards.gather { shard in
+            var backlogs: [FeedBacklog] = []
+            for (assignment, call) in zip(assignments, rangeCalls) where assignment.owner == shard {
+                backlogs.append(try await forwarder.response(to: call, from: shard).decoded())
             }
-            return parts
+            return backlogs
         }
-        if let gap = missing.first { throw Problem(.partitionUnavailable, gap.message) }
+        if let missingRange = missing.first {
+            throw Problem(.partitionUnavailable, missingRange.message)
+        }
         let all = values.values.joined()
         return try .json(
             FeedBacklog(
@@ -82,15 +86,15 @@ struct FleetFeed: Sendable {
         // The stream stays small, as each reader waits until its last event has been written. An
         // element is the index of a range and its event, or nil at the end of that range's feed.
         let (events, sink) = AsyncThrowingStream.makeStream(of: (Int, Event?).self)
-        let written = shares.map { _ in AsyncStream.makeStream(of: Void.self) }
+        let writeSignals = assignments.map { _ in AsyncStream.makeStream(of: Void.self) }
         try await withThrowingTaskGroup(of: Void.self) { group in
             defer { group.cancelAll() }
-            for index in shares.indices {
+            for index in assignments.indices {
                 group.addTask {
                     do {
                         try await read(index) { event in
                             sink.yield((index, event))
-                            for await _ in written[index].stream { return }
+                            for await _ in writeSignals[index].stream { return }
                             throw CancellationError()
                         }
                         // The shard's feed has ended. If the client follows new changes, end the
@@ -100,23 +104,23 @@ struct FleetFeed: Sendable {
                 }
             }
             group.addTask {
-                while partitions.map.shares == shares,
+                while shards.map.ownedRanges == assignments,
                     (try? await Task.sleep(for: Self.retryDelay)) != nil
                 {}
                 sink.finish(throwing: RelayFailure("the shards have changed"))
             }
-            var (cursor, open) = (start, shares.count)
-            var (behind, missing) = (Set(shares.indices), [Int: MissingRange]())
+            var (cursor, openCount) = (start, assignments.count)
+            var (behind, missing) = (Set(assignments.indices), [Int: MissingRange]())
             for try await (index, event) in events {
                 var page = FeedPage(events: [], progress: .init(cursor: ""), caughtUp: false)
                 switch event {
                 case .page(let received):
                     (page, missing[index]) = (received, nil)
-                    cursor[shares[index].range] = page.progress.cursor
-                case .unavailable(let gap): missing[index] = gap
+                    cursor[assignments[index].range] = page.progress.cursor
+                case .unavailable(let missingRange): missing[index] = missingRange
                 case nil:
-                    open -= 1
-                    if open == 0 { return } else { continue }
+                    openCount -= 1
+                    if openCount == 0 { return } else { continue }
                 }
                 if page.caughtUp { behind.remove(index) } else { behind.insert(index) }
                 (page.progress.cursor, page.caughtUp) = (cursor.text, behind.isEmpty)
@@ -126,7 +130,7 @@ struct FleetFeed: Sendable {
                 page.write(to: &json)
                 json.endLine()
                 try await writer.write(ByteBuffer(bytes: json.bytes))
-                written[index].continuation.yield()
+                writeSignals[index].continuation.yield()
             }
         }
     }
@@ -138,9 +142,9 @@ struct FleetFeed: Sendable {
         while true {
             var failure: (any Error)?
             var produce: (@Sendable (ResponseWriter) async throws -> Void)?
-            if let owner = shares[index].owner {
+            if let owner = assignments[index].owner {
                 do {
-                    let response = try await forwarder.response(to: calls[index], from: owner)
+                    let response = try await forwarder.response(to: rangeCalls[index], from: owner)
                     guard case .stream(let stream) = response.body else {
                         throw try response.decoded(as: Problem.self)
                     }
@@ -150,13 +154,13 @@ struct FleetFeed: Sendable {
             if let produce {
                 // A shard writes each page as one chunk.
                 return try await produce(
-                    ResponseWriter { part in
+                    ResponseWriter { chunk in
                         let page = try MeshJSON.decode(
-                            FeedPage.self, from: Data(part.readableBytesView))
+                            FeedPage.self, from: Data(chunk.readableBytesView))
                         try await emit(.page(page))
                     })
             }
-            try await emit(.unavailable(MissingRange(shares[index], failure)))
+            try await emit(.unavailable(MissingRange(assignments[index], failure)))
             guard follows else { return }
             try await Task.sleep(for: Self.retryDelay)
         }

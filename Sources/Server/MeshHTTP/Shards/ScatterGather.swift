@@ -13,14 +13,14 @@ internal import Synchronization
 struct ScatterGather: Sendable {
     struct Parts<View: Sendable> {
         let local: View
-        let byPartition: [String: View]
+        let byShard: [String: View]
         let missing: [MissingRange]
-        let map: PartitionMap
+        let map: ShardMap
 
         /// Collects the items of all shards, taking each only from the shard that owns its site.
         func owned<Item>(_ items: (View) -> [Item], site: (Item) -> String) -> [Item] {
-            byPartition.sorted { $0.key < $1.key }.flatMap { partition, view in
-                items(view).filter { map.share(of: site($0)).owner == partition }
+            byShard.sorted { $0.key < $1.key }.flatMap { shard, view in
+                items(view).filter { map.ownedRange(of: site($0)).owner == shard }
             }
         }
 
@@ -48,27 +48,27 @@ struct ScatterGather: Sendable {
     ) async throws -> Response {
         let gather: ScatterGather = ScatterGather(call: call, forwarder: forwarder)
         var response: Response = try await merge(gather)
-        if let omission = Omission(unavailable: gather.gaps.missing.withLock { $0 }) {
-            try response.markPartial(omission)
+        if let omittedSites = OmittedSites(unavailable: gather.gaps.missing.withLock { $0 }) {
+            try response.markPartial(omittedSites)
         }
         return response
     }
 
     /// Asks this server first, so that a bad request fails as it does without shards.
     func parts<View: Decodable & Sendable>(_ type: View.Type) async throws -> Parts<View> {
-        let partitions = forwarder.resources.partitions
+        let shards = forwarder.resources.shards
         let local: View = try await forwarder.local(call).decoded()
-        let (values, missing) = await partitions.gather { partition in
-            partition == partitions.home
-                ? local : try await forwarder.response(to: call, from: partition).decoded()
+        let (values, missing) = await shards.gather { shard in
+            shard == shards.localShard
+                ? local : try await forwarder.response(to: call, from: shard).decoded()
         }
         gaps.missing.withLock { $0 += missing }
-        return Parts(local: local, byPartition: values, missing: missing, map: partitions.map)
+        return Parts(local: local, byShard: values, missing: missing, map: shards.map)
     }
 
     func sites() async throws -> Response {
         let parts = try await parts(SitesView.self)
-        let central = Set(parts.map.partitions.map(\.site))
+        let central = Set(parts.map.shards.map(\.site))
         func rank(_ site: SiteView) -> (Int, String) {
             (Self.siteStates.firstIndex(of: site.state.rawValue) ?? 0, site.site)
         }
@@ -86,7 +86,7 @@ struct ScatterGather: Sendable {
         view.peers += parts.owned(\.peers, site: \.site).filter { $0.role != "central" }
         view.peers.sort { ($0.site, $0.node, $0.id) < ($1.site, $1.node, $1.id) }
         var issues = view.issues ?? []
-        for (_, part) in parts.byPartition.sorted(by: { $0.key < $1.key }) {
+        for (_, part) in parts.byShard.sorted(by: { $0.key < $1.key }) {
             let known = Set(issues.map { [$0.code, $0.subject] })
             issues += (part.issues ?? []).filter { !known.contains([$0.code, $0.subject]) }
         }
@@ -98,7 +98,7 @@ struct ScatterGather: Sendable {
     func diagnosis() async throws -> Response {
         let parts: Parts<WhyView> = try await parts(WhyView.self)
         let views: [WhyView] =
-            [parts.local] + parts.byPartition.sorted { $0.key < $1.key }.map(\.value)
+            [parts.local] + parts.byShard.sorted { $0.key < $1.key }.map(\.value)
         let causes: [WhyView] = views.filter { !$0.isFine }
         var view: WhyView = causes.first { $0.code != .behind } ?? causes.first ?? parts.local
         if view.isFine, !parts.missing.isEmpty {
@@ -113,7 +113,7 @@ struct ScatterGather: Sendable {
     /// Each scope is reported by the shard that a request for its records would reach.
     func scopes() async throws -> Response {
         let resources: Resources = forwarder.resources
-        guard try resources.partitions.directory.isKnownPerSite(call.name) else {
+        guard try resources.shards.directory.isKnownPerSite(call.name) else {
             return try await forwarder.local(call)
         }
         func site(_ entry: ScopesView.Entry) -> String {
@@ -122,14 +122,14 @@ struct ScatterGather: Sendable {
             }
             return site
         }
-        let own: Set<String> = [resources.ticket.site, resources.ticket.appSite]
+        let own: Set<String> = [resources.ticket.site, resources.ticket.defaultSite]
         let parts: Parts<ScopesView> = try await parts(ScopesView.self)
         let scopes: [ScopesView.Entry] =
             parts.local.scopes.filter { own.contains(site($0)) }
             + parts.owned(\.scopes, site: site).filter { !own.contains(site($0)) }
         var response: Response = try .json(
             ScopesView(scopes: scopes.sorted { $0.scope < $1.scope }))
-        let stale: [StaleSites] = parts.byPartition.values.compactMap(\.stale)
+        let stale: [StaleSites] = parts.byShard.values.compactMap(\.stale)
         try response.markStale(
             StaleSites(total: stale.map(\.total).reduce(0, &+), sites: stale.flatMap(\.sites)))
         return response
@@ -148,7 +148,7 @@ struct ScatterGather: Sendable {
         let parts = try await parts(ContentView.self)
         var view = parts.local
         // A channel for a single site exists only in that site's shard.
-        for (_, part) in parts.byPartition.sorted(by: { $0.key < $1.key }) {
+        for (_, part) in parts.byShard.sorted(by: { $0.key < $1.key }) {
             let known: Set<String> = Set(view.channels.map(\.channel))
             view.channels += part.channels.filter { !known.contains($0.channel) }
         }
@@ -161,14 +161,14 @@ struct ScatterGather: Sendable {
                 find(part).map { $0.servers + [$0.own] } ?? []
             }
             // Each shard assesses its own servers.
-            let centralServers = parts.byPartition.sorted { $0.key < $1.key }
+            let centralServers = parts.byShard.sorted { $0.key < $1.key }
                 .flatMap { site, part in servers(part).filter { $0.site == site } }
             let siteServers = parts.owned(servers, site: \.site).filter {
-                parts.byPartition[$0.site] == nil
+                parts.byShard[$0.site] == nil
             }
             let own = (channel.own.site, channel.own.node)
             channel.servers = (centralServers + siteServers).filter { ($0.site, $0.node) != own }
-            let releases = parts.byPartition.values.compactMap(find).flatMap(\.releases)
+            let releases = parts.byShard.values.compactMap(find).flatMap(\.releases)
             channel.releases = channel.releases.map { Self.countStages(of: $0, in: releases) }
             return channel
         }
@@ -191,7 +191,7 @@ struct ScatterGather: Sendable {
     func certificates() async throws -> Response {
         let parts = try await parts(AllCertificatesView.self)
         try parts.requireComplete()
-        let all = parts.byPartition.values.flatMap(\.certificates) + parts.local.certificates
+        let all = parts.byShard.values.flatMap(\.certificates) + parts.local.certificates
         return try .json(AllCertificatesView(certificates: Set(all).sorted()))
     }
 
@@ -199,7 +199,7 @@ struct ScatterGather: Sendable {
     func enrolments() async throws -> Response {
         let parts = try await parts(EnrolmentsView.self)
         var seen: Set<String> = []
-        let all = (parts.local.waiting + parts.byPartition.values.flatMap(\.waiting))
+        let all = (parts.local.waiting + parts.byShard.values.flatMap(\.waiting))
             .sorted { $0.sinceSeconds > $1.sinceSeconds }
         let waiting = all.filter { seen.insert($0.certificate).inserted }
         return try .json(EnrolmentsView(waiting: waiting))

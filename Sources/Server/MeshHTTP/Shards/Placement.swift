@@ -17,7 +17,7 @@ enum Placement: Sendable {
     /// The request is about the receiving server itself (`/v1/status`), and is never forwarded.
     case local
     /// This server responds, unless the client selects a shard with the header `Mesh-Partition`.
-    case selected
+    case selectedShard
     /// Every shard has the data (`/v1/namespaces`), so the request is never forwarded.
     case replicated
     /// This server responds for its default site if the request names none. The site `*` acts like
@@ -31,9 +31,9 @@ enum Placement: Sendable {
     case server
     /// The path names a server, and the request goes to the shard that owns its site even if the
     /// server is central. `/v1/ask` needs this, because its query travels as a record of that site.
-    case inquiry
+    case serverOrCentral
     /// `SITE/NAME` in the path goes to the shard that owns the site. A bare name is handled here.
-    case inquiryOrNeighbour
+    case serverIfQualified
     /// For `/v1/why`: like `server`, but the path may also name a scope, namespace or address.
     case diagnosis
     /// The body revokes a server. The shard that owns the server's site responds.
@@ -42,7 +42,7 @@ enum Placement: Sendable {
     case erasure
     /// If the request names no site, it goes to all shards and the closure merges their responses.
     /// The result is marked as partial if a shard does not respond.
-    case gathered(@Sendable (ScatterGather) async throws -> Response)
+    case allShards(@Sendable (ScatterGather) async throws -> Response)
     /// Each shard contributes the changes of its own sites to one paged feed (`/v1/changes`).
     case feed(@Sendable (FleetFeed) async throws -> Response)
 
