@@ -8,8 +8,7 @@ enum ErrorCatalog {
 
     static let entries: [ErrorCode: Entry] = [
         .badRequest: Entry(400, "Bad request", meaning: "The request is not valid HTTP/1.1."),
-        .badHost: Entry(
-            400, "Bad request", meaning: "The `Host` header is missing or repeated."),
+        .badHost: Entry(400, "Bad request", meaning: "The `Host` header is missing or repeated."),
         .badPath: Entry(400, "Bad request", meaning: "A path segment is malformed."),
         .badQuery: Entry(
             400, "Bad request", meaning: "A query parameter is not percent-encoded UTF-8."),
@@ -29,8 +28,7 @@ enum ErrorCatalog {
             meaning: "The key is empty, too long, percent-encoded twice or not UTF-8."),
         .badBody: Entry(
             400, "Bad request", meaning: "A write in a batch has no value, or more than one."),
-        .badOp: Entry(
-            400, "Bad request", meaning: "A write in a batch has an unknown `op`."),
+        .badOp: Entry(400, "Bad request", meaning: "A write in a batch has an unknown `op`."),
         .badContentType: Entry(
             400, "Bad request", meaning: "The content type is too long or not ASCII."),
         .badCondition: Entry(
@@ -63,8 +61,7 @@ enum ErrorCatalog {
             400, "Bad request", meaning: "The path does not identify a write of this server."),
         .badAfter: Entry(400, "Bad request", meaning: "`after` is not a valid key."),
         .badLimit: Entry(400, "Bad request", meaning: "`limit` must be 1 to 1000."),
-        .badSiblings: Entry(
-            400, "Bad request", meaning: "`siblings` must be `shown` or `all`."),
+        .badSiblings: Entry(400, "Bad request", meaning: "`siblings` must be `shown` or `all`."),
         .badFollow: Entry(400, "Bad request", meaning: "`follow` must be `true` or `false`."),
         .badValues: Entry(400, "Bad request", meaning: "`values` must be `true` or `false`."),
         .badCursor: Entry(

@@ -85,9 +85,7 @@ public struct RevocationPlanView: Codable, Sendable {
         public var lists: [String]
 
         /// Creates an entry.
-        public init(
-            scope: String, life: String, through: UInt64, known: UInt64, lists: [String]
-        ) {
+        public init(scope: String, life: String, through: UInt64, known: UInt64, lists: [String]) {
             self.scope = scope
             self.life = life
             self.through = through

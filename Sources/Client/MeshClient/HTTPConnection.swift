@@ -47,8 +47,7 @@ extension APICall {
     static func target(
         _ namespace: String, _ key: String, site: String?, under route: String = "records"
     ) -> String {
-        let parts = key.split(separator: "/", omittingEmptySubsequences: false).map(
-            Path.escape)
+        let parts = key.split(separator: "/", omittingEmptySubsequences: false).map(Path.escape)
         let path = "/v1/\(route)/\(Path.escape(namespace))/" + parts.joined(separator: "/")
         return site.map { "\(path)?site=\(Path.escape($0))" } ?? path
     }

@@ -67,8 +67,7 @@ public actor SiteClient {
         within limit: Duration = .seconds(10),
         _ work: @Sendable (NodeClient) async throws -> Answer
     ) async throws -> Answer {
-        try await run(
-            WriteAttempts(), within: limit, classify: { RetryAdvice($0) }, work)
+        try await run(WriteAttempts(), within: limit, classify: { RetryAdvice($0) }, work)
     }
 
     /// Makes one write or batch with failover, and distinguishes a refusal from an unknown outcome.

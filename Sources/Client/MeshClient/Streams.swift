@@ -68,9 +68,7 @@ struct ResponseParts: AsyncSequence, Sendable {
         let throttle: ReadThrottle
         var first: HTTPConnection.Part?
 
-        mutating func next(
-            isolation: isolated (any Actor)?
-        ) async throws -> HTTPConnection.Part? {
+        mutating func next(isolation: isolated (any Actor)?) async throws -> HTTPConnection.Part? {
             // Avoid `take()`, which Swift 6.3 miscompiles here. An app's own modules are built
             // without the workaround flag in our Package.swift.
             if let part = first {

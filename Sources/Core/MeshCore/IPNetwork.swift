@@ -45,9 +45,7 @@ public struct IPAddress: Hashable, Sendable {
     }
 
     /// Parses groups of up to four hexadecimal digits. The last may be a dotted IPv4 address.
-    private static func groups(
-        _ text: ArraySlice<Character>, mayEndInV4: Bool = true
-    ) -> [UInt8]? {
+    private static func groups(_ text: ArraySlice<Character>, mayEndInV4: Bool = true) -> [UInt8]? {
         if text.isEmpty { return [] }
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         var bytes: [UInt8] = []

@@ -21,9 +21,7 @@ package struct StrictJSON {
     private var limit = StrictJSON.depthMax
 
     /// Throws unless `bytes` is exactly one JSON value that meets the rules above.
-    package static func check(
-        _ bytes: [UInt8], depth: Int = StrictJSON.depthMax
-    ) throws(Failure) {
+    package static func check(_ bytes: [UInt8], depth: Int = StrictJSON.depthMax) throws(Failure) {
         var scanner = try StrictJSON(bytes)
         scanner.limit = depth
         try scanner.skipValue()

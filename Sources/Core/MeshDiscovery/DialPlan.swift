@@ -161,9 +161,7 @@ package struct DialPlan: Sendable {
     }
 
     /// Adds a remembered or advertised address of a node, unless it is already known.
-    package mutating func add(
-        _ node: NodeID, at address: Address, source: Source, now: Instant
-    ) {
+    package mutating func add(_ node: NodeID, at address: Address, source: Source, now: Instant) {
         guard node != own, targets[address] == nil else { return }
         if source == .told { evictAdvertised(for: node) }
         if targets.count >= tuning.targetsMax { dropOldest() }

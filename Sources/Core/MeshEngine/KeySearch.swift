@@ -104,9 +104,7 @@ package struct KeySearch: Sendable {
         return effects
     }
 
-    package mutating func linkUp(
-        _ id: LinkID, _ peer: Certificate, now: Instant
-    ) -> [Effect] {
+    package mutating func linkUp(_ id: LinkID, _ peer: Certificate, now: Instant) -> [Effect] {
         let mayHoldKey = peer.ticket.site == own.ticket.site || peer.ticket.isCentral
         guard !isDone, peer.isApproved, !revoked.contains(peer.node), mayHoldKey || !own.isApproved
         else { return [.close(id)] }

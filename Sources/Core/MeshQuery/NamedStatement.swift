@@ -74,8 +74,7 @@ package struct NamedStatement: Hashable, Sendable {
             guard let parameter = parameters.first(where: { $0.name == name }) else {
                 let names = parameters.map(\.name).joined(separator: ", ")
                 let known = names.isEmpty ? "none" : names
-                throw QueryError(
-                    "unknown parameter '\(name)'; the statement takes \(known)")
+                throw QueryError("unknown parameter '\(name)'; the statement takes \(known)")
             }
             values[name] = parameter.isText ? .text(text) : Scalar(word: text)
         }

@@ -125,9 +125,7 @@ package final class Certificate: Hashable, Sendable {
         try validateApproval(by: root, waivers)
     }
 
-    private static func approval(
-        _ reader: inout WireReader
-    ) throws(WireError) -> SignedDocument? {
+    private static func approval(_ reader: inout WireReader) throws(WireError) -> SignedDocument? {
         guard reader.left > 0 else { return nil }
         return try SignedDocument(
             decoding: try reader.take(reader.left), name: "approval", limit: 32)

@@ -59,8 +59,7 @@ package struct SecretDocument: Hashable, Sendable {
         let name = "mesh secret"
         let document: SignedDocument
         do throws(WireError) {
-            document = try SignedDocument(
-                decoding: bytes, name: name, limit: Self.bodyByteCount)
+            document = try SignedDocument(decoding: bytes, name: name, limit: Self.bodyByteCount)
             var fields = WireReader(document.body)
             guard try fields.u8() == 1 else { throw .invalid("mesh secret version") }
             secret = MeshSecret(epoch: try fields.u32(), value: try fields.bytes32())
@@ -69,8 +68,7 @@ package struct SecretDocument: Hashable, Sendable {
         } catch {
             throw .malformed(name, error)
         }
-        _ = try document.verify(
-            name, .secret, by: .enrol, root: root, unknown: .unknownEnrolKey)
+        _ = try document.verify(name, .secret, by: .enrol, root: root, unknown: .unknownEnrolKey)
         (body, key, encoded) = (document.body, document.key, bytes)
     }
 }

@@ -55,9 +55,7 @@ extension RootDocument {
         }
     }
 
-    static func version(
-        _ reader: inout WireReader, isFirst: Bool
-    ) throws(TrustError) -> Version {
+    static func version(_ reader: inout WireReader, isFirst: Bool) throws(TrustError) -> Version {
         let version: Version
         do throws(WireError) {
             let body = try reader.medium("root document", limit: byteCountMax)

@@ -41,12 +41,10 @@ package struct ShardMap: Equatable, Sendable {
             let all = all.sorted { $0.value.serial.lexicographicallyPrecedes($1.value.serial) }
             let members = all.filter { isMember($0.key) }
             guard let range = members.first?.value.servedRange else { return nil }
-            let shard = Shard(
-                site: site, range: range, servers: members.map(\.key).sorted())
+            let shard = Shard(site: site, range: range, servers: members.map(\.key).sorted())
             return (all[0].value.serial, shard)
         }
-        shards = dated.sorted { $0.serial.lexicographicallyPrecedes($1.serial) }.map(
-            \.partition)
+        shards = dated.sorted { $0.serial.lexicographicallyPrecedes($1.serial) }.map(\.partition)
         ownedRanges = Self.ownedRanges(of: shards)
         isSharded = tickets.contains { $0.value.shard != nil && isMember($0.key) }
     }

@@ -24,9 +24,7 @@ package struct SignedDocument: Hashable, Sendable {
     /// - Parameters:
     ///   - name: the kind of document, for error messages.
     ///   - limit: the maximum size of the body, in bytes.
-    package init(
-        decoding bytes: [UInt8], name: String, limit: Int
-    ) throws(WireError) {
+    package init(decoding bytes: [UInt8], name: String, limit: Int) throws(WireError) {
         var reader = WireReader(bytes)
         body = try reader.medium(name, limit: limit)
         key = try reader.bytes32()

@@ -110,9 +110,7 @@ package struct TicketFile: Sendable {
         else { throw .badSignature("ticket") }
     }
 
-    private static func changes(
-        _ reader: inout WireReader
-    ) throws(WireError) -> [[UInt8]] {
+    private static func changes(_ reader: inout WireReader) throws(WireError) -> [[UInt8]] {
         let count = Int(try reader.u8())
         guard count > 0 else { throw .invalid("mesh secret changes") }
         guard count <= MeshSecrets.epochsMax else {

@@ -67,8 +67,7 @@ public final class MeshNode: Sendable {
             logger: parts.logger)
         content = ContentService(queue: parts.content)
         siteDirectory = SiteDirectory(writer: store.writer, engine: engine)
-        erasures = ErasureService(
-            writer: store.writer, sources: parts.sources, shards: shards)
+        erasures = ErasureService(writer: store.writer, sources: parts.sources, shards: shards)
         knownSites = KnownSites(store: store.reader, shards: shards)
         disk = DiskAccess(store: store.reader, monitor: parts.disk)
         let departure = Departure(

@@ -19,8 +19,7 @@ struct Journal: Sendable {
         guard let stream = ProcessInfo.processInfo.environment["JOURNAL_STREAM"],
             fstat(STDERR_FILENO, &file) == 0, stream == "\(file.st_dev):\(file.st_ino)"
         else { return nil }
-        socket = Glibc.socket(
-            AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+        socket = Glibc.socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard socket >= 0 else { return nil }
     }
 

@@ -15,9 +15,7 @@ struct Gatekeeper: Sendable {
     let configuration: APIConfiguration
 
     /// - Parameter isForDisplay: true for published content, which pages of any origin may embed.
-    func access(
-        _ request: Request, isForDisplay: Bool = false
-    ) throws -> Access {
+    func access(_ request: Request, isForDisplay: Bool = false) throws -> Access {
         if isAdminSocket { return .admin }
         try checkHost(request)
         if !isForDisplay { try checkSite(request) }

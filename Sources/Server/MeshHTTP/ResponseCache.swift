@@ -78,8 +78,7 @@ final class ResponseCache: Sendable {
             let fleet = current.fleet
             let entry =
                 current.entries[key]
-                ?? Entry(
-                    response: Task(executorPreference: readers) { try await build(fleet) })
+                ?? Entry(response: Task(executorPreference: readers) { try await build(fleet) })
             if current.entries.count < Self.entriesMax { current.entries[key] = entry }
             round = current
             return (entry, current.began)

@@ -185,9 +185,7 @@ private struct PendingReplies<Value> {
     private var isClosed: Bool = false
 
     /// - Returns: nil once the node stops. The timer is cancelled then.
-    mutating func add(
-        _ reply: @escaping Reply, timer: RuntimeScheduler.Cancellation?
-    ) -> UInt64? {
+    mutating func add(_ reply: @escaping Reply, timer: RuntimeScheduler.Cancellation?) -> UInt64? {
         guard !isClosed else {
             timer?()
             return nil

@@ -105,8 +105,7 @@ package struct InterfaceAddress: Sendable {
 
     /// Broadcasts gratuitous ARP for the address.
     package func announce() {
-        let descriptor = socket(
-            AF_PACKET, CInt(SOCK_RAW.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
+        let descriptor = socket(AF_PACKET, CInt(SOCK_RAW.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
         let broadcast = [UInt8](repeating: 0xff, count: 6)

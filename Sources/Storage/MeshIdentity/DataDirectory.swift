@@ -196,9 +196,7 @@ package struct DataDirectory: Sendable {
     /// Replaces this node's certificate with its approved form.
     ///
     /// - Returns: false, without changing anything, unless `approved` is `own` plus an approval.
-    package func adopt(
-        _ approved: Certificate, replacing own: Certificate
-    ) throws -> Bool {
+    package func adopt(_ approved: Certificate, replacing own: Certificate) throws -> Bool {
         guard approved.completes(own) else { return false }
         try Self.write(approved.encoded, to: file("certificate"), mode: 0o600)
         return true

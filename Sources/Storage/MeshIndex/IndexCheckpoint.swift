@@ -35,8 +35,7 @@ enum IndexCheckpoint {
             ($0.bytes(0), FeedPosition($0.text(1)))
         }
         for (epoch, saved) in rows {
-            guard let saved, let position = try store.resume(saved, of: epoch)
-            else { return nil }
+            guard let saved, let position = try store.resume(saved, of: epoch) else { return nil }
             positions.append(position)
         }
         return positions.first ?? .beginning

@@ -97,8 +97,7 @@ package struct IndexRebuild {
         for scope in try store.scopes() where scope.namespace == namespace {
             var page: [KeyState] = []
             repeat {
-                page = try store.list(
-                    scope, after: page.last?.key, limit: Self.batchSize)
+                page = try store.list(scope, after: page.last?.key, limit: Self.batchSize)
                 try step { db in
                     var writer = IndexWriter(new, db)
                     for state in page { try writer.put(state, of: state.key, in: scope) }

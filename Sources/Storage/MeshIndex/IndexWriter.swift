@@ -36,8 +36,7 @@ struct IndexWriter {
         let rowKey: [SQLValue] = Self.rowKey(of: key, in: scope)
         try remove(rowKey)
         for (entry, version) in (state?.listed ?? []).enumerated() {
-            try add(
-                tables.extractor.extract(version.record.body), rowKey + [.int(Int64(entry))])
+            try add(tables.extractor.extract(version.record.body), rowKey + [.int(Int64(entry))])
         }
     }
 

@@ -9,9 +9,7 @@ extension FieldIndex {
     /// Runs a query against the index. This blocks on disk I/O.
     ///
     /// - Parameter timeout: how long to wait for an index that is being built.
-    package func execute(
-        _ query: Query, timeout: Duration = .seconds(1)
-    ) throws -> ResultPage {
+    package func execute(_ query: Query, timeout: Duration = .seconds(1)) throws -> ResultPage {
         var query = query
         if query.text.map({ TextSearch.words(of: $0).isEmpty }) ?? false { query.text = nil }
         return try translatingErrors(in: query.namespace) { try find(query, timeout) }

@@ -103,9 +103,7 @@ extension RecordSnapshot {
     ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])] {
         try keys(in: scope, from: start, including: including, limit: limit).map { bytes in
             let key = try? RecordKey(validating: bytes)
-            return (
-                bytes, try key.map { try versions(of: KeyName(scope: scope, key: $0)) } ?? []
-            )
+            return (bytes, try key.map { try versions(of: KeyName(scope: scope, key: $0)) } ?? [])
         }
     }
 
@@ -197,9 +195,7 @@ extension StoreReader {
     }
 
     /// Keys that have live versions, including tombstones, in key order.
-    package func states(
-        _ scope: Scope, after: RecordKey?, limit: Int
-    ) throws -> [KeyState] {
+    package func states(_ scope: Scope, after: RecordKey?, limit: Int) throws -> [KeyState] {
         try read { snapshot in
             try snapshot.keys(in: scope, from: after?.utf8 ?? [], including: false, limit: limit)
                 .compactMap { try? RecordKey(validating: $0) }

@@ -10,8 +10,7 @@ package final class RevokedSet: Sendable {
 
     /// - Parameter retired: nodes whose every certificate is signed by a retired key.
     init(_ revocations: [Revocation], retired: [NodeID]) {
-        state = Mutex(
-            (Set(revocations.map(\.node) + retired), Set(revocations.flatMap(\.serials))))
+        state = Mutex((Set(revocations.map(\.node) + retired), Set(revocations.flatMap(\.serials))))
     }
 
     var isEmpty: Bool { state.withLock { $0.nodes.isEmpty } }

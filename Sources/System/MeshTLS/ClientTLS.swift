@@ -44,8 +44,7 @@ package struct ClientTLS: Sendable {
         #if TLS
             // SNI cannot carry an IP address. Without a name, NIOSSL verifies the peer's address.
             let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-            return try NIOSSLClientHandler(
-                context: context, serverHostname: isAddress ? nil : host)
+            return try NIOSSLClientHandler(context: context, serverHostname: isAddress ? nil : host)
         #else
             throw TLSError.notBuilt
         #endif

@@ -50,8 +50,7 @@ final class ChangeStream {
         guard cursor.mayEndBatch else { return nil }
         defer { batch = RowBatch() }
         matches.add(batch.matches)
-        return Received(
-            messages: batch.messages, waiting: isDrained || batch.isEmpty ? 0 : 1)
+        return Received(messages: batch.messages, waiting: isDrained || batch.isEmpty ? 0 : 1)
     }
 
     /// Advances the slot as far as a stored position allows. This also serves as the heartbeat.

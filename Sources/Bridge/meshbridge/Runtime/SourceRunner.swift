@@ -32,8 +32,7 @@ struct SourceRunner: Sendable {
             mesh: mesh, source: settings.name, origin: mapper.identity.origin(of: settings.name),
             ack: settings.ack)
         var driver = IntakeDriver(
-            plan: RequestPlan(
-                concurrency: settings.concurrency, batchesWrites: mapper.rows != nil),
+            plan: RequestPlan(concurrency: settings.concurrency, batchesWrites: mapper.rows != nil),
             mapper: mapper, writer: writer, letters: letters, monitor: monitor)
         try await monitor.retrying {
             try await requireWriteAccess()

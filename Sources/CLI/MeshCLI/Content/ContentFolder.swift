@@ -93,8 +93,7 @@ struct ContentFolder {
             read += UInt64(length)
             progress(read)
         }
-        return Manifest.File(
-            path: path, isExecutable: status.st_mode & 0o100 != 0, chunks: chunks)
+        return Manifest.File(path: path, isExecutable: status.st_mode & 0o100 != 0, chunks: chunks)
     }
 
     /// - Returns: false at the end of the file.

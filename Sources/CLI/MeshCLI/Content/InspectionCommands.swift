@@ -12,9 +12,7 @@ struct ChannelOptions: ParsableArguments {
     @Argument(help: "Show only this channel.") var channel: String?
 
     /// Fetches and prints the channels. Exits with 4 if the selected channel is unknown.
-    func show(
-        table: (ContentView) -> Void, exitCode: (ContentView) -> ExitCode
-    ) async throws {
+    func show(table: (ContentView) -> Void, exitCode: (ContentView) -> ExitCode) async throws {
         let client = try connection.client()
         try await output.show {
             var view = try await client.content()

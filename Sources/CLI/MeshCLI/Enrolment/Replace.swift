@@ -50,8 +50,7 @@ struct Replace: AsyncParsableCommand {
             ? try TicketSeeds(folder: folder).inherited(from: known, fleet: fleet) : seed
         if !seeds.isEmpty { Console.line("seeds:     \(seeds.joined(separator: ", "))") }
         if seeds.isEmpty, !known.isCentral {
-            Console.report(
-                "! no seeds are known for this server; give --seed to reach the centre")
+            Console.report("! no seeds are known for this server; give --seed to reach the centre")
         }
         var order = TicketOrder(
             site: known.site, node: known.node, isCentral: known.isCentral, groups: known.groups,

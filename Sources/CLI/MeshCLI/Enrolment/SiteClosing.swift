@@ -86,8 +86,7 @@ extension SiteCommand {
                 $0.site == site
             }
             guard !known.isEmpty else {
-                throw Failure(
-                    "site '\(site)' has no servers (run: meshctl sites --all)", code: 4)
+                throw Failure("site '\(site)' has no servers (run: meshctl sites --all)", code: 4)
             }
             let servers = known.filter(\.state.isMember)
             if servers.isEmpty { return [] }

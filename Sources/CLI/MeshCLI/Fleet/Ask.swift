@@ -23,9 +23,7 @@ struct Ask: AsyncParsableCommand {
     @OptionGroup var output: Output
     @Argument(help: "The server's name, or SITE/NAME.") var server: String
     @Argument(help: "What to show.") var question = Topic.status
-    @Argument(
-        help: "The subject of 'why'. By default, the server on which you run this."
-    )
+    @Argument(help: "The subject of 'why'. By default, the server on which you run this.")
     var subject: String?
 
     func validate() throws {

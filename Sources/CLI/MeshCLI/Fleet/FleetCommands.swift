@@ -152,9 +152,7 @@ struct Check: AsyncParsableCommand {
         if let excerpt = try await client.unreadiness() {
             // The client truncates a long reason, which the status may have in full.
             let reason: String = status.trouble.first { $0.hasPrefix(excerpt) } ?? excerpt
-            return (
-                .critical, "\(status.site)/\(status.node): \(reason) | \(perfData)"
-            )
+            return (.critical, "\(status.site)/\(status.node): \(reason) | \(perfData)")
         }
         guard let first = status.trouble.first else {
             return (.ok, "\(status.site)/\(status.node) is healthy | \(perfData)")

@@ -91,8 +91,7 @@ struct Erase: AsyncParsableCommand {
         for id in ids {
             let view: ErasureView = try await reports.erasure(id)
             for sink in view.connectors ?? [] where sink.state == "former" {
-                Console.report(
-                    "\(sink.name) no longer delivers \(view.scope); erase at its target")
+                Console.report("\(sink.name) no longer delivers \(view.scope); erase at its target")
             }
             for sink in view.connectors ?? [] where sink.state == "done" {
                 let outcome: String = await Self.outcome(at: sink, client)

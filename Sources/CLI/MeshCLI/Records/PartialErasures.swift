@@ -28,8 +28,7 @@ struct PartialErasures {
             { return [] }
         }
         guard let view = views.first else {
-            throw Failure(
-                "no reachable shard has the erasure \(id)", code: missing.isEmpty ? 4 : 2)
+            throw Failure("no reachable shard has the erasure \(id)", code: missing.isEmpty ? 4 : 2)
         }
         return view
     }

@@ -46,8 +46,7 @@ struct SiteCommand: AsyncParsableCommand {
         @Option(
             name: .customLong("host"), help: "A host name or IP address of a server. Repeatable.")
         var hosts: [String] = []
-        @Option(
-            help: "The validity period in days. Some devices reject more than 825.")
+        @Option(help: "The validity period in days. Some devices reject more than 825.")
         var days = 820
         @Option(help: "The directory to write SITE.crt and SITE.key to.") var out = "."
 

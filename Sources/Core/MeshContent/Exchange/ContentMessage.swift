@@ -176,11 +176,9 @@ package enum ContentMessage: Hashable, Sendable {
             let id = try reader.u32()
             switch try reader.u8() {
             case 0:
-                self = .give(
-                    id, .bytes(try reader.long("bytes", limit: Self.responseBytesMax)))
+                self = .give(id, .bytes(try reader.long("bytes", limit: Self.responseBytesMax)))
             case 1:
-                self = .give(
-                    id, .patch(try Patch(from: &reader, limit: Self.responseBytesMax)))
+                self = .give(id, .patch(try Patch(from: &reader, limit: Self.responseBytesMax)))
             case 2: self = .give(id, .lack)
             default: throw .invalid("answer")
             }

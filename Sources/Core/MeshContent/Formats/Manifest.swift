@@ -114,8 +114,7 @@ package struct Manifest: Hashable, Sendable {
             }
             list.append(Chunk(id: id, byteCount: UInt32(clamping: size)))
         }
-        return File(
-            path: path, isExecutable: flags == 1, chunks: list)
+        return File(path: path, isExecutable: flags == 1, chunks: list)
     }
 
     private static func check(_ files: [File]) throws(ReleaseError) {

@@ -88,8 +88,7 @@ package struct ChannelProgress: Hashable, Sendable {
             let target = ReleaseNumber(epoch: try reader.u32(), version: try reader.u64())
             guard let phase = Phase(rawValue: try reader.u8()) else { throw .invalid("phase") }
             let (stored, total) = (try reader.u64(), try reader.u64())
-            let reason = String(
-                decoding: try reader.medium("reason", limit: 256), as: UTF8.self)
+            let reason = String(decoding: try reader.medium("reason", limit: 256), as: UTF8.self)
             statuses.append(
                 ChannelProgress(
                     channel: channel, active: active.version == 0 ? nil : active, target: target,

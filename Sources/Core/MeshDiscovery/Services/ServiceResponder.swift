@@ -128,8 +128,7 @@ package struct ServiceResponder: Sendable {
             ["txtvers=1", "site=\(service.site)", "server=\(service.server)"]
             + (service.isEncrypted ? ["tls=1"] : [])
         return [
-            DNSRecord(
-                name: Self.types, data: .pointer(Self.type), ttl: Self.serviceSeconds),
+            DNSRecord(name: Self.types, data: .pointer(Self.type), ttl: Self.serviceSeconds),
             DNSRecord(name: Self.type, data: .pointer(instance), ttl: Self.serviceSeconds),
             DNSRecord(
                 name: instance, data: .service(host: host, port: service.port),

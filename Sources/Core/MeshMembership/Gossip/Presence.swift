@@ -29,8 +29,7 @@ package struct Presence: Hashable, Sendable {
 
         /// The counter stops at `.max`. Peers cannot force that, as only this node signs it.
         var next: Version {
-            Version(
-                incarnation: incarnation, counter: counter == .max ? .max : counter + 1)
+            Version(incarnation: incarnation, counter: counter == .max ? .max : counter + 1)
         }
 
         /// A version well ahead, for superseding a clone of this node. With a step of one, both

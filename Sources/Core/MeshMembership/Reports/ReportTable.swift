@@ -131,8 +131,7 @@ package struct ReportTable: Sendable {
             guard isDue, now.since(own.at) >= ReportTuning.intervalMin * 2 else { return nil }
         }
         version = max(version, Presence.Version(incarnation: incarnation, counter: 0)).next
-        let report = ServerReport(
-            key: identity.key, mesh: identity.mesh, version: version, content)
+        let report = ServerReport(key: identity.key, mesh: identity.mesh, version: version, content)
         own = (report, now)
         return report
     }

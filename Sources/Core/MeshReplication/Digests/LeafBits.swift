@@ -40,9 +40,7 @@ package struct LeafBits: Hashable, Sendable {
         }
     }
 
-    private static func list(
-        _ reader: inout WireReader, _ count: Int
-    ) throws(WireError) -> UInt64 {
+    private static func list(_ reader: inout WireReader, _ count: Int) throws(WireError) -> UInt64 {
         var bits: UInt64 = 0
         var last = -1
         for _ in 0..<count {

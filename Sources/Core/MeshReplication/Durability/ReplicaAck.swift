@@ -14,9 +14,7 @@ package struct ReplicaAck: Hashable, Sendable {
     package let signature: Signature
 
     /// Signs an acknowledgement with the replica's node key.
-    package init(
-        of log: LogName, _ range: StoredRange, key: SigningKey, mesh: MeshID
-    ) {
+    package init(of log: LogName, _ range: StoredRange, key: SigningKey, mesh: MeshID) {
         holder = key.publicKey.node
         self.log = log
         self.range = range
@@ -24,9 +22,7 @@ package struct ReplicaAck: Hashable, Sendable {
         signature = key.sign(body, for: .holding, in: mesh)
     }
 
-    private static func body(
-        _ holder: NodeID, _ log: LogName, range: StoredRange
-    ) -> [UInt8] {
+    private static func body(_ holder: NodeID, _ log: LogName, range: StoredRange) -> [UInt8] {
         var writer = WireWriter(reserving: 256)
         writer.append(holder)
         writer.scope(log.scope)

@@ -92,8 +92,7 @@ package struct Commit: Hashable, Sendable {
             let compact = try reader.long("record", limit: Record.byteCountMax)
             let record = try Record.expanded(compact, &table)
             guard record.count <= bytesLeft else {
-                throw .tooLong(
-                    "records", record.count, limit: SyncSpecification.expandedBytesMax)
+                throw .tooLong("records", record.count, limit: SyncSpecification.expandedBytesMax)
             }
             bytesLeft -= record.count
             records.append(record)

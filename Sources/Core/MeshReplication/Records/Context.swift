@@ -58,8 +58,7 @@ package struct Context: Hashable, Sendable {
     init(from reader: inout WireReader) throws(WireError) {
         var dots: [Dot] = []
         for _ in 0..<(try reader.count("context", limit: Self.entriesMax)) {
-            let dot = Dot(
-                author: try reader.author(), sequence: try reader.shortSequence())
+            let dot = Dot(author: try reader.author(), sequence: try reader.shortSequence())
             if let last = dots.last, last.author >= dot.author { throw .unordered("context") }
             dots.append(dot)
         }

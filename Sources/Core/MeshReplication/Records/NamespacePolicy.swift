@@ -204,8 +204,7 @@ package struct NamespacePolicy: Hashable, Sendable {
         var writer = WireWriter()
         writer.short(namespace.utf8)
         writer.append(encoded)
-        return PolicyID(
-            Blake2b.hash(SigningContext.policy.message(mesh: mesh, body: writer.bytes)))
+        return PolicyID(Blake2b.hash(SigningContext.policy.message(mesh: mesh, body: writer.bytes)))
     }
 
     /// Whether any of a node's certificates allows it to write to a scope of this namespace.

@@ -45,8 +45,7 @@ package struct PolicyDocument: Hashable, Sendable {
         writer.short(namespace.utf8)
         writer.u64(created)
         writer.medium(policy.encoded)
-        let field = Extensions.Field(
-            tag: Self.ackLevelTag, bytes: Array(ackLevel.name.utf8))
+        let field = Extensions.Field(tag: Self.ackLevelTag, bytes: Array(ackLevel.name.utf8))
         Extensions((ackLevel == .local ? [] : [field]) + retention.fields).encode(to: &writer)
         let document = SignedDocument(writer.bytes, .definition, key: key, mesh: mesh)
         (body, self.key, encoded) = (document.body, document.key, document.encoded)

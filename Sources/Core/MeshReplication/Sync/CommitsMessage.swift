@@ -17,9 +17,7 @@ package struct CommitsMessage: Hashable, Sendable {
     /// In ascending order, each with those of its records that are live at the sender.
     package let commits: [Commit]
 
-    package init(
-        scope: Scope, author: Author, after: UInt64, through: UInt64, commits: [Commit]
-    ) {
+    package init(scope: Scope, author: Author, after: UInt64, through: UInt64, commits: [Commit]) {
         self.scope = scope
         self.author = author
         self.after = after

@@ -157,9 +157,7 @@ package struct SyncSession: Sendable {
 
     /// The scope's trie, plus an empty entry for each paused log of which nothing is stored yet.
     /// Without that entry, the peer would send the log from its start in every round.
-    private mutating func trie(
-        of scope: Scope, _ index: some RecordIndex
-    ) throws -> AuthorTrie {
+    private mutating func trie(of scope: Scope, _ index: some RecordIndex) throws -> AuthorTrie {
         if let cached = tries[scope] { return cached }
         var trie = try index.trie(of: scope)
         for author in paused[scope] ?? [] where trie.state(of: author) == nil {

@@ -139,8 +139,7 @@ package struct ScopeFollower: Sendable {
         }
         if needsReset {
             progress.beginReset()
-            items.append(
-                FeedItem(resetOf: scope, salt: progress.eventIDSalt, isComplete: false))
+            items.append(FeedItem(resetOf: scope, salt: progress.eventIDSalt, isComplete: false))
         }
         // The feed supplies only what follows the cursor, so earlier unread records need a scan.
         let unreadLogs = snapshot.heads.filter {

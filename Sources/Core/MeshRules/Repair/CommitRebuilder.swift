@@ -71,8 +71,7 @@ struct CommitRebuilder {
         for (log, gaps) in gaps.sorted(by: { $0.key < $1.key }) {
             for gap in gaps {
                 for header in headers(of: log, in: gap, &work) {
-                    let signature = context.key.sign(
-                        header.encoded, for: .commit, in: context.mesh)
+                    let signature = context.key.sign(header.encoded, for: .commit, in: context.mesh)
                     let proof = CommitProof(allPresent: header.count)
                     let recordHashes = work.records(of: log, in: header.range).map(\.version.id)
                     let parity = LeafParity(of: recordHashes, count: header.count)

@@ -62,8 +62,7 @@ struct HistoryTrim {
         var selected: [SupersededRow] = []
         for row in work.oldestSuperseded {
             guard let over = excess[row.bucket], over.rows > 0 || over.bytes > 0 else { continue }
-            excess[row.bucket] = UndoUsage(
-                rows: over.rows - 1, bytes: over.bytes - row.byteCount)
+            excess[row.bucket] = UndoUsage(rows: over.rows - 1, bytes: over.bytes - row.byteCount)
             selected.append(row)
             reads.commitsWithoutRows[row.log, default: []].append(row.sequence...row.sequence)
         }

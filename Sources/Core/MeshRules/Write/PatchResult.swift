@@ -15,9 +15,7 @@ package struct PatchResult {
     package var json: [UInt8] { FieldObject.encode(fields.values.map { ($0.key, $0.value) }) }
 
     /// One result for each key that is patched and not deleted afterwards.
-    static func all(
-        of writes: [Write], _ plans: [RecordKey: PlannedKey]
-    ) -> [PatchResult] {
+    static func all(of writes: [Write], _ plans: [RecordKey: PlannedKey]) -> [PatchResult] {
         var seen: Set<RecordKey> = []
         return writes.compactMap { write in
             guard case .patch = write.effect, seen.insert(write.key).inserted,

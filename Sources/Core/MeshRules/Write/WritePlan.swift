@@ -78,9 +78,7 @@ struct RecordContent {
     /// example is the tombstone of an expired key.
     var isAutomatic: Bool = false
 
-    init(
-        _ kind: Record.Kind, field: [UInt8] = [], contentType: String = "", body: [UInt8] = []
-    ) {
+    init(_ kind: Record.Kind, field: [UInt8] = [], contentType: String = "", body: [UInt8] = []) {
         (self.kind, self.field) = (kind, field)
         (self.contentType, self.body) = (contentType, body)
     }

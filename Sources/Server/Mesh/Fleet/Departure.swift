@@ -30,8 +30,7 @@ struct Departure: Sendable {
         let target: String?
         do {
             if !isForced, store.identity.certificate.ticket.isCentral, shards.map.isSharded {
-                let handOver = ShardHandOver(
-                    writer: writer, engine: engine, service: shards)
+                let handOver = ShardHandOver(writer: writer, engine: engine, service: shards)
                 target = try await handOver.run().joined(separator: ", ")
             } else {
                 writer.refuseWrites(true)

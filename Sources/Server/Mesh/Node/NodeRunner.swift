@@ -48,8 +48,7 @@ struct NodeRunner: Sendable {
             throw error
         }
         updateStartLog {
-            parts.clients.record(
-                starts: try $0.append(UInt32(clamping: store.reader.nowMs / 1000)))
+            parts.clients.record(starts: try $0.append(UInt32(clamping: store.reader.nowMs / 1000)))
         }
         await withTaskGroup(of: Void.self) { tasks in
             let loop = parts.group.next()

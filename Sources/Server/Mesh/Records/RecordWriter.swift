@@ -115,8 +115,7 @@ package struct RecordWriter: Sendable {
         let starts = parts.indices.map { parts[..<$0].reduce(0) { $0 + $1.writes.count } }
         return PreparedWrite(
             request: request,
-            requirement: try acknowledger.requirement(
-                options, for: parts.map(\.scope.namespace)),
+            requirement: try acknowledger.requirement(options, for: parts.map(\.scope.namespace)),
             receiptIndexes: parts.count == 1 ? nil : locations.map { starts[$0.part] + $0.index })
     }
 

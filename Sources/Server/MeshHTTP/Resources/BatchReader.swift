@@ -165,12 +165,10 @@ struct BatchReader {
                 "'\(parsed.op ?? "")' is not put, delete, increment or patch")
         }
         guard (parsed.by != nil) == (op == .increment) else {
-            throw Problem(
-                .badBody, "an increment needs 'by', and no other write takes it")
+            throw Problem(.badBody, "an increment needs 'by', and no other write takes it")
         }
         guard parsed.floor == nil || (op == .increment && parsed.floor == 0) else {
-            throw Problem(
-                .badBody, "'floor' must be 0, and only an increment takes it")
+            throw Problem(.badBody, "'floor' must be 0, and only an increment takes it")
         }
         guard parsed.contentType == nil || op == .put else {
             throw Problem(.badContentType, "only a put takes 'content_type'")
@@ -211,8 +209,7 @@ struct BatchReader {
         case (nil, true): return [.absent]
         case (let tag?, false): return [tag == "*" ? .exists : .matches([tag])]
         case (_?, true):
-            throw Problem(
-                .badCondition, "it has both if_match and if_absent; remove one")
+            throw Problem(.badCondition, "it has both if_match and if_absent; remove one")
         }
     }
 }

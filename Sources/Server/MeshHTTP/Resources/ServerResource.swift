@@ -12,8 +12,7 @@ struct ServerResource: Sendable {
     private static let livenessTimeout = Duration.seconds(5)
 
     private static let clientScript = ByteBuffer(bytes: ClientScript.bytes)
-    private static let clientTag = String(
-        Blake2b.hash(ClientScript.bytes).description.prefix(32))
+    private static let clientTag = String(Blake2b.hash(ClientScript.bytes).description.prefix(32))
 
     let siteDirectory: SiteDirectory
     let control: NodeControl

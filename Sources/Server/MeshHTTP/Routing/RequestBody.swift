@@ -37,6 +37,5 @@ extension BodyLimit {
     /// JSON escapes and Base64 make a batch longer than its records.
     static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax)
     /// One request that uploads a content release. It must fit in one client's memory quota.
-    static let publication = Self(
-        bytes: min(ReleaseResource.bodyBytesMax, APILimits.bodyBytes / 2))
+    static let publication = Self(bytes: min(ReleaseResource.bodyBytesMax, APILimits.bodyBytes / 2))
 }

@@ -66,7 +66,6 @@ struct MethodRefused: Error {
     var allow: String { Set(allowed.map(\.rawValue)).sorted().joined(separator: ", ") }
 
     var problem: Problem {
-        Problem(
-            .methodRefused, "\(path) allows \(allow), not \(method.rawValue)")
+        Problem(.methodRefused, "\(path) allows \(allow), not \(method.rawValue)")
     }
 }

@@ -166,8 +166,7 @@ struct ShardRequestRouter: Sendable {
 
     /// Diagnoses an address or a namespace. A per-site namespace is diagnosed on all shards.
     private func diagnose(_ subject: String, _ call: Call) async throws -> Response {
-        guard Name.isValidNamespace(subject), try shards.directory.isKnownPerSite(subject)
-        else {
+        guard Name.isValidNamespace(subject), try shards.directory.isKnownPerSite(subject) else {
             return try await forwarder.local(call)
         }
         return try await ScatterGather.response(to: call, forwarder) { try await $0.diagnosis() }

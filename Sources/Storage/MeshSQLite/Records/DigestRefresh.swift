@@ -79,9 +79,7 @@ struct DigestRefresh {
         try db.run("DELETE FROM dirty")
     }
 
-    private mutating func refresh(
-        _ db: Database, _ log: LogKey, leaves: [UInt64]
-    ) throws {
+    private mutating func refresh(_ db: Database, _ log: LogKey, leaves: [UInt64]) throws {
         for leaf in leaves {
             hashes[NodeKey(log: log, level: 0, index: leaf)] = try Self.leafHash(
                 db, log, leaf: leaf)
@@ -121,8 +119,7 @@ struct DigestRefresh {
         let root =
             height == 0
             ? try Self.leafHash(db, log, leaf: 0)
-            : DigestTree.hash(
-                index: 0, children: try children(db, log, level: height, index: 0))
+            : DigestTree.hash(index: 0, children: try children(db, log, level: height, index: 0))
         logs[log] = Log(frontier: frontier, root: root)
     }
 
@@ -170,9 +167,7 @@ struct DigestRefresh {
     }
 
     /// The hashes of a node's children. Recomputed ones take precedence over stored ones.
-    func children(
-        _ db: Database, _ log: LogKey, level: Int, index: UInt64
-    ) throws -> [Digest] {
+    func children(_ db: Database, _ log: LogKey, level: Int, index: UInt64) throws -> [Digest] {
         let first = index * DigestTree.fanOut
         var children = [Digest](repeating: .zero, count: Int(DigestTree.fanOut))
         var corrupt: [NodeKey] = []

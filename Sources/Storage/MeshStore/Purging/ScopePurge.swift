@@ -146,9 +146,7 @@ struct ScopePurge {
 
     /// Step 3. It runs once per interval, and at once when its inputs change.
     private mutating func sweep() throws -> Duration {
-        let (rule, records) = (
-            rule(at: store.nowMs), try writer.purges.purgeListRecords(of: scope)
-        )
+        let (rule, records) = (rule(at: store.nowMs), try writer.purges.purgeListRecords(of: scope))
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
         // A revocation may have restored listed records, so make the sweep due.
         if store.purging.scopesToResweep.withLock({ $0.contains(scope) }) {

@@ -142,11 +142,9 @@ package struct FeedBookmarks: Sendable {
         // Take the position first, so that no concurrent change is missed.
         let (position, corruptReadsBefore) = (store.lastPosition, store.corruptionEvents)
         let (states, bookmark) = try store.read(allOf: scope) { snapshot in
-            let checkpoint = try checkpoint(
-                of: { $0.namespace == scope.namespace }, snapshot)
+            let checkpoint = try checkpoint(of: { $0.namespace == scope.namespace }, snapshot)
             return (
-                try snapshot.list(
-                    scope, prefix: prefix, after: nil, limit: limit, isLast: isLast),
+                try snapshot.list(scope, prefix: prefix, after: nil, limit: limit, isLast: isLast),
                 Bookmark(position: position, checkpoint: checkpoint?.encoded)
             )
         }

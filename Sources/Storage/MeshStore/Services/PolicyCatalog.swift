@@ -44,8 +44,7 @@ package struct PolicyCatalog: Sendable {
         let entry = store.caches.policies.lookUp(namespace, in: NamespacePolicy.scope)
         if let known = entry.value { return known }
         guard let document = try all(of: namespace).first?.document else { return nil }
-        let current = CurrentPolicy(
-            policy: document.policy, ackLevel: document.ackLevel)
+        let current = CurrentPolicy(policy: document.policy, ackLevel: document.ackLevel)
         store.caches.policies.fill(entry, with: current, for: namespace, in: NamespacePolicy.scope)
         return current
     }
@@ -64,8 +63,7 @@ package struct PolicyCatalog: Sendable {
             let id = document.policy.id(for: namespace, in: store.identity.root.meshID)
             let isFirst = seen.isEmpty
             guard seen.insert(id).inserted else { return nil }
-            return KnownPolicy(
-                namespace: namespace, id: id, document: document, isCurrent: isFirst)
+            return KnownPolicy(namespace: namespace, id: id, document: document, isCurrent: isFirst)
         }
     }
 

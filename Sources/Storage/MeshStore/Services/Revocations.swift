@@ -106,8 +106,7 @@ package struct Revocations: Sendable {
         writer.waitUntilIdle()
         try republishMissing()
         for (scope, record) in documents {
-            let write = Write(
-                .put, record.key, contentType: record.contentType, body: record.body)
+            let write = Write(.put, record.key, contentType: record.contentType, body: record.body)
             writer.write(WriteRequest(scope: scope, writes: [write])) {
                 store.report($0, of: "republish a document of a retired server")
             }

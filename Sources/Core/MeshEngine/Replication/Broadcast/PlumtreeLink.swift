@@ -39,9 +39,7 @@ struct PlumtreeLink {
     /// Records an announced commit, which should arrive on another link by `due`.
     ///
     /// - Returns: false if `limit` announcements are already pending.
-    mutating func announced(
-        _ log: LogName, through: UInt64, due: Instant, limit: Int
-    ) -> Bool {
+    mutating func announced(_ log: LogName, through: UInt64, due: Instant, limit: Int) -> Bool {
         guard announcements.count < limit else { return false }
         announcements.append(Announcement(log: log, through: through, due: due))
         return true

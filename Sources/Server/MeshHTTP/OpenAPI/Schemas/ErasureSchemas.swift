@@ -62,8 +62,7 @@ enum ErasureSchemas {
     static let erasures: Schema = .named(
         "Erasures",
         .versioned(required: [
-            "erasures": .list(
-                erasure, "At most 1,000: incomplete first, then newest."),
+            "erasures": .list(erasure, "At most 1,000: incomplete first, then newest."),
             "total": .count("All known erasures."),
         ]))
 }
