@@ -26,7 +26,6 @@ package struct TableError: Error, Equatable {
         return self == .rowTooLong(line: line) || self == .rowTooWide(line: line)
     }
 
-    /// Attributes an error of the layers below to the line that was being read.
     func located(at line: Int) -> TableError {
         TableError(message, line: self.line ?? line, isLimit: isLimit)
     }

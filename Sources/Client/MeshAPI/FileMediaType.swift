@@ -2,7 +2,6 @@
 
 /// The media types of file name extensions. They are built in, so that every server gives the same.
 package enum FileMediaType {
-    /// The type for a path's extension; nil if it has none that is known.
     package static func of(_ path: String) -> String? {
         guard let dot = path.lastIndex(of: ".") else { return nil }
         let suffix = path[dot...].dropFirst().lowercased()

@@ -25,7 +25,6 @@ final class ConnectionPool: Sendable {
         for (_, _, channel) in state.withLock(\.idle) { channel.close(promise: nil) }
     }
 
-    /// Removes and returns the most recently used idle connection to the endpoint, if any.
     func take(_ endpoint: Endpoint) -> (any Channel)? {
         state.withLock { state in
             state.idle.removeAll { !$0.channel.isActive }
@@ -56,7 +55,6 @@ final class ConnectionPool: Sendable {
         channel?.close(promise: nil)
     }
 
-    /// Opens a new connection and starts the exchange on it.
     func connect(_ endpoint: Endpoint, for exchange: Exchange) async throws {
         let tls: (ClientTLS, String)? =
             if case .https(let host, _, _, let authority) = endpoint {

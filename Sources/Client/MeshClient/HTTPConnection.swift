@@ -43,7 +43,6 @@ struct APICall: Sendable {
 }
 
 extension APICall {
-    /// The path and query that address a key.
     static func target(
         _ namespace: String, _ key: String, site: String?, under route: String = "records"
     ) -> String {
@@ -52,7 +51,6 @@ extension APICall {
         return site.map { "\(path)?site=\(Path.escape($0))" } ?? path
     }
 
-    /// A request with a body of the type `application/json`.
     init(_ method: String, _ path: String, json body: [UInt8], accept: String? = nil) {
         self.init(
             method: method, path: path, headers: [("Content-Type", "application/json")], body: body)
@@ -67,7 +65,6 @@ struct HTTPConnection: Sendable {
         case bytes([UInt8])
     }
 
-    /// The largest response that is buffered in memory.
     static let responseBytesMax = 256 << 20
     /// The first line of a signed export has up to 32 MiB of retained signatures in hexadecimal.
     static let lineBytesMax = 40 << 20

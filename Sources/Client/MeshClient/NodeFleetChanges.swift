@@ -4,7 +4,6 @@ package import MeshAPI
 
 /// Operators' signed changes to the groups of sites and to the seed addresses that servers dial.
 extension NodeClient {
-    /// All signed changes, and which servers have applied them.
     package func fleetChanges() async throws -> FleetChangesView {
         try await get("/v1/fleet-changes")
     }

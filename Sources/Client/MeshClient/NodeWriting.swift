@@ -149,7 +149,6 @@ extension NodeClient {
 }
 
 extension APICall {
-    /// Adds the parameters and headers of a write.
     fileprivate mutating func apply(_ options: NodeClient.WriteOptions, defaultKey: String?) throws
     {
         // Refuse a retry without a key, because an older server would apply it as a new write.

@@ -14,7 +14,6 @@ public import MeshAPI
 /// the last successful server first, and repeats failed rounds with exponential backoff. All
 /// attempts of a write share one idempotency key, so the write takes effect once.
 public actor SiteClient {
-    /// The default time to wait for one server before trying the next.
     private static let timeout = Duration.seconds(3)
     /// How long a feed may be silent. Servers send a heartbeat every 15 seconds.
     private static let feedTimeout = Duration.seconds(40)

@@ -25,7 +25,6 @@ final class ReadThrottle: Sendable {
 
     func begin(_ channel: any Channel) { state.withLock { $0.channel = channel } }
 
-    /// False while reading is paused.
     var isOpen: Bool { state.withLock(\.isOpen) }
 
     /// Call this on the channel's event loop.

@@ -27,7 +27,6 @@ struct KeyValues {
     var isErased = false
     /// How long the backup's value has left to live; nil if it is permanent.
     var secondsLeft: Int64?
-    /// Whether the server's value has a time to live.
     var willExpire = false
 }
 

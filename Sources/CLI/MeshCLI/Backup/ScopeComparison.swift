@@ -116,6 +116,5 @@ struct ScopeComparison {
 }
 
 extension Scope {
-    /// The site, in a per-site namespace.
     var siteName: String? { if case .site(let name) = audience { name } else { nil } }
 }

@@ -12,7 +12,6 @@ struct ContentFolder {
     let layout: Layout
     /// The state of the directory before it was read.
     let snapshot: FolderSnapshot
-    /// The file that is also published as the fallback page.
     private let fallback: String?
 
     /// Reads and hashes the regular files. Of their modes, only the executable bit is kept.

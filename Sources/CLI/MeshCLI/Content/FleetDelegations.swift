@@ -41,7 +41,6 @@ struct FleetDelegations {
         }
     }
 
-    /// Explains why a request about content failed at another shard.
     static func reason(_ error: any Error, at shard: String) -> String {
         (error as? Problem)?.status == 403
             ? "partition \(shard) does not answer for its content here; upgrade it, or run this there"

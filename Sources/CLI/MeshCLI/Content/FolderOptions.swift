@@ -13,7 +13,6 @@ struct FolderOptions: ParsableArguments {
             valueName: "page"))
     var fallback: String?
 
-    /// Whether a file or directory of this name is left out.
     func excludes(_ name: String) -> Bool {
         guard !includeAll else { return false }
         return Self.names.contains(name.lowercased())

@@ -107,7 +107,6 @@ enum Publication {
         _ = try await client.commitPublication(signed.encoded)
     }
 
-    /// Expands the ranges that a server requests into chunk indices, and checks their bounds.
     static func chunkIndices(_ missing: [[Int]], of count: Int) throws -> [Int] {
         try missing.flatMap { range -> Range<Int> in
             guard range.count == 2, 0 <= range[0], range[0] < range[1], range[1] <= count else {

@@ -79,8 +79,6 @@ extension SiteCommand {
                 "\(site) is closed: \(all.isEmpty ? "no server had to be" : names) revoked")
         }
 
-        /// Plans the revocation of each server of the site, from the connected server's current
-        /// state.
         private func planRevocations(_ client: NodeClient) async throws -> [PlannedRevocation] {
             let known = try await client.peers(site: site).peers.filter {
                 $0.site == site

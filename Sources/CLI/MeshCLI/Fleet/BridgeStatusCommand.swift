@@ -99,7 +99,6 @@ private struct ConnectorRow: Encodable {
         ]
     }
 
-    /// Warnings that the columns do not show.
     var notes: [String] {
         var notes: [String] = problems.compactMap {
             switch $0.kind {

@@ -15,7 +15,6 @@ struct PartitionClients {
     /// The client for what the connected server itself holds.
     let home: NodeClient
     let status: StatusView
-    /// The ranges without a shard.
     let uncovered: [MissingRange]
     private let views: [PartitionView]
 

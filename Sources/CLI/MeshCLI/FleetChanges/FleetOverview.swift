@@ -59,7 +59,6 @@ struct FleetOverview {
         servers.filter { $0.site == site && !$0.isCentral }
     }
 
-    /// Names the servers among `affected` that cannot follow a change.
     static func warnOfOld(_ affected: [Server]) {
         let old = affected.filter { !$0.supported }
         guard !old.isEmpty else { return }

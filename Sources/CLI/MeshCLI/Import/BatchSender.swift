@@ -55,13 +55,11 @@ final class BatchSender {
         inFlight.append((full, Task { [writer] in await writer.write(full, idempotencyKey: key) }))
     }
 
-    /// Sends the remaining rows and waits for all responses.
     func finish() async {
         await flush(nextSite: nil)
         while !inFlight.isEmpty { await awaitOldest() }
     }
 
-    /// Which rows were written, for the message of a failure.
     var writtenSummary: String {
         let lines = spans.map {
             $0.count == 1 ? "line \($0.lowerBound)" : "lines \($0.lowerBound) to \($0.upperBound)"

@@ -219,7 +219,6 @@ struct BatchWriter: Sendable {
     }
 }
 
-/// Makes up to ten attempts at a request while the server is busy.
 func retryingWhileBusy<Value>(_ request: () async throws -> Value) async throws -> Value {
     for attempt in 1..<10 {
         do { return try await request() } catch let problem as Problem

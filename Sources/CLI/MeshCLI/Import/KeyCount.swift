@@ -42,7 +42,6 @@ struct KeyCount {
         do { try spill(part) } catch { failure = error }
     }
 
-    /// Throws if the temporary files could not be used.
     func repeats() throws -> Repeats {
         if let failure { throw failure }
         var repeats: Repeats = Repeats()

@@ -68,7 +68,6 @@ enum JSONValue: Codable, Equatable {
 
     subscript(name: String) -> JSONValue? { object?[name] }
 
-    /// One line: a string without quotes, and anything else as JSON.
     func line() throws -> String {
         if let string { return string.replacing("\n", with: " ") }
         let encoder = JSONEncoder()

@@ -27,7 +27,6 @@ enum QueryOutput {
         for warning in warnings ?? [] { Console.report("warning: \(warning.message)") }
     }
 
-    /// Reports the warnings in a JSON response, and whether it was truncated.
     static func report(notesIn response: [UInt8]) {
         struct Notes: Decodable {
             let warnings: [QueryWarning]?

@@ -60,7 +60,6 @@ struct PolicyOptions: ParsableArguments {
 
     func validate() throws { _ = try applied(to: Self.placeholder) }
 
-    /// The settings of a namespace that does not exist yet.
     func initialSettings() throws -> PolicySettings {
         let required: [(String, String?)] = [
             ("--audience", audience), ("--writers", writers), ("--merge", merge),
@@ -72,7 +71,6 @@ struct PolicyOptions: ParsableArguments {
         return try applied(to: Self.placeholder)
     }
 
-    /// Replaces the settings whose options were given, and keeps the others.
     func applied(to old: PolicySettings) throws -> PolicySettings {
         let policy: NamespacePolicy = NamespacePolicy(
             audience: try Self.parse(

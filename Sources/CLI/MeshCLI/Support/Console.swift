@@ -93,7 +93,6 @@ enum Console {
         put((text.visible + "\n").utf8)
     }
 
-    /// Prints an error, a warning or a status message to standard error.
     static func report(_ text: String) {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(\.visible)
         let message = "meshctl: \(lines.joined(separator: "\n  "))\n"

@@ -24,7 +24,6 @@ struct NamespaceScopes {
         return found
     }
 
-    /// Lists the scopes of the shards that respond.
     init(reachableOf namespace: String, _ client: NodeClient) async throws {
         var entries: [ScopesView.Entry]
         var gap: String?

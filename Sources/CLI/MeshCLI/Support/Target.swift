@@ -72,7 +72,6 @@ enum Target {
         return meshes.first
     }
 
-    /// Warns a user who may expect the command to reach a development mesh.
     func warnIfDevelopmentMeshIsHidden() {
         let chosen: String
         switch self {

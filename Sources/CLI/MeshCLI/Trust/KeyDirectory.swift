@@ -51,7 +51,6 @@ struct KeyDirectory {
         return Array(data)
     }
 
-    /// Signs a namespace's policy with the enrol key.
     func signPolicy(
         _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel, retention: Retention
     ) throws -> PolicyDocument {

@@ -78,7 +78,6 @@ struct RevocationSigner {
         return isNew
     }
 
-    /// Fails if the revocation would discard all of the server's writes, unless `erases` is set.
     func refuseEmpty(_ cutoffs: [Revocation.Cutoff], of name: String) throws {
         guard cutoffs.isEmpty, !erases else { return }
         throw Failure(

@@ -39,7 +39,6 @@ struct RotationPlan {
     private var dropped: [String: Set<Line>] = [:]
     private var notes: [String] = []
     private let exclusionsByPrefix: [Substring: [String]]
-    /// The members of `exclusions` that have matched a document.
     private var matchedExclusions: Set<String> = []
 
     init(

@@ -41,7 +41,6 @@ package struct Header {
         commonWidth = widths.count > 1 ? nil : widths.first ?? row.count
     }
 
-    /// The position in `columns` of a name.
     package func position(of name: String) -> Int? {
         Self.position(of: name, in: columns.map(\.name))
     }

@@ -64,7 +64,6 @@ package final class DataRows {
         classifier = RowClassifier(header: table.header, isSheet: table.isSheet, policy: summaries)
     }
 
-    /// Replaces `row` with the next one. Returns false at the end.
     package func read(into row: inout Row) throws -> Bool {
         while let reading = try readUnskipped(into: &row) {
             if reading.isTotalIfLast, isAtEnd() {

@@ -35,7 +35,6 @@ package struct ImportRecord: Equatable, Sendable {
 
 /// The records of a table or a JSON input.
 package protocol RecordReader: AnyObject {
-    /// Returns nil at the end.
     func next() throws -> ImportRecord?
 }
 
@@ -76,7 +75,6 @@ extension ImportRecord.Value {
     }
 }
 
-/// Appends UTF-8 text as a JSON string.
 func appendJSONString(_ text: Bytes, to json: inout [UInt8]) {
     json.append(UInt8(ascii: "\""))
     var rest = text

@@ -36,7 +36,6 @@ struct ColumnProfile {
     private var ambiguities = Ambiguity.allCases.map { _ in Tally() }
     /// The first distinct values that fit no type.
     private var placeholderValues: [[UInt8]] = []
-    /// How many cells hold one of `placeholderValues`.
     private var placeholderCells = 0
 
     private(set) var booleans = 0
@@ -80,7 +79,6 @@ struct ColumnProfile {
     /// Whether `count` cells are at least half of the column, not counting its placeholders.
     func isMostly(_ count: Int) -> Bool { count > 0 && 2 * count >= filled - placeholders }
 
-    /// The first ambiguity that neither the other cells nor the column's name resolves.
     func openAmbiguity(hint: NameHint?) -> Ambiguity? {
         Ambiguity.allCases.first { self[$0].count > 0 && !$0.isResolved(by: self, hint: hint) }
     }
