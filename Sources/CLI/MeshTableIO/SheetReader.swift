@@ -4,9 +4,7 @@ import MeshTable
 
 /// Streams the rows of one worksheet. A formula gives the result that was saved with it.
 ///
-/// In XLSX, `c` is a cell, `r` a row's number and `ht` its height. A cell's type is `n` (number),
-/// `b` (Boolean), `d` (date), `e` (error), `str` or `inlineStr` (text), or `s` (index of a shared
-/// string).
+/// In XLSX, `c` is a cell, `r` a row's number and `ht` its height. `StoredCell` lists the types.
 final class SheetReader: RowReader {
     private let sheet: Workbook.Sheet
     private let workbook: Workbook

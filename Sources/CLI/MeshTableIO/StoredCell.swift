@@ -5,7 +5,8 @@ import MeshTable
 /// A cell as an xlsx sheet stores it: a `c` element with a value (`v` or `is`) and a formula (`f`).
 struct StoredCell {
     let reference: String
-    /// `n` number, `s` shared string, `str` formula text, `b` boolean, `d` date or `e` error.
+    /// `n` (number), `b` (Boolean), `d` (date), `e` (error), `s` (index of a shared string),
+    /// `inlineStr` (text) or `str` (a formula's text result).
     let type: String
     let style: Int
     private(set) var value: Bytes?

@@ -75,7 +75,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case ambiguous
     /// The server cannot leave the mesh yet, because no other server has all of its data.
     case notHandedOver = "not_handed_over"
-    /// A server's allowance of a bounded counter cannot be reclaimed, because it is reachable.
+    /// The server is reachable, so its rights (shares of bounded counters) cannot be released.
     case rightsInUse = "rights_in_use"
     /// A content release with the same or a higher number already exists.
     case notNewer = "not_newer"
@@ -113,7 +113,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case locked
     case unanswered
     case partitionUnavailable = "partition_unavailable"
-    /// The server is repairing corrupt data, or is catching up.
+    /// The server is new, restored or repairing corrupt data, and waits for a peer.
     case damaged
     case storage
     case diskFull = "disk_full"

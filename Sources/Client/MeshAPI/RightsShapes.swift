@@ -55,7 +55,7 @@ public struct SiteRightsView: Codable, Hashable, Sendable {
     public let heir: String?
     /// False if there are too many counters to examine, so that `stranded` is a lower bound.
     public let complete: Bool
-    /// The responding server's name, if it cannot subtract yet as it may lack earlier subtractions.
+    /// The responding server's name, while it uses no rights because it may lack some subtractions.
     public let catchingUp: String?
 
     package init(servers: [Server], heir: String?, complete: Bool, catchingUp: String?) {

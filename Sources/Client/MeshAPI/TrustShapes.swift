@@ -8,7 +8,7 @@ public struct RevocationView: Codable, Sendable {
     public var id: String
     /// Its site; nil if its certificate is unknown here.
     public var site: String?
-    /// When the document was signed, in milliseconds since 1970 by the signer's clock.
+    /// When the revocation was signed, in milliseconds since 1970 by the signer's clock.
     public var createdMs: UInt64
     /// The operator's explanation.
     public var reason: String

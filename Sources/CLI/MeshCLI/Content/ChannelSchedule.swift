@@ -71,7 +71,7 @@ extension ReleaseView {
     /// The activation time; empty, and so earlier than any other, for an immediate release.
     var time: String { activateAt ?? "" }
 
-    /// Whether two audiences may share a site. Group members are unknown here, so groups always do.
+    /// Whether two audiences may share a site. Group members are unknown here, so any group may.
     fileprivate func mayOverlap(_ other: Audience) -> Bool {
         guard case .site(let own) = Audience(audience), case .site(let name) = other else {
             return true

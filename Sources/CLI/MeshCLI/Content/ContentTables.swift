@@ -111,7 +111,7 @@ struct ContentStatus: AsyncParsableCommand {
     private func show(_ view: ContentView) {
         var rows: [[String]] = []
         var notes: [String] = []
-        // `freshSeconds` is the time since the last contact with the centre.
+        // `freshSeconds` is the age of the centre's last heartbeat, which is sent every 15 minutes.
         if let age = view.freshSeconds, age > 1800 {
             notes.append(
                 "! no contact with the centre for \(Console.age(age)); it may have newer releases")

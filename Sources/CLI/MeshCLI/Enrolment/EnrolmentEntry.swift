@@ -8,7 +8,7 @@ import MeshTrust
 /// A server or an unused enrolment ticket, and whether it survives a rotation of the enrol key.
 ///
 /// The enrol key signs tickets. A rotation *keeps* a ticket valid by putting it on an allowlist.
-/// Trusted entries are kept by default. The operator selects any others with `--include`.
+/// With `--include`, the operator selects entries that are not kept by default.
 struct EnrolmentEntry {
     /// The node ID, or the name of an unused ticket.
     let id: String
@@ -50,14 +50,14 @@ struct EnrolmentEntry {
             guard !matches.isEmpty else {
                 throw Failure("--include: no server or ticket is called '\(selector)'")
             }
-            let untrusted: Set<String> = Set(matches.filter { !$0.isKeptByDefault }.map(\.id))
-            guard untrusted.count <= 1 else {
-                let names: String = untrusted.sorted().map { $0.prefix(8) }.joined(separator: ", ")
+            let ids: Set<String> = Set(matches.filter { !$0.isKeptByDefault }.map(\.id))
+            guard ids.count <= 1 else {
+                let names: String = ids.sorted().map { $0.prefix(8) }.joined(separator: ", ")
                 throw Failure(
                     "--include: several servers or tickets are called '\(selector)'; give one of \(names)"
                 )
             }
-            chosen.formUnion(untrusted)
+            chosen.formUnion(ids)
         }
         return chosen
     }

@@ -110,7 +110,8 @@ struct Erase: AsyncParsableCommand {
         )
     }
 
-    /// Says what may remain in a connector's target; in general terms if its type cannot be read.
+    /// Says what may remain in a sink's target. That depends on the sink's type, which is unknown
+    /// if its bridge uses another namespace or the token lacks access.
     private static func outcome(at sink: ErasureView.Connector, _ client: NodeClient) async
         -> String
     {

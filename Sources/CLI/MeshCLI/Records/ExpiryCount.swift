@@ -27,7 +27,7 @@ struct ExpiryCount {
         cutoffMs = UInt64(max(0, (Date().timeIntervalSince1970 - Double(period.seconds)) * 1000))
     }
 
-    /// Counts at every shard of the centre. Returns the ranges of sites that were unreachable.
+    /// Reads every shard if the namespace is per-site. Returns the unreachable ranges of sites.
     mutating func readFleet(_ client: NodeClient) async throws -> [MissingRange] {
         guard policy.audience == .site else {
             try await read(client)

@@ -153,7 +153,8 @@ struct RightsCommand: AsyncParsableCommand {
         }
     }
 
-    /// Passes ("hands over") a dead server's rights to the `heir`, the site's oldest other server.
+    /// Passes ("hands over") a dead server's rights to the `heir`: the site's oldest member whose
+    /// own rights are not released.
     struct Release: AsyncParsableCommand {
         private static let condition: String = """
             This is safe only if the server is switched off, its sales had reached the other \

@@ -77,7 +77,8 @@ struct SecretHistory {
         return change
     }
 
-    /// Adds a server's valid changes. Each replaces the directory's change of the same epoch.
+    /// Adds a server's valid changes. Each replaces any different change of the same epoch, which
+    /// the server never accepted.
     mutating func merge(_ served: [SecretDocument]) {
         let valid: [SecretDocument] = served.filter { $0.isTrusted(under: root) }
         let own: [SecretDocument] = secrets.changes.filter { change in

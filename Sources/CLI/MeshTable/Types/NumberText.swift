@@ -57,7 +57,7 @@ struct NumberText {
             return !isFormatted && fraction.count == 2 && fraction.last == 0x30 ? .version : nil
         }
         if !exponent.isEmpty { return .exponent }
-        // Long numbers may be phone numbers (7 digits), IPv4 addresses (10) or barcodes (12).
+        // Long numbers may be phone numbers (+ and 7 digits), IPv4 addresses (10) or barcodes (12).
         if integerDigits.count >= (hasPlus ? 7 : groupSeparator == "." ? 10 : 12) {
             return groupSeparator == nil ? .code : .separatedCode
         }
