@@ -8,8 +8,7 @@ package enum BatchDryRun {
     package static func check(_ json: [UInt8], optionalKey: String?, at client: NodeClient)
         async throws -> Bool
     {
-        var call: APICall = APICall(method: "POST", path: "/v1/batch/dry-run", body: json)
-        call.headers = [("Content-Type", "application/json")]
+        var call = APICall("POST", "/v1/batch/dry-run", json: json)
         if let optionalKey { call.headers.append(("Idempotency-Key", optionalKey)) }
         do { _ = try await client.connection.perform(call) } catch let problem as Problem
             where problem.code == ErrorCode.notFound.rawValue

@@ -63,8 +63,7 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, site: String? = nil, range: ClosedRange<UInt64>,
         receive: ([UInt8]) throws -> Void
     ) async throws {
-        var call: APICall = APICall(
-            path: APICall.target(namespace, key, site: site, under: "files"))
+        var call = APICall(path: APICall.target(namespace, key, site: site, under: "files"))
         call.headers = [("Range", "bytes=\(range.lowerBound)-\(range.upperBound)")]
         _ = try await node.connection.download(call, expecting: 206, receive: receive)
     }

@@ -48,7 +48,7 @@ extension APICall {
     ) -> String {
         let parts = key.split(separator: "/", omittingEmptySubsequences: false).map(Path.escape)
         let path = "/v1/\(route)/\(Path.escape(namespace))/" + parts.joined(separator: "/")
-        return site.map { "\(path)?site=\(Path.escape($0))" } ?? path
+        return path + Path.site(site)
     }
 
     init(_ method: String, _ path: String, json body: [UInt8], accept: String? = nil) {

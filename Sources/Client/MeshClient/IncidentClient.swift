@@ -24,8 +24,7 @@ package struct IncidentClient: Sendable {
     package func discarded(_ incident: String, _ namespace: String, at server: String) async throws
         -> ResponseLines
     {
-        let path: String =
-            "/v1/discarded/\(Path.escape(namespace))/\(Path.escape(server))"
+        let path = "/v1/discarded/\(Path.escape(namespace))/\(Path.escape(server))"
         return try await node.lines("\(path)?incident=\(Path.escape(incident))")
     }
 

@@ -19,8 +19,7 @@ package struct LockClient: Sendable {
 
     /// Asks a server that escrows the key of `server` for a code; only over the admin socket.
     package func issueCode(for server: String, challenge: String) async throws -> String {
-        let path: String =
-            "/v1/unlock-codes/\(Path.escape(server))?challenge=\(Path.escape(challenge))"
+        let path = "/v1/unlock-codes/\(Path.escape(server))?challenge=\(Path.escape(challenge))"
         let body: UnlockCodeBody = try NodeClient.decode(
             try await node.connection.perform(APICall(method: "POST", path: path)))
         return body.code
@@ -28,9 +27,7 @@ package struct LockClient: Sendable {
 
     /// Gives a code to the locked server, which then starts.
     package func unlock(code: String) async throws -> LockView {
-        let call = APICall(
-            method: "POST", path: "/v1/lock", headers: [("Content-Type", "application/json")],
-            body: Array(try MeshJSON.encode(UnlockCodeBody(code: code))))
-        return try NodeClient.decode(try await node.connection.perform(call))
+        let body = Array(try MeshJSON.encode(UnlockCodeBody(code: code)))
+        return try await node.send("POST", "/v1/lock", body: body)
     }
 }

@@ -26,10 +26,8 @@ package struct MaintenanceClient: Sendable {
 
     /// Stores a renewal, which then replicates to the site.
     package func submit(_ renewal: TLSRenewalView, site: String) async throws {
-        _ = try await node.connection.perform(
-            APICall(
-                method: "POST", path: "/v1/tls-renewals?site=\(Path.escape(site))",
-                headers: [("Content-Type", "application/json")],
-                body: Array(try MeshJSON.encode(renewal))))
+        let body = Array(try MeshJSON.encode(renewal))
+        let call = APICall("POST", "/v1/tls-renewals?site=\(Path.escape(site))", json: body)
+        _ = try await node.connection.perform(call)
     }
 }

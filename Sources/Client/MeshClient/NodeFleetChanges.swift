@@ -9,9 +9,6 @@ extension NodeClient {
     }
 
     package func submit(fleetChange document: [UInt8]) async throws -> FleetChangeStoredView {
-        let call = APICall(
-            method: "POST", path: "/v1/fleet-changes",
-            headers: [("Content-Type", "application/octet-stream")], body: document)
-        return try Self.decode(try await connection.perform(call))
+        try await submit(document, "POST", to: "/v1/fleet-changes")
     }
 }

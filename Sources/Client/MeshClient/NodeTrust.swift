@@ -68,7 +68,7 @@ extension NodeClient {
         try await submit(document, "PUT", to: "/v1/secret")
     }
 
-    private func submit<View: Decodable>(
+    func submit<View: Decodable>(
         _ document: [UInt8], _ method: String, to path: String, with extra: [(String, String)] = []
     ) async throws -> View {
         let fields: [(String, String)] = extra + [("Content-Type", "application/octet-stream")]

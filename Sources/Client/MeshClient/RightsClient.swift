@@ -22,9 +22,8 @@ public struct RightsClient: Sendable {
     public func holders(
         of key: String, in namespace: String, site: String? = nil
     ) async throws -> CounterRightsView {
-        let query: String = Path.site(site)
-        return try await node.get(
-            "/v1/rights/\(Path.escape(namespace))/\(Path.escape(key))\(query)")
+        let path = "/v1/rights/\(Path.escape(namespace))/\(Path.escape(key))"
+        return try await node.get(path + Path.site(site))
     }
 
     /// Lets a restored or copied server use its rights although no peer has confirmed its counters.

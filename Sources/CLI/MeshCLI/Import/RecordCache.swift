@@ -26,8 +26,7 @@ final class RecordCache: RecordReader {
     func append(_ record: ImportRecord) -> Bool {
         // The time to live of an exported record must be computed just before it is sent.
         guard case .json(let value) = record.value else { return false }
-        let prefix: Prefix = Prefix(
-            line: record.line, keySize: record.key.count, valueSize: value.count)
+        let prefix = Prefix(line: record.line, keySize: record.key.count, valueSize: value.count)
         withUnsafeBytes(of: prefix) { tail += $0 }
         tail += record.key
         tail += value
