@@ -114,8 +114,6 @@ package final class DiskContentStore: ContentStore {
         return Blake2b.hash(bytes)
     }
 
-    // MARK: ContentStore
-
     /// Returns nil if the manifest is missing or does not match its hash.
     package func manifestBytes(_ manifest: Digest) -> [UInt8]? {
         if let lastManifest, lastManifest.id == manifest { return lastManifest.bytes }

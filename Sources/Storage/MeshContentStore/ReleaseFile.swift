@@ -18,7 +18,6 @@ package struct FileStamp: Equatable, Sendable {
         times = SIMD4(change.tv_sec, change.tv_nsec, write.tv_sec, write.tv_nsec)
     }
 
-    /// Whether a path leads to a file with this stamp now.
     package func matches(fileAt path: String) -> Bool {
         var status = stat()
         return lstat(path, &status) == 0 && FileStamp(status) == self

@@ -270,7 +270,6 @@ extension DiskContentStore {
         }
     }
 
-    /// Deletes the partial download of a release.
     package func dropUnfinished(_ manifest: Digest) {
         guard let tree = trees[manifest], !tree.isComplete else { return }
         trees[manifest] = nil
@@ -293,8 +292,6 @@ extension DiskContentStore {
         }
         return dropped
     }
-
-    // MARK: Scrub
 
     /// Verifies about `budget` bytes of a complete tree, beginning at the chunk index `start`.
     ///

@@ -14,7 +14,6 @@ package struct TreeRepair {
     private let manifest: Digest
     private let tree: DiskContentStore.Tree
 
-    /// Returns nil unless the tree is complete.
     package init?(_ manifest: Digest, on store: DiskContentStore) {
         guard let tree = store.trees[manifest], tree.isComplete else { return nil }
         (self.store, self.manifest, self.tree) = (store, manifest, tree)

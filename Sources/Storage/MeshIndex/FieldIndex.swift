@@ -30,7 +30,6 @@ package final class FieldIndex: Sendable {
         try StoredDefinition.read(namespace, in: store)
     }
 
-    /// Applies the changes since the last call.
     package func catchUp() throws { try follower.catchUp() }
 
     /// Drops the unfinished scans of a namespace, whose page tokens could reveal erased records.

@@ -47,8 +47,8 @@ extension FieldIndex {
             try query.scan == .start
             ? RecordScan(query, declared: declared, in: store) : scans.take(resumedBy: query)
         try scan.runSlice(in: store)
-        var result: ResultPage = try scan.shortlist.page(from: store)
-        if query.wantsTotal { result.total = scan.shortlist.matchCount }
+        var result: ResultPage = try scan.candidates.page(from: store)
+        if query.wantsTotal { result.total = scan.candidates.matchCount }
         if !scan.isFinished { result.next = nil }
         result.scan = (scan.readCount, scan.isFinished ? nil : scans.pause(scan, of: query))
         return result

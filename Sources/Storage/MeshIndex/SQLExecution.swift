@@ -10,7 +10,6 @@ package protocol RowSink {
     mutating func append(_ row: [Scalar]) throws -> Bool
 }
 
-/// An SQL statement to run.
 package struct SQLCall: Sendable {
     let sql: String
     let arguments: [Scalar]

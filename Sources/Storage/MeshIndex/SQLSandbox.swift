@@ -105,7 +105,6 @@ final class SQLSandbox {
         columnsRead[view.namespace, default: []].append(column)
     }
 
-    /// Visits the rows of an internal statement.
     private func each(_ sql: String, _ visit: (OpaquePointer) throws -> Void) throws {
         var statement: OpaquePointer?
         guard sqlite3_prepare_v2(connection, sql, -1, &statement, nil) == SQLITE_OK, let statement

@@ -19,7 +19,6 @@ struct SQLView {
     private let source: String
     private(set) var columns: [Column] = []
 
-    /// The view of the records.
     init(_ namespace: String, _ tables: IndexTables) {
         (self.namespace, name, source) = (namespace, namespace, "main.\(tables.rows) d")
         let fields = tables.extractor.fields.map(\.path)
@@ -32,7 +31,6 @@ struct SQLView {
         for path in fields.dropFirst() { add(path.title, path, in: tables) }
     }
 
-    /// The view of a list's elements.
     init(_ namespace: String, _ tables: IndexTables, list index: Int) {
         let list = tables.extractor.lists[index]
         self.namespace = namespace

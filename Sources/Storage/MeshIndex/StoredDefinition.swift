@@ -40,7 +40,6 @@ package enum StoredDefinition {
         return full?.baseline == baseline ? full : baseline
     }
 
-    /// The namespaces that have a definition.
     static func namespaces(in store: any IndexSource) throws -> [String] {
         try store.list(scope, after: nil, limit: .max).map { "\($0.key)" }
             .filter { Name.isValidNamespace($0) }

@@ -130,7 +130,6 @@ package final class SQLiteLocalState: LocalStateStore {
         }
     }
 
-    /// The bytes of the file.
     func serialized() throws -> [UInt8] {
         try withPool { pool in
             try pool.withWriter { db in

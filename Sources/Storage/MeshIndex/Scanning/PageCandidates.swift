@@ -105,7 +105,7 @@ struct PageCandidates: Sendable {
         try writer.finish()
     }
 
-    /// Counts the new matches, and deletes the rows outside the page. Their statistics remain, so
+    /// Counts the new matches, and deletes the rows after the page. Their statistics remain, so
     /// that warnings cover them.
     private func prune(_ db: Database, countingAfter lastID: Int64, meter: StepMeter) throws
         -> (matches: Int, lastKey: [UInt8]?)

@@ -11,12 +11,11 @@ internal import MeshStore
 struct RecordScan: Sendable {
     private static let sliceTime: Duration = .milliseconds(250)
     private static let sliceKeys: Int = 10_000
-    /// The limits on the records that are passed to `shortlist` at once.
+    /// The limits on the records that are passed to `candidates` at once.
     private static let batchKeys: Int = 1024
     private static let batchBytes: Int = 256 << 10
 
-    /// The rows that would form the result page, among the records that were read so far.
-    private(set) var shortlist: PageCandidates
+    private(set) var candidates: PageCandidates
     private(set) var readCount: Int = 0
     /// The remaining scopes. `walk` is reading the first.
     private var scopes: ArraySlice<Scope>
@@ -40,7 +39,7 @@ struct RecordScan: Sendable {
                 $0.namespace == query.namespace && IndexTables.audience(of: $0) == audience
             }[...]
         }
-        shortlist = try PageCandidates(for: query, declared: declared, audience: audience)
+        candidates = try PageCandidates(for: query, declared: declared, audience: audience)
         let order: Query.Order = query.orders.first ?? Query.Order(.key)
         stopsAtFullPage = order.path == .key && !query.wantsTotal
         range = KeyWalk(
@@ -76,8 +75,8 @@ struct RecordScan: Sendable {
             leaveFinishedScope()
         }
         readCount += records.count
-        try shortlist.add(records)
-        guard stopsAtFullPage, let last: [UInt8] = shortlist.lastKey else { return }
+        try candidates.add(records)
+        guard stopsAtFullPage, let last: [UInt8] = candidates.lastKey else { return }
         range.stop(after: last)
         walk.stop(after: last)
         leaveFinishedScope()

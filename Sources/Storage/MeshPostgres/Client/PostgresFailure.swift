@@ -38,7 +38,6 @@ struct PostgresFailure: Error {
         PostgresFailure(.missing, "the store is missing or incomplete: \(detail)")
     }
 
-    /// Classifies an error response by its SQLSTATE.
     init(_ error: PQError) {
         let state: String = error.sqlState
         let kind: Kind =

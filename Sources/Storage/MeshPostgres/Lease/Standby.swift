@@ -7,7 +7,6 @@ internal import MeshTrust
 /// Waits to take over a PostgreSQL store: until the store exists, and its lease (the exclusive
 /// right to write) is free or has expired. The column `beats` counts the lease's renewals.
 package struct Standby: Sendable {
-    /// What a standby is waiting for.
     package enum Obstacle: Equatable, Sendable {
         case leaseHeld
         case database(String)

@@ -10,7 +10,7 @@ internal import MeshTrust
 /// Implements `RecordSnapshot`, which documents these reads, on one PostgreSQL transaction.
 ///
 /// A record is *live* until another supersedes it. It then gets values in `gone` (the feed position
-/// of that event) and `share` (the quota that retains it). Either is NULL for a live record, and a
+/// of that event) and `share` (the quota that retains it). Both are NULL for a live record, and a
 /// query tests the one that suits its index. `arrival` is the record's own feed position.
 final class PostgresSnapshot: RecordSnapshot {
     private let session: Session

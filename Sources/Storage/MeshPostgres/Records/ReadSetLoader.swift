@@ -25,7 +25,7 @@ struct ReadSetLoader {
         logs = LogQueries(session: session)
     }
 
-    /// Leaves out what the callers have cached: certificates, revocations and quota usage.
+    /// Leaves out what callers add themselves: certificates, revocations, inventories, quota usage.
     ///
     /// - Parameter logsByNode: The cache of log heads. Receives those that were read.
     func load(_ reads: ReadSet, logsByNode: inout [NodeLogsID: NodeLogs]) throws -> ReadResults {

@@ -98,11 +98,11 @@ extension SQL {
     }
 
     /// The authors of all logs of one node lie between `low` and `high`.
-    static func inputTable(_ logsByNode: [NodeLogsID]) -> SQL {
+    static func inputTable(_ ids: [NodeLogsID]) -> SQL {
         """
-        unnest(\(each: logsByNode.map(\.scope)),
-        \(each: logsByNode.map { Author(node: $0.node, generation: WriterGeneration(0)) }),
-        \(each: logsByNode.map { Author(node: $0.node, generation: WriterGeneration(.max)) })) u(scope, low, high)
+        unnest(\(each: ids.map(\.scope)),
+        \(each: ids.map { Author(node: $0.node, generation: WriterGeneration(0)) }),
+        \(each: ids.map { Author(node: $0.node, generation: WriterGeneration(.max)) })) u(scope, low, high)
         """
     }
 }

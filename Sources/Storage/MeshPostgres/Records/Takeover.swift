@@ -12,7 +12,7 @@ struct Takeover {
     let settings: PostgresSettings
     let keyID: Digest?
 
-    /// Creates the store if needed, locks its row, and records the start of a new process.
+    /// Creates the store if needed, and locks its row.
     ///
     /// - Parameter expected: The state in which the lease must still be; nil takes it regardless.
     func run(

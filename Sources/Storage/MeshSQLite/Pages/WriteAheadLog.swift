@@ -30,7 +30,6 @@ struct WriteAheadLog {
     /// Every frame with the current salt, committed or not, in order.
     private(set) var frames: [Frame] = []
 
-    /// Returns nil if the database has no log.
     init?(ofDatabase path: String, on disk: any DatabaseDisk) throws(StoreError) {
         guard let file = try disk.open(path + "-wal") else { return nil }
         self.file = file

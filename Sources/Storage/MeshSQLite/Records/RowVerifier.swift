@@ -14,7 +14,7 @@ internal import MeshTrust
 /// (`sum`) covers the hash and the metadata. Comparing both shows which part is corrupt.
 final class RowVerifier {
     private(set) var corruptItems: Set<CorruptItem> = []
-    /// A record that its commit lists, but that is neither found nor known to be lost.
+    /// The first record that its commit lists, but that is neither found nor known to be lost.
     private(set) var firstMissingFromIndex: (log: LogKey, sequence: UInt64)?
     private let db: Database
     private let caches: SQLiteCaches
@@ -44,7 +44,6 @@ final class RowVerifier {
         let log: LogName
         let version: RecordVersion
         let bytes: [UInt8]
-        /// The position at which it was superseded.
         let supersededAt: UInt64?
 
         var isLive: Bool { supersededAt == nil }

@@ -146,7 +146,7 @@ final class SQLiteChanges {
             caches.logsByNode.invalidate(log)
         case .repairHash(let log, let sequence, let id): try repair(log, sequence, id: id, db: db)
         case .markMissing(let log, _), .markUnsigned(let log, _), .markRepaired(let log, _):
-            try update(change, db)
+            try updateRefetchList(change, db)
             caches.logsByNode.invalidate(log)
         case .removeCorrupt(let position): try removeRowAtPosition(position, db)
         case .reportKeyChange(let name):
@@ -398,7 +398,7 @@ final class SQLiteChanges {
 
     /// Updates the table `damage`, which lists the records to refetch from peers: missing ones, and
     /// unsigned ones, whose signed commit is corrupt. Digests omit them until they are repaired.
-    private func update(_ change: StoreChange, _ db: Database) throws {
+    private func updateRefetchList(_ change: StoreChange, _ db: Database) throws {
         switch change {
         case .markMissing(let log, let sequence):
             let logKey = try caches.makeKey(db, log)

@@ -12,7 +12,7 @@ struct SQLiteDigests {
     private static let unsavedNodesMax: Int = 16
 
     private(set) var scopes: [Int64: ComparedLogs] = [:]
-    /// The recomputed ancestors of the changed Merkle leaves, which the table `dirty` lists.
+    /// The recomputed Merkle leaves that the table `dirty` lists, and their ancestors.
     private(set) var unsaved = DigestRefresh()
     /// How many rows the writing connection had changed when `unsaved` was computed.
     private var changesSeen: Int?

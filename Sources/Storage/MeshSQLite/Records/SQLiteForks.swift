@@ -48,6 +48,7 @@ extension SQLiteChanges {
 enum StoredLosingCommit {
     /// Stores a losing commit, so that its author can fetch it and rewrite its records. The author
     /// itself passes no message, to record that it has done so.
+    ///
     /// - Returns: how many older commits were dropped to make room.
     static func add(
         _ hash: Digest, of node: NodeID, message: CommitsMessage?, cipher: RowCipher, db: Database

@@ -39,8 +39,6 @@ final class SQLiteSnapshot: RecordSnapshot {
         verifier = RowVerifier(db, caches: caches, trust: trust, cipher: cipher)
     }
 
-    // MARK: Records
-
     func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow] {
         try verifier.records(of: log, in: range).map {
             StoredRow(
@@ -61,8 +59,6 @@ final class SQLiteSnapshot: RecordSnapshot {
         ).filter { $0.log == log && $0.version.dot.sequence > sequence }
             .map { ($0.version, FeedPosition(column: $0.feedPosition)) }
     }
-
-    // MARK: Commits
 
     func commit(of log: LogName, containing sequence: UInt64) throws -> StoredCommit? {
         try verifier.commit(of: log, containing: sequence)
@@ -122,8 +118,6 @@ final class SQLiteSnapshot: RecordSnapshot {
         let hasAdvanced = last.map { cursor.numbers.lexicographicallyPrecedes($0.numbers) } ?? false
         return (commits, isFull && hasAdvanced ? last : nil)
     }
-
-    // MARK: Logs
 
     func end(
         of log: LogName

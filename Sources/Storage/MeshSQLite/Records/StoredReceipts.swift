@@ -59,7 +59,7 @@ enum StoredReceipts {
             writer.u64(trace.fingerprint.bits)
             writer.u64(trace.firstStamp.value)
             writer.count(trace.startDots.count)
-            for anchor in trace.startDots { write(anchor, to: &writer) }
+            for startDot in trace.startDots { write(startDot, to: &writer) }
         }
         var rest = receipts[...]
         while let receipt = rest.popFirst() {
@@ -129,12 +129,13 @@ enum StoredReceipts {
     private static func trace(_ reader: inout WireReader) throws(WireError) -> RequestAttempts {
         _ = try reader.u8()
         let fingerprint = RequestFingerprint(bits: try reader.u64())
-        let origin = HybridTime(try reader.u64())
-        var anchors: [Dot] = []
+        let firstStamp = HybridTime(try reader.u64())
+        var startDots: [Dot] = []
         for _ in 0..<(try reader.count("marks", limit: RequestAttempts.startDotsMax)) {
-            anchors.append(try dot(&reader))
+            startDots.append(try dot(&reader))
         }
-        return RequestAttempts(fingerprint: fingerprint, firstStamp: origin, startDots: anchors)
+        return RequestAttempts(
+            fingerprint: fingerprint, firstStamp: firstStamp, startDots: startDots)
     }
 
     private static func write(_ dot: Dot, to writer: inout WireWriter) {

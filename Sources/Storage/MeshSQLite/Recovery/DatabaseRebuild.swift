@@ -79,8 +79,8 @@ struct DatabaseRebuild {
             lock: nil,
             cipher: cipher, random: host.random, wallMilliseconds: { [now] in now })
         defer { store.close() }
-        // Each log's first and last commit header is stored twice. A scrub of zero commits only
-        // checks those, and restores a lost copy. It runs before and after the other repairs.
+        // Each log's first and last commit header is stored twice. A scrub of zero commits still
+        // restores a lost commit from that copy. It runs before and after the other repairs.
         _ = try records.inspect(after: .beginning, limit: 0)
         for start in stride(from: 0, to: corruptItems.count, by: Self.repairsPerTransaction) {
             store.reader.quarantine(Set(corruptItems[start...].prefix(Self.repairsPerTransaction)))
