@@ -208,11 +208,7 @@ extension DiskContentStore {
 
     /// The release of a channel that is served; nil if none is.
     package func active(_ channel: String) -> ReleaseNumber? {
-        var buffer = [UInt8](repeating: 0, count: 256)
-        let count = readlink("\(root)/\(channel)/active", &buffer, buffer.count)
-        guard count > 0 else { return nil }
-        let target = String(decoding: buffer.prefix(count), as: UTF8.self)
-        return target.split(separator: "/").last.flatMap { ReleaseNumber($0) }
+        targetName(ofLink: "\(root)/\(channel)/active").flatMap { ReleaseNumber($0) }
     }
 
     package func activeTree(_ channel: String) -> Digest? {
@@ -228,11 +224,15 @@ extension DiskContentStore {
     }
 
     private func tree(of number: ReleaseNumber, in channel: String) -> Digest? {
+        targetName(ofLink: "\(root)/\(channel)/releases/\(number)")
+            .flatMap { Hex.decode($0) }.flatMap { Digest($0) }
+    }
+
+    private func targetName(ofLink path: String) -> Substring? {
         var buffer = [UInt8](repeating: 0, count: 256)
-        let count = readlink("\(root)/\(channel)/releases/\(number)", &buffer, buffer.count)
+        let count = readlink(path, &buffer, buffer.count)
         guard count > 0 else { return nil }
-        let target = String(decoding: buffer.prefix(count), as: UTF8.self)
-        return target.split(separator: "/").last.flatMap { Hex.decode($0) }.flatMap { Digest($0) }
+        return String(decoding: buffer.prefix(count), as: UTF8.self).split(separator: "/").last
     }
 
     /// Removes a channel's trees and release links, except the given ones.

@@ -51,12 +51,14 @@ struct IndexWriter {
 
     func finish() throws {
         for (statistic, delta) in countDeltas where delta != 0 {
-            try run(
+            try db.run(
                 """
                 INSERT INTO \(tables.shapes) VALUES(?, ?, ?)
                 ON CONFLICT DO UPDATE SET count = count + excluded.count
                 """,
-                [.int(Int64(statistic.field)), .int(Int64(statistic.shape)), .int(Int64(delta))])
+                list: [
+                    .int(Int64(statistic.field)), .int(Int64(statistic.shape)), .int(Int64(delta)),
+                ])
         }
     }
 
@@ -71,12 +73,12 @@ struct IndexWriter {
             while let field = counted.popFirst(), let shape = counted.popFirst() {
                 countDeltas[StatisticKey(field: field, shape: shape), default: 0] -= 1
             }
-            try run("DELETE FROM \(tables.rows) WHERE id = ?", id)
+            try db.run("DELETE FROM \(tables.rows) WHERE id = ?", list: id)
             for table in [tables.members] + tables.extractor.lists.indices.map(tables.elements) {
-                try run("DELETE FROM \(table) WHERE doc = ?", id)
+                try db.run("DELETE FROM \(table) WHERE doc = ?", list: id)
             }
             if !tables.definition.texts.isEmpty {
-                try run("DELETE FROM \(tables.texts) WHERE rowid = ?", id)
+                try db.run("DELETE FROM \(tables.texts) WHERE rowid = ?", list: id)
             }
         }
     }
@@ -107,9 +109,7 @@ struct IndexWriter {
     }
 
     private static func statisticKeys(of extract: ExtractedFields, _ extractor: FieldExtractor)
-        -> Set<
-            StatisticKey
-        >
+        -> Set<StatisticKey>
     {
         var countedKeys: Set<StatisticKey> = []
         func count(_ cell: Cell, _ field: Int) {
@@ -135,10 +135,6 @@ struct IndexWriter {
 
     private func insert(_ table: String, _ values: [SQLValue]) throws {
         let morePlaceholders = String(repeating: ",?", count: values.count - 1)
-        try run("INSERT INTO \(table) VALUES(?\(morePlaceholders))", values)
-    }
-
-    private func run(_ sql: String, _ values: [SQLValue]) throws {
-        try db.run(sql, list: values)
+        try db.run("INSERT INTO \(table) VALUES(?\(morePlaceholders))", list: values)
     }
 }

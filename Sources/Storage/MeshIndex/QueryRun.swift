@@ -63,9 +63,8 @@ struct QueryRun {
         (self.db, self.store) = (db, store)
         let primary = ConditionSQL(
             tables: tables, statistics: try tables.statistics(of: query.namespace, db), row: "d")
-        var (joinedSide, warnings): (ConditionSQL?, _) = (
-            nil, primary.statistics.warnings(for: query.uses)
-        )
+        var joinedSide: ConditionSQL?
+        var warnings = primary.statistics.warnings(for: query.uses)
         if let join = query.join, let joined {
             let statistics = try joined.statistics(of: join.namespace, db)
             joinedSide = ConditionSQL(tables: joined, statistics: statistics, row: "s")

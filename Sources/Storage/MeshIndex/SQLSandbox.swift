@@ -148,11 +148,9 @@ final class SQLSandbox {
     private static let allowedFunctions: Set<String> = [
         "abs", "avg", "coalesce", "count", "date", "datetime", "dense_rank", "first_value", "iif",
         "ifnull", "instr", "julianday", "lag", "last_value", "lead", "length", "like", "glob",
-        "lower",
-        "ltrim", "max", "min", "nth_value", "ntile", "nullif", "rank", "round", "row_number",
-        "rtrim",
-        "strftime", "substr", "substring", "sum", "time", "total", "trim", "typeof", "unixepoch",
-        "upper", "cume_dist", "percent_rank",
+        "lower", "ltrim", "max", "min", "nth_value", "ntile", "nullif", "rank", "round",
+        "row_number", "rtrim", "strftime", "substr", "substring", "sum", "time", "total", "trim",
+        "typeof", "unixepoch", "upper", "cume_dist", "percent_rank",
     ]
 
     private static func authorize(

@@ -70,63 +70,51 @@ package final class SQLiteLocalState: LocalStateStore {
     }
 
     package func all(_ kind: LocalStateKind) throws -> [(name: [UInt8], value: [UInt8])] {
-        try withPool { pool in
-            try pool.read { db in
-                guard try db.tableExists("note") else { return [] }
-                return try db.rows(
-                    "SELECT name, value FROM note WHERE kind = ? ORDER BY name",
-                    .text(kind.rawValue)
-                ) { ($0.bytes(0), $0.bytes(1)) }
-            }
+        try read { db in
+            try db.rows(
+                "SELECT name, value FROM note WHERE kind = ? ORDER BY name",
+                .text(kind.rawValue)
+            ) { ($0.bytes(0), $0.bytes(1)) }
         }
     }
 
     package func all(
         _ kind: LocalStateKind, of prefix: [UInt8]
     ) throws -> [(name: [UInt8], value: [UInt8])] {
-        try withPool { pool in
-            try pool.read { db in
-                guard try db.tableExists("note") else { return [] }
-                return try db.rows(
-                    """
-                    SELECT name, value FROM note WHERE kind = ?1 AND name >= ?2
-                    AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4
-                    """, .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
-                    .int(Int64(StoreLimits.localRowsPerPrefix))
-                ) { ($0.bytes(0), $0.bytes(1)) }
-            }
+        try read { db in
+            try db.rows(
+                """
+                SELECT name, value FROM note WHERE kind = ?1 AND name >= ?2
+                AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4
+                """, .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
+                .int(Int64(StoreLimits.localRowsPerPrefix))
+            ) { ($0.bytes(0), $0.bytes(1)) }
         }
     }
 
     package func all(_ kind: LocalStateKind, named names: [[UInt8]]) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
-        try withPool { pool in
-            try pool.read { db in
-                var found: [(name: [UInt8], value: [UInt8])] = []
-                guard try db.tableExists("note") else { return found }
-                for name in names {
-                    found += try db.rows(
-                        "SELECT value FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
-                        .bytes(name)
-                    ) { (name: name, value: $0.bytes(0)) }
-                }
-                return found
+        try read { db in
+            var found: [(name: [UInt8], value: [UInt8])] = []
+            for name in names {
+                found += try db.rows(
+                    "SELECT value FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
+                    .bytes(name)
+                ) { (name: name, value: $0.bytes(0)) }
             }
+            return found
         }
     }
 
     package func page(_ kind: LocalStateKind, from first: [UInt8], limit: Int) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
-        try withPool { pool in
-            try pool.read { db in
-                guard try db.tableExists("note") else { return [] }
-                return try db.rows(
-                    "SELECT name, value FROM note WHERE kind = ? AND name >= ? ORDER BY name LIMIT ?",
-                    .text(kind.rawValue), .bytes(first), .int(Int64(limit))
-                ) { ($0.bytes(0), $0.bytes(1)) }
-            }
+        try read { db in
+            try db.rows(
+                "SELECT name, value FROM note WHERE kind = ? AND name >= ? ORDER BY name LIMIT ?",
+                .text(kind.rawValue), .bytes(first), .int(Int64(limit))
+            ) { ($0.bytes(0), $0.bytes(1)) }
         }
     }
 
@@ -140,6 +128,17 @@ package final class SQLiteLocalState: LocalStateStore {
                 }
                 defer { sqlite3_free(bytes) }
                 return Array(UnsafeBufferPointer(start: bytes, count: Int(size)))
+            }
+        }
+    }
+
+    private func read(
+        _ query: (Database) throws -> [(name: [UInt8], value: [UInt8])]
+    ) throws -> [(name: [UInt8], value: [UInt8])] {
+        try withPool { pool in
+            try pool.read { db in
+                guard try db.tableExists("note") else { return [] }
+                return try query(db)
             }
         }
     }

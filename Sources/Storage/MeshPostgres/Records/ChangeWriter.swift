@@ -63,12 +63,10 @@ final class ChangeWriter {
             LogSlot(log, sequence)
         case .insert(let record): replacesCorruptRows ? LogSlot(record.log, record.sequence) : nil
         case .truncateLog, .storeCommit, .removeCommit, .setHead, .removeLog, .repairHash,
-            .markMissing, .markUnsigned,
-            .markRepaired,
-            .removeCorrupt, .reportKeyChange, .storeEvidence, .removeEvidence, .storeLosingCommit,
-            .storeRevocation, .storeIdempotencyEntry,
-            .beginGeneration,
-            .beginFeedEpoch, .removeLosingCommit, .removeFeedNotices, .setMetadata:
+            .markMissing, .markUnsigned, .markRepaired, .removeCorrupt, .reportKeyChange,
+            .storeEvidence, .removeEvidence, .storeLosingCommit, .storeRevocation,
+            .storeIdempotencyEntry, .beginGeneration, .beginFeedEpoch, .removeLosingCommit,
+            .removeFeedNotices, .setMetadata:
             nil
         }
     }

@@ -255,8 +255,7 @@ final class PostgresSnapshot: RecordSnapshot {
     func liveCount(in scope: Scope) throws -> Int {
         let liveCounts: SQL = session.overlay?.liveCounts ?? "holdfast.tally"
         return try session.rows("SELECT live FROM \(liveCounts) t WHERE \(within(scope))").first?
-            .int(
-                0) ?? 0
+            .int(0) ?? 0
     }
 
     /// How many records must be refetched from peers because of corruption.

@@ -19,9 +19,8 @@ struct WriterState: Sendable {
     var liveRecords: LiveRecordCache = LiveRecordCache()
 
     init(loading session: Session) throws {
-        let (responseCounters, undoLedger) = (
-            ResponseTable(session: session).counters(), UndoLedger.load(session)
-        )
+        let responseCounters = ResponseTable(session: session).counters()
+        let undoLedger = UndoLedger.load(session)
         let counter: Deferred<CommitCounter> = session.transaction.commitCounter()
         let prefix: Deferred<[UInt8]?> = session.transaction.overlay.storedPrefix()
         lastLogNumber = try session.rows(

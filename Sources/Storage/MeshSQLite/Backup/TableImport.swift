@@ -109,7 +109,7 @@ package struct TableImport {
 
     private func insert(_ values: [SQLValue], into table: String) throws {
         let placeholders: String = values.map { _ in "?" }.joined(separator: ",")
-        try db.each("INSERT INTO \(table) VALUES(\(placeholders))", list: values) { _ in false }
+        try db.run("INSERT INTO \(table) VALUES(\(placeholders))", list: values)
     }
 }
 

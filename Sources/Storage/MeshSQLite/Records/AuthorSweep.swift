@@ -50,7 +50,7 @@ struct AuthorSweep {
 
     /// Finds the authors without a log. It skips the highest row ID, so that no ID is reused.
     private mutating func scan(_ db: Database) throws {
-        let scopeCount = try db.first("SELECT count(*) FROM scope") { Int($0.int(0)) } ?? 0
+        let scopeCount = try db.integer("SELECT count(*) FROM scope")
         authorsPerStep = max(1, Self.probesPerStep / max(1, scopeCount))
         candidates = try db.rows(
             """

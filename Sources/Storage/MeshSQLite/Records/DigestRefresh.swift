@@ -58,7 +58,7 @@ struct DigestRefresh {
             if hash == .zero {
                 try db.run(
                     "DELETE FROM node WHERE scope = ? AND author = ? AND level = ? AND place = ?",
-                    key[0], key[1], key[2], key[3])
+                    list: key)
             } else {
                 try db.run(
                     "INSERT OR REPLACE INTO node VALUES(?, ?, ?, ?, ?, ?)", key[0], key[1], key[2],
@@ -110,16 +110,6 @@ struct DigestRefresh {
         guard let frontier else { return logs[log] = .some(nil) }
         let top = NodeKey(log: log, level: height, index: 0)
         let root = try hashes[top] ?? stored(db, top) ?? .zero
-        logs[log] = Log(frontier: frontier, root: root)
-    }
-
-    /// Recomputes only the root, for a log whose stored root is lost.
-    mutating func recompute(_ log: LogKey, _ frontier: UInt64, db: Database) throws {
-        let height = DigestTree.height(of: frontier)
-        let root =
-            height == 0
-            ? try Self.leafHash(db, log, leaf: 0)
-            : DigestTree.hash(index: 0, children: try children(db, log, level: height, index: 0))
         logs[log] = Log(frontier: frontier, root: root)
     }
 
@@ -207,7 +197,7 @@ struct DigestRefresh {
         return node.checksum(row.hash) == row.sum ? row.hash : try computed(db, node)
     }
 
-    /// Recomputes a corrupt node from the level below it.
+    /// Recomputes a lost or corrupt node from the level below it.
     private func computed(_ db: Database, _ node: NodeKey) throws -> Digest {
         node.level == 0
             ? try Self.leafHash(db, node.log, leaf: node.index)
@@ -218,7 +208,7 @@ struct DigestRefresh {
 }
 
 extension DigestRefresh {
-    /// Computes the root of a log from the level below it.
+    /// Computes only the root, for a log whose stored root is lost.
     init(rootOf log: LogKey, _ db: Database) throws {
         self.init()
         let frontier = try db.first(
@@ -226,6 +216,8 @@ extension DigestRefresh {
             .int(log.author)
         ) { $0.sequence(0) }
         guard let frontier else { return }
-        try recompute(log, frontier, db: db)
+        let top = NodeKey(log: log, level: DigestTree.height(of: frontier), index: 0)
+        let root: Digest = try computed(db, top)
+        logs[log] = Log(frontier: frontier, root: root)
     }
 }

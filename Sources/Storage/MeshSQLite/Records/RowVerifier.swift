@@ -127,11 +127,9 @@ final class RowVerifier {
     /// Whether the commit's Merkle root confirms a record whose row has a wrong checksum.
     private func isConfirmedByCommit(_ computedHash: Digest, _ metadata: RowMetadata) throws -> Bool
     {
-        guard let scope = try caches.scope(db, metadata.log.scope),
-            let author = try caches.author(db, metadata.log.author),
+        guard let log = try caches.logName(db, metadata.log),
             (1...Dot.sequenceMax).contains(metadata.sequence)
         else { return false }
-        let log = LogName(scope: scope, author: author)
         let range = metadata.sequence...metadata.sequence
         guard let commit = try commits(of: log, metadata.log, overlapping: range).first else {
             return false

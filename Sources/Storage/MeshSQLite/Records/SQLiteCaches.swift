@@ -103,6 +103,13 @@ final class SQLiteCaches {
         return LogKey(scope: scope, author: author)
     }
 
+    func logName(_ db: Database, _ key: LogKey) throws -> LogName? {
+        guard let scope = try self.scope(db, key.scope),
+            let author = try self.author(db, key.author)
+        else { return nil }
+        return LogName(scope: scope, author: author)
+    }
+
     // MARK: For the writer
 
     func makeScope(_ db: Database, _ scope: Scope) throws -> Int64 {

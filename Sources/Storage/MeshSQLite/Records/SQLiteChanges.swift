@@ -57,8 +57,6 @@ final class SQLiteChanges {
         changedKeys.invalidate()
     }
 
-    func clearDirty() { dirtyLeaves.clear() }
-
     func trimCaches() {
         caches.trim()
         dirtyLeaves.trim()
@@ -102,8 +100,6 @@ final class SQLiteChanges {
         try counters.save(db)
     }
 
-    func update(stamp: HybridTime) { counters.stamp = stamp }
-
     func begin(wallMs: UInt64) {
         self.wallMs = wallMs
         liveCountDelta = LiveCounts.Delta()
@@ -129,8 +125,7 @@ final class SQLiteChanges {
             let logKey = try caches.makeKey(db, log)
             try db.run(
                 "DELETE FROM batch WHERE scope = ? AND author = ? AND first = ?",
-                .int(logKey.scope),
-                .int(logKey.author), .sequence(first))
+                .int(logKey.scope), .int(logKey.author), .sequence(first))
             if first == 1 { caches.logsByNode.invalidate(log) }
         case .setHead(let log, let head, let header, let signature):
             try setHead(log, head, header: header, signature: signature, db: db)
@@ -220,8 +215,7 @@ final class SQLiteChanges {
                 Row(
                     feedPosition: row.sequence(0), sequence: row.sequence(1), key: row.bytes(2),
                     byteCount: Int(row.int(3)),
-                    undoBucket: row.isNull(4)
-                        ? nil : UndoBucket(number: row.int(5)),
+                    undoBucket: row.isNull(4) ? nil : UndoBucket(number: row.int(5)),
                     id: row.fixed(6) ?? .zero, merge: UInt8(truncatingIfNeeded: row.int(7)),
                     scope: row.int(8), author: row.int(9)))
             return true
@@ -280,15 +274,9 @@ final class SQLiteChanges {
         try dirtyLeaves.mark(logKey, sequence, db: db)
     }
 
-    func takeRevokedCount() -> Int {
-        defer { revokedCount = 0 }
-        return revokedCount
-    }
+    func takeRevokedCount() -> Int { exchange(&revokedCount, with: 0) }
 
-    func takeLosingCommitsDropped() -> Int {
-        defer { losingCommitsDropped = 0 }
-        return losingCommitsDropped
-    }
+    func takeLosingCommitsDropped() -> Int { exchange(&losingCommitsDropped, with: 0) }
 
     /// Returns the number of removed rows.
     @discardableResult
@@ -301,10 +289,9 @@ final class SQLiteChanges {
         ]
         let removed = try rows(Self.selectRange, values, db: db)
         for row in removed { try didRemove(row, db) }
-        try db.each(
+        try db.run(
             "DELETE FROM record WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",
-            list: values
-        ) { _ in false }
+            list: values)
         return removed.count
     }
 
@@ -404,8 +391,7 @@ final class SQLiteChanges {
             let logKey = try caches.makeKey(db, log)
             try db.run(
                 "INSERT OR IGNORE INTO damage VALUES(?, ?, ?)", .int(logKey.scope),
-                .int(logKey.author),
-                .sequence(sequence))
+                .int(logKey.author), .sequence(sequence))
             try dirtyLeaves.mark(logKey, sequence, db: db)
         case .markUnsigned(let log, let range):
             let logKey = try caches.makeKey(db, log)

@@ -52,7 +52,7 @@ extension SQLiteChanges {
 
     /// - Returns: how many rows were written.
     private func write(_ sql: String, _ values: [SQLValue], db: Database) throws -> Int {
-        try db.each(sql, list: values) { _ in false }
+        try db.run(sql, list: values)
         return db.changesCount
     }
 

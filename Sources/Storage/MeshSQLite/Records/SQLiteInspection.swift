@@ -67,8 +67,7 @@ struct SQLiteInspection {
             try findOrphans(around: target, db)
             if try !Self.hasValidDigests(target, db) { areDigestsWrong = true }
             let hasHead = try db.first(
-                "SELECT 1 FROM log WHERE scope = ? AND author = ?", target.logValues[0],
-                target.logValues[1]
+                "SELECT 1 FROM log WHERE scope = ? AND author = ?", list: target.logValues
             ) { _ in true }
             if hasHead == nil { corruptItems.insert(.head(commit.header.log)) }
         }
@@ -107,8 +106,7 @@ struct SQLiteInspection {
         // - It is live (`gone IS NULL`), but not in the index by key.
         // - It is superseded, but not in the index by successor or in that by quota and age.
         // - Its key has a row that `record_dot` lacks. Refetching such a record duplicates it.
-        var isConsistent = true
-        try db.each(
+        let fault: Bool? = try db.first(
             """
             SELECT 1 FROM record AS r INDEXED BY record_dot WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ? AND (CASE WHEN gone IS NULL THEN NOT EXISTS(
@@ -128,23 +126,17 @@ struct SQLiteInspection {
                     AND d.author = k.author AND d.sequence = k.sequence
                     AND d.arrival = k.arrival))) LIMIT 1
             """, list: target.bounds
-        ) { _ in
-            isConsistent = false
-            return false
-        }
-        return isConsistent
+        ) { _ in true }
+        return fault == nil
     }
 
     private static func hasValueInDeletedRange(
         _ target: InspectedCommit, _ snapshot: SQLiteSnapshot
-    ) throws
-        -> Bool
-    {
+    ) throws -> Bool {
         let deletedRanges = DeletedRanges(scope: target.key.scope, db: snapshot.db)
         if try deletedRanges.isEmpty { return false }
         return try snapshot.verifier.records(of: target.commit.header.log, in: target.range)
-            .contains {
-                row in
+            .contains { row in
                 try row.isLive && row.version.record.kind == .put
                     && deletedRanges.range(containing: row.version.record.key.utf8) != nil
             }
@@ -181,10 +173,7 @@ struct SQLiteInspection {
             """
         ) { LogKey(scope: $0.int(0), author: $0.int(1)) }
         for key in keys {
-            guard let scope = try snapshot.caches.scope(db, key.scope),
-                let author = try snapshot.caches.author(db, key.author)
-            else { continue }
-            let log = LogName(scope: scope, author: author)
+            guard let log = try snapshot.caches.logName(db, key) else { continue }
             try addOrphans(of: log, key, in: 1...Dot.sequenceMax, db)
         }
     }
@@ -210,10 +199,8 @@ struct SQLiteInspection {
             return true
         }
         for key in corrupt {
-            guard let scope = try snapshot.caches.scope(db, key.scope),
-                let author = try snapshot.caches.author(db, key.author)
-            else { continue }
-            corruptItems.insert(.head(LogName(scope: scope, author: author)))
+            guard let log = try snapshot.caches.logName(db, key) else { continue }
+            corruptItems.insert(.head(log))
         }
         for (key, header, signature) in ends {
             let lost = try lostCommit(key, header, signature: signature, snapshot: snapshot)
@@ -288,9 +275,7 @@ struct SQLiteInspection {
         var dirty = Set<UInt64>(
             try db.rows(
                 "SELECT leaf FROM dirty WHERE scope = ? AND author = ?", list: target.logValues
-            ) {
-                $0.sequence(0)
-            })
+            ) { $0.sequence(0) })
         let leaves =
             DigestTree.leaf(
                 of: target.range.lowerBound)...DigestTree.leaf(of: target.range.upperBound)
@@ -302,8 +287,7 @@ struct SQLiteInspection {
             return false
         }
         let frontier = try db.first(
-            "SELECT frontier FROM log WHERE scope = ? AND author = ?", target.logValues[0],
-            target.logValues[1]
+            "SELECT frontier FROM log WHERE scope = ? AND author = ?", list: target.logValues
         ) { $0.sequence(0) }
         var indices = leaves
         for level in stride(

@@ -259,8 +259,7 @@ struct SQLiteLoader {
                 all.append(
                     SupersededRow(
                         log: record.log, sequence: record.version.dot.sequence,
-                        id: record.version.id,
-                        bucket: bucket,
+                        id: record.version.id, bucket: bucket,
                         byteCount: snapshot.cipher.storedByteCount(record.bytes.count),
                         stamp: record.version.record.stamp))
             }

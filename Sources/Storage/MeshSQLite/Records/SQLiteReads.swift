@@ -129,7 +129,7 @@ extension SQLiteSnapshot {
     /// How many records must be refetched from peers because of corruption.
     func lostRecordCount(in scope: Scope?) throws -> Int {
         guard let scope else {
-            return try db.first("SELECT count(*) FROM damage") { Int($0.int(0)) } ?? 0
+            return try db.integer("SELECT count(*) FROM damage")
         }
         guard let id = try caches.scopeID(db, scope) else { return 0 }
         return try db.first("SELECT count(*) FROM damage WHERE scope = ?", .int(id)) {
@@ -143,12 +143,7 @@ extension SQLiteSnapshot {
         return try db.rows(
             "SELECT DISTINCT scope, author FROM evidence WHERE ?1 IS NULL OR scope = ?1",
             id.map { .int($0) } ?? .null
-        ) { (scope: $0.int(0), author: $0.int(1)) }.compactMap { row in
-            guard let scope = try caches.scope(db, row.scope),
-                let author = try caches.author(db, row.author)
-            else { return nil }
-            return LogName(scope: scope, author: author)
-        }
+        ) { LogKey(scope: $0.int(0), author: $0.int(1)) }.compactMap { try caches.logName(db, $0) }
     }
 
     func nodesWithLosingCommits() throws -> [NodeID] {
@@ -181,8 +176,6 @@ extension SQLiteSnapshot {
     func retiredCertificates() throws -> [Certificate] { try trust.retiredCertificates(db) }
 
     func byteCount() throws -> Int {
-        try db.first(
-            "SELECT page_count * page_size FROM pragma_page_count(), pragma_page_size()"
-        ) { Int($0.int(0)) } ?? 0
+        try db.integer("SELECT page_count * page_size FROM pragma_page_count(), pragma_page_size()")
     }
 }

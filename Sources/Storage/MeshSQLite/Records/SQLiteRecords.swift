@@ -110,7 +110,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             writer.changes = try pool.read { db in
                 SQLiteChanges(
                     try StoredCounters.read(db),
-                    dirtyLeaves: try db.first("SELECT count(*) FROM dirty") { Int($0.int(0)) } ?? 0,
+                    dirtyLeaves: try db.integer("SELECT count(*) FROM dirty"),
                     trust: trust, cipher: cipher, tracksDeletedRanges: true)
             }
             writer.lease = lease.number
@@ -211,7 +211,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 try changes.idempotency.trim(db)
                 result.counts.recordsRevoked = changes.takeRevokedCount()
                 result.counts.losingCommitsDropped = changes.takeLosingCommitsDropped()
-                changes.update(stamp: result.lastTimestamp)
+                changes.counters.stamp = result.lastTimestamp
                 let hasChanged =
                     changes.counters.feedEnd != before || result.newFeedEpoch != nil
                 if hasChanged || !stepChanges.isEmpty { try changes.save(db) }
@@ -395,7 +395,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             let dirtyCount = writer.changes?.dirtyLeaves.count ?? 1
             return try digests.withLock { digests in
                 if try digests.update(in: pool, dirtyCount: dirtyCount) {
-                    writer.changes?.clearDirty()
+                    writer.changes?.dirtyLeaves.clear()
                 }
                 return digests
             }

@@ -104,9 +104,8 @@ final class SQLiteSnapshot: RecordSnapshot {
             walked.append(
                 ScrubCursor(numbers: [row.sequence(7), row.sequence(8), row.sequence(0)]))
             isFull = walked.count == limit
-            guard let scope = try caches.scope(db, key.scope),
-                let author = try caches.author(db, key.author),
-                let verified = verifier.commit(row, of: LogName(scope: scope, author: author), key)
+            guard let log = try caches.logName(db, key),
+                let verified = verifier.commit(row, of: log, key)
             else { return true }
             commits.append(verified)
             records += verified.header.count

@@ -41,8 +41,7 @@ enum SQLiteStart {
 
     /// Counts a generation's records by adding up each log's `frontier` (last sequence number).
     private static func recordCount(_ node: NodeID, _ generation: WriterGeneration, db: Database)
-        throws
-        -> UInt64
+        throws -> UInt64
     {
         let frontiers = try db.rows(
             """

@@ -23,8 +23,8 @@ struct SpaceReclaimer {
     ///
     /// - Returns: Whether there was anything to do.
     func release(in db: Database, diskSpace: @autoclosure () -> Int) throws -> Bool {
-        let free = try db.first("PRAGMA freelist_count") { Int($0.int(0)) } ?? 0
-        let total = try db.first("PRAGMA page_count") { Int($0.int(0)) } ?? 0
+        let free = try db.integer("PRAGMA freelist_count")
+        let total = try db.integer("PRAGMA page_count")
         guard free > (isIdle ? Self.idleReserve : max(Self.busyReserve, total / 8)) else {
             return false
         }

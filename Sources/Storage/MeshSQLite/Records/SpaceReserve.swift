@@ -60,7 +60,7 @@ struct SpaceReserve {
     }
 
     private func growth(_ db: Database) throws -> Int {
-        let pages = try db.first("PRAGMA page_count") { Int($0.int(0)) } ?? 0
+        let pages = try db.integer("PRAGMA page_count")
         return max(
             0, pages * PageChecksum.pageByteCount - (files.disk.size(of: files.database) ?? 0))
     }

@@ -68,7 +68,7 @@ struct LocalStateFile {
         let count: Int = try pool.write { db in
             try Self.createTable(in: db)
             for row in rows {
-                try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
+                try db.run("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row)
             }
             return db.totalChangesCount
         }

@@ -163,8 +163,6 @@ struct RowSalvage {
 
     private func insert(_ values: [SQLValue], into table: String) throws {
         let placeholders = "?" + String(repeating: ",?", count: values.count - 1)
-        try db.each("INSERT OR IGNORE INTO \(table) VALUES(\(placeholders))", list: values) { _ in
-            false
-        }
+        try db.run("INSERT OR IGNORE INTO \(table) VALUES(\(placeholders))", list: values)
     }
 }

@@ -26,10 +26,8 @@ struct SalvagedTables {
         try db.rows("SELECT scope, author FROM log UNION SELECT scope, author FROM batch") {
             LogKey(scope: $0.int(0), author: $0.int(1))
         }.compactMap { key in
-            guard let scope = try changes.caches.scope(db, key.scope),
-                let author = try changes.caches.author(db, key.author)
-            else { return nil }
-            return (key, LogName(scope: scope, author: author))
+            guard let log = try changes.caches.logName(db, key) else { return nil }
+            return (key, log)
         }
     }
 
