@@ -4,8 +4,8 @@ internal import MeshHealth
 internal import MeshStore
 internal import MeshTrust
 
-/// Records the time of the last backup. It is stored in the store's notes (its unreplicated
-/// metadata), so a standby process inherits it.
+/// Records the time of the last backup. It is stored in the store's local (unreplicated) state,
+/// so a standby process inherits it.
 ///
 /// Every method blocks on the disk.
 struct BackupLog: Sendable {
@@ -26,9 +26,9 @@ struct BackupLog: Sendable {
     /// The first call with a `limit` stores the current time, from which the first backup falls
     /// due.
     func status() throws -> BackupStatus {
-        let notes: [(name: [UInt8], value: [UInt8])] = try store.localState.all(.backup)
+        let entries: [(name: [UInt8], value: [UInt8])] = try store.localState.all(.backup)
         func time(of event: Event) -> UInt64? {
-            notes.first { $0.name == event.name }
+            entries.first { $0.name == event.name }
                 .flatMap { UInt64(String(decoding: $0.value, as: UTF8.self)) }
         }
         if limit ?? 0 > 0, time(of: .expected) == nil {

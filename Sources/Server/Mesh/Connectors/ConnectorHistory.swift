@@ -10,8 +10,7 @@ struct ConnectorHistory: Sendable {
         let record: ConnectorRecord
         let changedAt: Duration
         let retryingSince: Duration?
-        /// A second process with the same bridge name writes a secondary record. That process may
-        /// be long dead, so its record becomes relevant only once it is seen to change.
+        /// A duplicate bridge may be long dead, so its record counts only once it changes.
         let isRelevant: Bool
     }
 

@@ -102,10 +102,10 @@ struct ErasureHolders {
 
     init(_ sources: FleetSources, shards: ShardService) async throws {
         (store, self.shards) = (sources.store, shards)
-        let survey = try await FleetSnapshot(sources)
+        let fleet = try await FleetSnapshot(sources)
         sinks = ErasureSinks(sources.store)
-        servers = survey.servers.map { server in
-            let report = survey.engineState.reports.all[server.facts.id]?.report
+        servers = fleet.servers.map { server in
+            let report = fleet.engineState.reports.all[server.facts.id]?.report
             // A report without a version comes from an older program.
             let version = server.link?.wireVersion ?? report.map { $0.content.wireVersion ?? 1 }
             let program: String? = server.link?.version ?? report?.content.softwareVersion

@@ -73,8 +73,8 @@ final class ErasureSinks {
         return selection.former.contains(scope.namespace) ? .former : nil
     }
 
-    /// Reads one status record per sink. It skips secondary records, which a second process with
-    /// the same bridge name writes, and a standby if another bridge runs its connector.
+    /// Reads one status record per sink. It skips the record of a second process with the same
+    /// bridge name, and that of a standby if another bridge runs its connector.
     private func sinks(in stateScope: Scope) throws -> [ConnectorRecord] {
         if let cached = sinks[stateScope] { return cached }
         let all: [ConnectorRecord] = try ConnectorRecord.all(in: stateScope, of: store)

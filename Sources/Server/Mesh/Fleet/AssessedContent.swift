@@ -9,8 +9,8 @@ internal import MeshMembership
 
 /// The rollout status of every content channel, with a row for each server that should have it.
 ///
-/// `target` is the release that a server reports working towards. `pending` is the newest one that
-/// it may download but does not serve yet, and `intended` is the one that it should serve now.
+/// `target` is the release that a server reports working towards. `pendingRelease` is the newest
+/// one that it may download but does not serve yet, and `dueRelease` the one it should serve now.
 package struct AssessedContent: Sendable {
     package let overview: ContentOverview
     /// Whether newer releases can arrive.
@@ -20,13 +20,13 @@ package struct AssessedContent: Sendable {
     /// The other servers' rows, by channel.
     package private(set) var others: [String: [ServerContentView]] = [:]
 
-    init(_ survey: HealthSnapshot) throws {
-        guard let overview = survey.content else {
+    init(_ snapshot: HealthSnapshot) throws {
+        guard let overview = snapshot.content else {
             throw Problem(.busy, "the content has not been read yet; try again")
         }
         self.overview = overview
-        isCentreReachable = survey.fleet.isCentreReachable
-        let assessment = survey.assessment
+        isCentreReachable = snapshot.fleet.isCentreReachable
+        let assessment = snapshot.assessment
         let reports = Dictionary(overview.channels.map { ($0.channel, $0) }) { first, _ in first }
         var reportedAt: [NodeID: UInt64] = [:]
         for other in overview.channels.flatMap(\.others) {

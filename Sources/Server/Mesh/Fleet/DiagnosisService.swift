@@ -11,9 +11,9 @@ internal import MeshTrust
 /// Serves `meshctl why`: diagnoses a server, scope, namespace, address or connector by its name.
 struct DiagnosisService {
     let store: StoreReader
-    let survey: HealthSnapshot
+    let health: HealthSnapshot
 
-    private var diagnosis: Diagnosis { Diagnosis(survey.assessment) }
+    private var diagnosis: Diagnosis { Diagnosis(health.assessment) }
 
     func why(_ subject: String) throws -> WhyView {
         if subject.contains("@") {
@@ -22,7 +22,7 @@ struct DiagnosisService {
                 scope.description, diagnosis.includingIncidents(after: try cause(in: scope)))
         }
         if let server = try server(named: subject) { return try why(server) }
-        if let address = survey.fleet.addresses.first(where: { $0.address == subject }) {
+        if let address = health.fleet.addresses.first(where: { $0.address == subject }) {
             return WhyView(subject, diagnosis.address(address), addresses: [AddressView(address)])
         }
         if let policy = try store.policies.current(of: subject) {
@@ -38,7 +38,7 @@ struct DiagnosisService {
         for name in [subject, "\(store.defaultSite)/\(subject)"] {
             if let cause = diagnosis.connector(name) { return WhyView(name, cause) }
         }
-        if survey.fleet.servers.contains(where: { $0.facts.status.site == subject }) {
+        if health.fleet.servers.contains(where: { $0.facts.status.site == subject }) {
             throw Problem(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
         }
         throw Problem(
@@ -49,17 +49,17 @@ struct DiagnosisService {
 
     /// Prefers the servers that this one observes, so a short name at a site means its own server.
     private func server(named name: String) throws -> FleetSnapshot.Server? {
-        let all = FleetService.servers(named: name, survey.fleet)
-        let observed = all.filter { survey.assessment.facts.receivesReportsFrom($0.facts) }
+        let all = FleetService.servers(named: name, health.fleet)
+        let observed = all.filter { health.assessment.facts.receivesReportsFrom($0.facts) }
         let matches = observed.isEmpty ? all : observed
         if Set(matches.map(\.facts.name)).count > 1 { throw FleetService.ambiguity(name, matches) }
         return matches.first
     }
 
     private func cause(in scope: Scope) throws -> HealthIssue {
-        var facts = survey.assessment.facts
+        var facts = health.assessment.facts
         if facts.corruptRecords > 0 { facts.corruptRecords = try store.lostRecordCount(in: scope) }
-        let replicas = survey.fleet.servers.filter { $0.certificate.allows(.read, scope) }
+        let replicas = health.fleet.servers.filter { $0.certificate.allows(.read, scope) }
         return Diagnosis(Assessment(facts)).scope(
             scope, replicas: Set(replicas.map(\.facts.id)),
             hasPolicy: try store.policies.current(of: scope.namespace) != nil)
@@ -67,16 +67,16 @@ struct DiagnosisService {
 
     private func why(_ server: FleetSnapshot.Server) throws -> WhyView {
         var facts = server.facts
-        facts.revocationReason = survey.stored.revocationReason(of: server.certificate)
+        facts.revocationReason = health.stored.revocationReason(of: server.certificate)
         var cause =
             try diagnosis.localFault
             ?? diagnosis.server(facts, sharesRecords: sharesRecords(server))
         if cause.code == .behind, cause.subject == facts.name, let link = server.link {
-            let rate: UInt64? = link.transferRate.recordsPerSecond(now: survey.fleet.engineState.at)
+            let rate: UInt64? = link.transferRate.recordsPerSecond(now: health.fleet.engineState.at)
             cause.parameters[.rate] = .count(rate ?? 0)
         }
         cause = diagnosis.includingIncidents(after: cause)
-        let tried = survey.fleet.addresses.filter { $0.node == facts.id && !facts.isLinked }
+        let tried = health.fleet.addresses.filter { $0.node == facts.id && !facts.isLinked }
         return WhyView(facts.status.name, cause, addresses: tried.map { AddressView($0) })
     }
 

@@ -31,9 +31,9 @@ struct DownloadWaitLog: Sendable {
     }
 
     private static func load(from store: StoreReader) throws -> [String: DownloadWait] {
-        guard let note = try store.localState.all(.download).first else { return [:] }
+        guard let entry = try store.localState.all(.download).first else { return [:] }
         return store.attempt("read the wait for content.hours") {
-            try JSONDecoder().decode([String: DownloadWait].self, from: Data(note.value))
+            try JSONDecoder().decode([String: DownloadWait].self, from: Data(entry.value))
         } ?? [:]
     }
 }

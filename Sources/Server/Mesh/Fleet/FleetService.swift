@@ -11,9 +11,9 @@ package import MeshTrust
 
 /// Reports on the health of the fleet: this node, the other servers and their sites.
 ///
-/// It takes a `HealthSnapshot` and converts it to API responses (`…View`). Some of their JSON names
-/// need a gloss: `holes` counts corrupt records, `trouble` lists issues as text, `strangers` are
-/// rejected hosts, and `life` is the writer generation of a log.
+/// It takes a `HealthSnapshot` and converts it to API responses (`…View`). In their JSON, `holes`
+/// counts corrupt records, `trouble` lists issues as text, `strangers` are rejected hosts, and
+/// `life` is the writer generation of a log.
 ///
 /// The package-level methods read the database. Call them on the store's reader threads.
 public struct FleetService: Sendable {
@@ -148,7 +148,7 @@ public struct FleetService: Sendable {
 
     /// Diagnoses a server, a scope, a namespace or a dialled address.
     package func why(_ subject: String) async throws -> WhyView {
-        try DiagnosisService(store: store, survey: try await HealthSnapshot(sources)).why(subject)
+        try DiagnosisService(store: store, health: try await HealthSnapshot(sources)).why(subject)
     }
 
     /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.

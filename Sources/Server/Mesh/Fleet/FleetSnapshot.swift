@@ -38,7 +38,7 @@ struct FleetSnapshot {
         engineState = await sources.engine.snapshot()
         let certificates = stored.map(sources.store.fleetConfig.state.withCurrentGroups)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
-        // `PeerStatus` is costly to copy, so this maps each node to an index in `snapshot.peers`.
+        // `PeerStatus` is costly to copy, so this maps each node to its index in `peers`.
         let links = Dictionary(zip(engineState.peers.lazy.map(\.certificate.node), 0...)) {
             first, _ in
             first

@@ -115,7 +115,7 @@ package struct HealthMonitor: Sendable {
                 if facts.backup?.isOverdue != last.backup?.isOverdue {
                     engine.post(.maintenance(.backupOverdue(facts.backup?.isOverdue)))
                 }
-                // Stranded stock is the part of a bounded counter that an unavailable server holds.
+                // Stranded rights are an unavailable server's part of a bounded counter.
                 store.attempt("look for stranded stock") {
                     try facts.strandedRights.step(in: store, now: clock.now)
                 }

@@ -17,7 +17,7 @@ struct HealthSnapshot: Sendable {
 
     let fleet: FleetSnapshot
     let stored: StoredFacts
-    /// The state of the content (published files); nil if the disk has stalled since the start.
+    /// The state of the content (published files); nil if the disk has hung ever since startup.
     let content: ContentOverview?
     let assessment: Assessment
 

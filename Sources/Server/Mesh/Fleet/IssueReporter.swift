@@ -28,7 +28,7 @@ struct IssueReporter: Sendable {
         let siteAndCentre: [Certificate] = stored.certificates.filter {
             $0.ticket.isCentral || $0.ticket.site == ticket.site
         }
-        // Only other central servers show a central server's issues, so a lone one has no audience.
+        // Only other central servers show a central server's issues, so a lone one sends none.
         if ticket.isCentral, siteAndCentre.count < 2 { return [] }
         let health: HealthSnapshot = await HealthSnapshot(
             sources, stored: stored, contentState: content, certificates: siteAndCentre)

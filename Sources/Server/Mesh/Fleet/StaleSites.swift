@@ -21,7 +21,7 @@ extension FleetService {
 }
 
 extension StaleSites.Site {
-    /// Nil if the site delivers its records, or has no server that could store any.
+    /// Nil if the site delivers its records, or has no server that could have any.
     fileprivate init?(_ health: SiteHealth) {
         guard !health.servers.isEmpty else { return nil }
         let unsent: PendingRecords? = health.unsent

@@ -12,7 +12,7 @@ final class EngineHandle: Sendable {
     enum Item: Sendable {
         case input(Input)
         case snapshot(CheckedContinuation<NodeSnapshot, Never>)
-        case purgeEvidence(CheckedContinuation<PurgeConditions, Never>)
+        case purgeConditions(CheckedContinuation<PurgeConditions, Never>)
         case neighbours(CheckedContinuation<Neighbours, Never>)
         /// Asks the loop to pass the current membership to `ContentQueue` and `ShardService`.
         case publishMembership
@@ -77,7 +77,7 @@ final class EngineHandle: Sendable {
     func neighbours() async -> Neighbours { await query(Item.neighbours, or: Neighbours()) }
 
     func purgeConditions() async -> PurgeConditions {
-        await query(Item.purgeEvidence, or: PurgeConditions())
+        await query(Item.purgeConditions, or: PurgeConditions())
     }
 
     /// Drops the queued inputs. None of them was acknowledged, so peers will send them again.
@@ -93,7 +93,7 @@ final class EngineHandle: Sendable {
         for item in state.withLock({ exchange(&$0.items, with: []) }) {
             switch item {
             case .snapshot(let reply): reply.resume(returning: NodeSnapshot())
-            case .purgeEvidence(let reply): reply.resume(returning: PurgeConditions())
+            case .purgeConditions(let reply): reply.resume(returning: PurgeConditions())
             case .neighbours(let reply): reply.resume(returning: Neighbours())
             case .input, .publishMembership: break
             }

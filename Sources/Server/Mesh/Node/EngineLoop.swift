@@ -69,7 +69,7 @@ struct EngineLoop {
             driver.step(input, on: host)
         case .publishMembership: publishMembership(driver.engine)
         case .neighbours(let reply): reply.resume(returning: neighbours(driver.engine))
-        case .purgeEvidence(let reply):
+        case .purgeConditions(let reply):
             reply.resume(returning: driver.engine.purgeConditions(now: clock.now))
         case .snapshot(let reply):
             // Callers use a snapshot to wait for the effects of their inputs.

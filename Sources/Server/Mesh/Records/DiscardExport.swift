@@ -58,13 +58,13 @@ struct DiscardExport: Sendable {
         }
         if lost.isEmpty { return }
         let live: [RecordVersion] = try store.read { try $0.versions(of: name) }.map(\.version)
-            .filter {
-                held in
-                held.merge == .counter
-                    || (held.merge == .fields
+            .filter { version in
+                version.merge == .counter
+                    || (version.merge == .fields
                         && !lost.contains {
-                            $0.record.part == held.record.part
-                                || ($0.record.part.isEmpty && $0.record.stamp > held.record.stamp)
+                            $0.record.part == version.record.part
+                                || ($0.record.part.isEmpty
+                                    && $0.record.stamp > version.record.stamp)
                         })
             }
         if lost.allSatisfy({ $0.merge == .counter }) {
@@ -87,7 +87,9 @@ struct DiscardExport: Sendable {
     }
 
     private static func sum(_ cells: [RecordVersion]) -> Int64 {
-        CounterSum(cells.compactMap { held in held.cell.map { (held.dot.author.node, $0) } }).value
+        CounterSum(
+            cells.compactMap { version in version.cell.map { (version.dot.author.node, $0) } }
+        ).value
     }
 
     private mutating func warn(_ text: String) throws {

@@ -7,13 +7,13 @@ internal import MeshReplication
 internal import MeshStore
 
 /// Refuses a new namespace policy that would make existing records invisible or unwritable in any
-/// partition (shard) of the centre. It reads the database.
+/// shard of the centre. It reads the database.
 struct PolicyReview: Sendable {
     let shards: ShardService
 
     private var store: StoreReader { shards.sources.store }
 
-    /// - Throws: the objection of any partition, or a problem if one that might object is down.
+    /// - Throws: the objection of any shard, or a problem if one that might object is down.
     func check(_ document: PolicyDocument) async throws {
         guard let change = try change(to: document) else { return }
         try await shards.waitForMap()
@@ -37,7 +37,7 @@ struct PolicyReview: Sendable {
         }
     }
 
-    /// Answers the `check` of another partition.
+    /// Answers the `check` of another shard.
     ///
     /// - Parameter request: the signed policy in hexadecimal.
     func objections(to request: String) async throws -> [String] {
@@ -56,7 +56,7 @@ struct PolicyReview: Sendable {
         }
     }
 
-    /// The first objection of this partition, if it has any.
+    /// The first objection of this shard, if it has any.
     private func objections(to change: PolicyChange, of name: String) async throws -> [String] {
         for scope in try store.scopes() where scope.namespace == name {
             guard let harm = change.harm(to: scope), try store.liveCount(in: scope) > 0 else {

@@ -30,7 +30,7 @@ public struct RightsService: Sendable {
 
     /// The servers of this site, with their stranded rights.
     public func site() async throws(MeshError) -> SiteRightsView {
-        try await store.readers.perform { try survey() }
+        try await store.readers.perform { try siteView() }
     }
 
     /// Lets this site use the rights of a server that is switched off, until that server returns.
@@ -46,7 +46,7 @@ public struct RightsService: Sendable {
             let request: WriteRequest = try store.rights.request(
                 releasing: [try unreachableNeighbour(server)], endingReleases: [store.author.node])
             _ = try await writer.write(request)
-            return try survey()
+            return try siteView()
         }
     }
 
@@ -57,7 +57,7 @@ public struct RightsService: Sendable {
     public func resume() async throws(MeshError) -> SiteRightsView {
         try await store.readers.perform {
             try store.rights.resume()
-            return try survey()
+            return try siteView()
         }
     }
 
@@ -110,7 +110,7 @@ public struct RightsService: Sendable {
         try store.certificates.latest(of: node).map(Self.name) ?? node.description
     }
 
-    /// The site's current servers. The directory is empty if this one never had a neighbour.
+    /// The site's current servers. The directory has none if this one never had a neighbour.
     private func members(in directory: RightsDirectory) -> [RightsDirectory.Server] {
         let all: [RightsDirectory.Server] = directory.servers(of: store.site)
         return all.isEmpty ? [.init(store.author.node, .alive)] : all.filter { $0.state != .former }
@@ -140,7 +140,7 @@ public struct RightsService: Sendable {
         )
     }
 
-    private func survey() throws -> SiteRightsView {
+    private func siteView() throws -> SiteRightsView {
         let directory: RightsDirectory = store.rights.directory
         let members: [RightsDirectory.Server] = members(in: directory)
         let (counts, isComplete) = try store.rights.countCounters(

@@ -90,7 +90,7 @@ struct ScopeResolver {
             .read, policy.scope(of: namespace, site: store.site))
     }
 
-    /// Refuses a withdrawn namespace, whose records are still on disk.
+    /// Refuses the namespace of a group that this site has left. Its records are still on disk.
     func refuseIfGroupLeft(_ namespace: String) throws {
         if try isWithdrawn(namespace) { _ = try scope(of: namespace, site: nil) }
     }

@@ -96,13 +96,13 @@ package struct ShardService: Sendable {
     package func gather<Value: Sendable>(
         _ ask: @escaping @Sendable (String) async throws -> Value
     ) async -> (values: [String: Value], missing: [MissingRange]) {
-        let shares = map.ownedRanges
-        let results = await each(of: Set(shares.compactMap(\.owner)), ask)
-        let missing = shares.compactMap { share -> MissingRange? in
-            switch share.owner.flatMap({ results[$0] }) {
+        let ownedRanges = map.ownedRanges
+        let results = await each(of: Set(ownedRanges.compactMap(\.owner)), ask)
+        let missing = ownedRanges.compactMap { owned -> MissingRange? in
+            switch owned.owner.flatMap({ results[$0] }) {
             case .success: nil
-            case .failure(let error): MissingRange(share, error)
-            case nil: MissingRange(share, nil)
+            case .failure(let error): MissingRange(owned, error)
+            case nil: MissingRange(owned, nil)
             }
         }
         return (results.compactMapValues { try? $0.get() }, missing)
@@ -207,9 +207,9 @@ package struct ShardService: Sendable {
 
 extension MissingRange {
     /// - Parameter error: why the range's owner gave no response; nil if it has no owner.
-    package init(_ share: ShardMap.OwnedRange, _ error: (any Error)?) {
+    package init(_ owned: ShardMap.OwnedRange, _ error: (any Error)?) {
         self.init(
-            range: share.range.description, partition: share.owner,
+            range: owned.range.description, partition: owned.owner,
             reason: error.map { RelayFailure($0).description } ?? "no partition covers it")
     }
 }

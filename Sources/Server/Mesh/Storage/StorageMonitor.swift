@@ -61,7 +61,7 @@ struct StorageMonitor {
             logUnverifiedRetries(since: &unverified)
             storage.recoveryStatus.dismissIfRemoved()
             if storage.recoveryStatus.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now {
-                // If the disk fails here, the journal is unchanged and the next round tries again.
+                // If the disk fails here, the status is unchanged and the next round tries again.
                 let losses = store.attempt("count what a rebuild lost") {
                     try storage.recoveryStatus.finishRefill(of: store)
                 }
