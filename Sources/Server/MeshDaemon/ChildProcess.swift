@@ -9,7 +9,6 @@ import MeshSetup
 struct ChildProcess: Sendable {
     private static let variable: String = "HOLDFAST_CHILD"
 
-    /// Whether this process was started as a `ChildProcess`.
     static var isChild: Bool { getenv(variable) != nil }
 
     let id: pid_t

@@ -32,7 +32,6 @@ enum FirstJoin {
         }
     }
 
-    /// Joins unless the directory already belongs to a server.
     static func joinIfNew(_ directory: DataDirectory, ticket path: String) throws {
         guard !directory.isJoined else { return }
         let file: TicketFile = try ticket(at: path)

@@ -11,7 +11,6 @@ enum KeyHandover {
     private static let variable = "HOLDFAST_KEY_DESCRIPTOR"
     private static let byteCount = 32
 
-    /// Writes the key to a pipe that the new process inherits.
     static func store(_ key: UnlockedKey) {
         var ends: [CInt] = [-1, -1]
         guard pipe(&ends) == 0 else { return }
@@ -21,7 +20,6 @@ enum KeyHandover {
         setenv(variable, "\(ends[0])", 1)
     }
 
-    /// Reads the key that the previous process left, if any.
     static func take() -> UnlockedKey? {
         guard let text = ProcessInfo.processInfo.environment[variable] else { return nil }
         unsetenv(variable)

@@ -93,7 +93,6 @@ enum LogRate {
 
     /// Returns nil to suppress this line, or else how many were suppressed since the last one.
     static func admit(_ code: String, _ level: Logger.Level) -> Int? {
-        // Debug and trace output is never limited.
         if level < .info { return 0 }
         // An audit trail must have no gaps.
         if code == LogCode.operatorAction.rawValue { return 0 }

@@ -30,7 +30,6 @@ package struct ActivityService: Sendable {
             })
     }
 
-    /// Logs a request that changed something, with the name of its token.
     package func audit(_ request: String, by access: Access, from address: String?) {
         logger.log(
             .operatorAction, "\(request)",

@@ -268,7 +268,6 @@ final class ContentQueue: Sendable {
         }
     }
 
-    /// Stores the reading, which the next tick passes to the worker.
     func setClock(_ reading: ClockReading) { clockReading.withLock { $0 = reading } }
 
     /// Applies a change in the groups that sites belong to.

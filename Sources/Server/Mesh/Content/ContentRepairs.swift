@@ -58,7 +58,6 @@ struct ContentRepairs {
         }
     }
 
-    /// The damage that remains; nil if there is none.
     mutating func damage(
         _ manifest: Digest, _ exchange: ContentExchange, at now: Instant
     ) -> ContentDamage? {

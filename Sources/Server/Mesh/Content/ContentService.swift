@@ -45,7 +45,6 @@ package struct ContentService: Sendable {
         try VerifiedFile(file, queue: queue)
     }
 
-    /// The state of every channel, with the names of the servers and this server's clock.
     package func overview() async throws -> ContentOverview {
         let store = queue.store
         return try await queue.run { worker in

@@ -5,7 +5,6 @@ internal import MeshContent
 internal import MeshContentStore
 internal import Synchronization
 
-/// Why a served file cannot be read.
 package enum ServedFileError: Error {
     /// It is missing or was modified. Its repair has been started.
     case damaged

@@ -18,7 +18,6 @@ package struct ErasureService: Sendable {
     let sources: FleetSources
     let shards: ShardService
 
-    /// Finds the scopes and versions that a selection would erase.
     package func preview(_ selection: ErasureSelection) async throws -> ErasurePreview {
         guard store.fleetConfig.certificate.ticket.isCentral else {
             throw Problem(.notGranted, "only a central server accepts erasures; connect to one")
@@ -61,7 +60,6 @@ package struct ErasureService: Sendable {
         return (try await status(of: erasure.id), isNew)
     }
 
-    /// The site of a scope that only one shard of the centre holds; nil if all hold it.
     package func soleSite(of scope: Scope) -> String? { scope.soleSite(appSite: store.defaultSite) }
 
     /// The site whose shard has to store an erasure. The document is not verified here.

@@ -18,7 +18,6 @@ struct FileScrub {
     let index: FieldIndex
     let activityLog: ActivityLog
 
-    /// What a completed scrub achieves on this server.
     var outcome: ErasureReceipt.Outcome {
         if access(directory.migrationBackup, F_OK) == 0 { return .backupRemains }
         return storage.residueRemoval == nil ? .rowsDeleted : .scrubbed

@@ -24,8 +24,6 @@ struct CopyWriter: Sendable {
         (self.copy, self.head, self.scope, self.writer) = (copy, head, name.scope, writer)
     }
 
-    /// Writes the open marker and the chunks.
-    ///
     /// - Returns: the author (node and writer generation) of those records; nil if the generation
     ///   changed meanwhile or a chunk was lost.
     func save(chunk: (Int) throws -> [UInt8]) async throws -> Author? {

@@ -146,7 +146,6 @@ public struct FleetService: Sendable {
         return view
     }
 
-    /// Diagnoses a server, a scope, a namespace or a dialled address.
     package func why(_ subject: String) async throws -> WhyView {
         try DiagnosisService(store: store, health: try await HealthSnapshot(sources)).why(subject)
     }
@@ -194,8 +193,6 @@ public struct FleetService: Sendable {
                     })
             })
     }
-
-    // MARK: Details
 
     /// The current members with that name, or else the former ones.
     static func servers(named name: String, _ fleet: FleetSnapshot) -> [FleetSnapshot.Server] {

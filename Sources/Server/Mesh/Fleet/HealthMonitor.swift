@@ -81,8 +81,6 @@ package struct HealthMonitor: Sendable {
         }
     }
 
-    // MARK: The TLS certificate
-
     /// When the API's certificate expires, in seconds since 1970; nil without TLS.
     var certificateExpiry: UInt64? { state.certificateExpiry.withLock { $0 } }
 
@@ -92,7 +90,6 @@ package struct HealthMonitor: Sendable {
         engine.post(.maintenance(.certificateExpiry(time)))
     }
 
-    /// Whether clients reject the API's certificate.
     func hasExpiredCertificate() async -> Bool {
         guard let expiry = certificateExpiry, expiry < ActivityLog.nowMilliseconds / 1000 else {
             return false
@@ -100,8 +97,6 @@ package struct HealthMonitor: Sendable {
         // Confirm with the engine's health report, which corrects for a wrong clock on this host.
         return await reports(.certificateExpired)
     }
-
-    // MARK: Reading
 
     private var readStored: LastKnown<StoredFacts>.Read {
         { last in
@@ -152,7 +147,6 @@ package struct HealthMonitor: Sendable {
         }
     }
 
-    /// Returns once the disk is known to be stalled, or after the timeout.
     private func waitForStall(orAfter timeout: Duration? = nil) async throws {
         let began = ContinuousClock.now
         repeat {

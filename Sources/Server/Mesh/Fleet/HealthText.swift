@@ -328,7 +328,6 @@ struct HealthText {
 
     private var port: String { issue.number(.port).map { " \($0)" } ?? "" }
 
-    /// The parameter after `prefix`; empty if the issue lacks it.
     private func text(_ name: HealthIssue.Parameter, _ prefix: String) -> String {
         issue.text(name).map { prefix + $0 } ?? ""
     }

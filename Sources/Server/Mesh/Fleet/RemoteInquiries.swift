@@ -36,7 +36,6 @@ package struct RemoteInquiries: Sendable {
     private var store: StoreReader { writer.reader }
     let fleet: FleetService
 
-    /// Sets the source of the log lines for the topic `logs`.
     package func serveLogs(from tail: @escaping @Sendable () -> [String]) {
         fleet.inquiryState.logTail.withLock { $0 = tail }
     }

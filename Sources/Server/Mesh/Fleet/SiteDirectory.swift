@@ -35,7 +35,6 @@ package struct SiteDirectory: Sendable {
         return ServersView(site: site, servers: servers.sorted { rank($0) < rank($1) })
     }
 
-    /// The URLs that the site's servers have published.
     package func urls() throws -> [String] {
         try SiteAddresses(writer: writer).all().values.flatMap(\.urls)
     }

@@ -37,7 +37,6 @@ package struct DiscoveryLog: Sendable {
     static let routed = "routed"
     /// At this limit, the host with the lowest count is evicted.
     static let rejectedMax = 32
-    /// A host is forgotten this long after its last rejection.
     static let rejectedLifetime = Duration.seconds(600)
 
     private var byInterface: [String: Interface] = [:]

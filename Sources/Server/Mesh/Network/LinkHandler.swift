@@ -66,7 +66,6 @@ final class LinkHandler: Sendable {
         }
     }
 
-    /// Tells every peer that this server is stopping, and closes the links.
     func closeAll() {
         for connection in connections.all {
             connection.send([LinkMessage.goodbye.encoded])

@@ -17,7 +17,6 @@ final class LinkTable: Sendable {
         connections.withLock { $0[id] = connection }
     }
 
-    /// - Returns: whether the link was in the table.
     func remove(_ id: LinkID) -> Bool {
         connections.withLock { $0.removeValue(forKey: id) } != nil
     }

@@ -17,7 +17,6 @@ extension MeshConfiguration {
 }
 
 extension DataDirectory.Identity {
-    /// The credentials that this server uses in a link's handshake.
     var linkIdentity: LinkIdentity {
         LinkIdentity(
             certificate: certificate, key: linkKey, root: root, secrets: secrets,

@@ -45,7 +45,6 @@ package final class ServiceAdvertiser: Sendable {
             })
     }
 
-    /// Withdraws the advertisement and closes the socket.
     package func stop() async {
         announce([:])
         await port.withLock { $0 }?.close()

@@ -66,7 +66,6 @@ struct LoopScheduler: RuntimeScheduler, JobScheduler {
         if Task.isCancelled { timer.cancel() }
     }
 
-    /// Waits for the store work that has begun.
     func finish() async {
         await withCheckedContinuation { done in storeQueue.async { done.resume() } }
     }

@@ -18,7 +18,6 @@ struct ServerHost: NodeHost {
         unsent.add(messages, for: link, to: network.links)
     }
 
-    /// Writes the messages that `send` has collected.
     func flush() { unsent.flush(to: network.links) }
 
     func close(_ link: LinkID, reason: CloseReason) {

@@ -57,7 +57,6 @@ package struct Indexes: Sendable {
         return view
     }
 
-    /// Creates or replaces the index of a namespace.
     package func define(_ document: [UInt8], for namespace: String) async throws {
         _ = try ScopeResolver(store: store).applicationPolicy(of: namespace)
         let index: IndexDefinition

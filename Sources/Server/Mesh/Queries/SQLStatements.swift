@@ -57,7 +57,6 @@ package struct SQLStatements: Sendable {
         Definitions(of: "statement", in: NamespacePolicy.statementNamespace, writer)
     }
 
-    /// Fails unless the client may run its own SQL.
     package static func requireAdHoc(_ access: Access) throws(MeshError) {
         if access.isAdmin { return }
         if case .token = access, access.mayRead(NamespacePolicy.sqlGrant) { return }

@@ -29,7 +29,6 @@ package struct Acknowledger: Sendable {
         (self.store, self.writes, names) = (store, writes, ServerNames(store: store))
     }
 
-    /// Validates the options and fills in the defaults.
     func requirement(_ options: MeshWriteOptions, for namespaces: [String]) throws -> Requirement {
         if case .site(let count) = options.acknowledgement,
             !(1...AckLevel.serversMax).contains(count)

@@ -34,7 +34,6 @@ struct Definitions: Sendable {
         try store.get(try RecordKey(name), in: scope)
     }
 
-    /// - Throws: `notFound` if there is none.
     func document(_ name: String) throws -> [UInt8] {
         guard let value = try state(of: name)?.value else {
             throw MeshError(.notFound, "no \(kind) is defined for '\(name)'")

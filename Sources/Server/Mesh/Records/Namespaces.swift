@@ -101,7 +101,6 @@ package struct Namespaces: Sendable {
         .count { $0.starts(with: prefix) && !$0.starts(with: FilePart.prefix) }
     }
 
-    /// Whether any policy of a namespace has let the servers of sites write it.
     package func isWrittenBySites(_ namespace: String) throws -> Bool {
         try store.policies.all(of: namespace).contains { $0.policy.letsSitesWrite }
     }

@@ -47,7 +47,6 @@ struct PolicyReview: Sendable {
         return try await objections(to: change, of: document.namespace)
     }
 
-    /// Nil if this server knows no policy of the namespace.
     private func change(to document: PolicyDocument) throws -> PolicyChange? {
         let history: [NamespacePolicy] = try store.policies.all(of: document.namespace)
             .map(\.policy)

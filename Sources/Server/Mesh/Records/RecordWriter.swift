@@ -142,7 +142,6 @@ package struct RecordWriter: Sendable {
         }
     }
 
-    /// Stores a write and waits for its acknowledgement level.
     func submit(_ write: PreparedWrite) async throws(MeshError) -> MeshWriteResult {
         let result: Result<MeshWriteResult, MeshError> = await withCheckedContinuation { done in
             submit(write) { done.resume(returning: $0) }

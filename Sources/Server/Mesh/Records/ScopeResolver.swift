@@ -24,7 +24,6 @@ struct ScopeResolver {
         return scope
     }
 
-    /// Refuses a site whose records this node does not hold.
     func requireHeld(site: String) throws {
         try Self.validate(site: site)
         guard store.fleetConfig.certificate.readableSites?.contains(site) == false else { return }

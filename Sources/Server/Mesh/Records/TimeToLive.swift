@@ -15,7 +15,6 @@ package enum TimeToLive {
         return period.duration
     }
 
-    /// Returns nil for a write without a time to live.
     static func seconds(of write: MeshWrite) throws(MeshError) -> UInt32? {
         guard let ttl = write.ttl else { return nil }
         switch write.operation {

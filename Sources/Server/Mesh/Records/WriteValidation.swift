@@ -46,7 +46,6 @@ extension MeshWrite {
         return write
     }
 
-    /// The operation's fingerprint, with any time to live as a part of the verb.
     var fingerprint: (verb: String, content: [UInt8]) {
         let (verb, content) = operation.fingerprint
         // Invalid durations, which may not fit an integer, are refused anyway.
@@ -87,7 +86,6 @@ extension MeshWrite {
 }
 
 extension MeshWriteOptions {
-    /// Requires an idempotency key for a retry, and for a write that takes a series' next number.
     func requireKey(for writes: [MeshWrite]) throws(MeshError) {
         guard idempotencyKey == nil else { return }
         if isRetry {

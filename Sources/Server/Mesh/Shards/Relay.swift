@@ -86,8 +86,6 @@ final class Relay: Sendable {
         return true
     }
 
-    /// Takes a `relay` message.
-    ///
     /// - Returns: false if the peer has broken the protocol, or is not a central server.
     func receive(_ bytes: [UInt8], on id: LinkID, home: String, accept: Acceptor) -> Bool {
         guard case .relay(let frame) = try? LinkMessage(decoding: bytes) else { return false }

@@ -60,8 +60,6 @@ package struct ShardService: Sendable {
         !needsOtherShards || map.ownedRange(of: site).owner == localShard
     }
 
-    /// Stores the shard map and the gateway that the engine has computed.
-    ///
     /// - Returns: the ranges that this shard owns; nil unless `needsOtherShards`.
     func update(_ map: ShardMap, gateway: NodeID) -> [SiteRange]? {
         let needsOtherShards: Bool =
@@ -75,13 +73,11 @@ package struct ShardService: Sendable {
 
     // MARK: Calling
 
-    /// Starts a call to the handler of `topic` at a server of a shard.
     package func open(_ topic: String, at shard: String) throws -> RelayCall {
         let gateway = shard == localShard ? nil : state.view.withLock { $0.gateway }
         return try state.relay.open(topic, at: shard, gateway: gateway)
     }
 
-    /// Sends one request to another server and returns its response.
     func request<Reply: Decodable>(
         _ topic: Topic, _ body: some Encodable, at shard: String
     ) async throws -> Reply {

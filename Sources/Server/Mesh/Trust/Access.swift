@@ -49,7 +49,6 @@ package enum Access: Sendable, Equatable {
         return token.effectiveGrants.lazy.filter { $0.covers(namespace, prefix) }.map(\.right).max()
     }
 
-    /// Fails unless the client may read every key of a namespace that starts with `prefix`.
     func requireReading(_ namespace: String, _ prefix: [UInt8] = []) throws(MeshError) {
         guard !mayRead(namespace, prefix) else { return }
         let part = prefix.isEmpty ? "all" : "'\(String(decoding: prefix, as: UTF8.self))'"

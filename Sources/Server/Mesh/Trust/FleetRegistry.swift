@@ -17,8 +17,6 @@ package struct FleetRegistry: Sendable {
     private var store: StoreReader { writer.reader }
     let sources: FleetSources
 
-    /// Verifies and stores a change.
-    ///
     /// - Returns: whether it is new here.
     package func submit(_ encoded: [UInt8]) async throws -> Bool {
         let root = store.identity.root

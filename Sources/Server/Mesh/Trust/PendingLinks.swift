@@ -20,7 +20,6 @@ struct PendingLinks: Sendable {
 
     private var links: [Digest: Link] = [:]
 
-    /// - Parameter sessions: the site's current sessions.
     mutating func add(
         _ terms: SessionTerms, as hash: Digest, lasting lifetime: Duration,
         existingSessions sessions: [SessionMark], now: Duration

@@ -34,8 +34,6 @@ package struct RevocationRegistry: Sendable {
         return revocation.flatMap { $0.node == .zero ? nil : $0.node.description }
     }
 
-    /// Applies a signed revocation.
-    ///
     /// - Returns: whether it is new here.
     package func apply(_ encoded: [UInt8]) async throws -> Bool {
         let revocation: Revocation

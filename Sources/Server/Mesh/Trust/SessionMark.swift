@@ -17,7 +17,6 @@ package struct SessionMark: Sendable {
         (self.isPersistent, self.parentKey) = (isPersistent, parentKey)
     }
 
-    /// Nil if the token is not a session.
     init?(of token: AppToken) {
         guard let grant = token.grants.last, grant.namespace == Self.namespace else { return nil }
         let parts: [Substring] = String(decoding: grant.prefix, as: UTF8.self).split(separator: ":")

@@ -170,8 +170,6 @@ struct SiteTokens {
         )
     }
 
-    /// Creates a token for a site's apps.
-    ///
     /// - Parameter expires: milliseconds since 1970; 0 for never.
     /// - Returns: the secret, which is not stored.
     func create(

@@ -38,7 +38,6 @@ package struct TokenRegistry: Sendable {
         try SiteTokens(store: store).refusal(of: secret)
     }
 
-    /// Returns nil if the token never expires.
     package func remainingSeconds(of token: AppToken) -> UInt64? {
         token.expires == 0 ? nil : (token.expires - min(token.expires, store.nowMs)) / 1000
     }

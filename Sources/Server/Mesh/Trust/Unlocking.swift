@@ -184,7 +184,6 @@ public final class Unlocking: Sendable {
         return outcome
     }
 
-    /// Saves the certificate that an operator has approved, and restarts the search with it.
     private func adopt(
         _ certificate: Certificate, _ identity: DataDirectory.Identity,
         events: AsyncStream<Item>.Continuation

@@ -38,7 +38,6 @@ struct Listener {
 
     private var isWildcard: Bool { host == "0.0.0.0" || host == "::" }
 
-    /// Whether the two cannot both be bound.
     func collides(with other: Listener) -> Bool {
         port != 0 && port == other.port && (host == other.host || isWildcard || other.isWildcard)
     }

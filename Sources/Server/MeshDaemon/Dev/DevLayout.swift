@@ -9,7 +9,6 @@ enum DevLayout: Equatable {
     case oneSite(nodes: Int)
     case shop
 
-    /// The command-line option that selects this layout.
     var option: String {
         switch self {
         case .oneSite(let nodes): "--nodes \(nodes)"

@@ -43,7 +43,6 @@ final class DevSupervisor: Sendable {
     /// Starts a node unless it is running.
     func start(_ node: DevNode) { continuation.yield(.start([node])) }
 
-    /// Kills a node without a clean shutdown.
     func crash(_ node: DevNode) {
         if let process = running[node.name] { kill(process, SIGKILL) }
     }

@@ -43,7 +43,6 @@ struct GivenSettings {
         return SettingsError(description: "\(setting.origin): \(error)")
     }
 
-    /// One line for each setting, in the order of their keys.
     var listing: String {
         byKey.sorted { $0.key < $1.key }.map { "\($0) = \($1.text)\t# \($1.origin)\n" }.joined()
     }

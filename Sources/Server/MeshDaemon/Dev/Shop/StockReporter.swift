@@ -16,7 +16,6 @@ struct StockReporter {
     let shop: String
     let servers: [NodeClient]
 
-    /// Runs until the task is cancelled.
     func run() async throws {
         var reported: [String: Int64] = [:]
         var due: ContinuousClock.Instant = .now
