@@ -103,7 +103,6 @@ extension Scope {
 
     /// The site of a scope that only one shard of the centre holds; nil if all hold it.
     func soleSite(appSite: String) -> String? {
-        guard case .site(let site) = audience, site != appSite else { return nil }
-        return site
+        siteName == appSite ? nil : siteName
     }
 }

@@ -109,33 +109,29 @@ package enum LogCode: String, CaseIterable, Sendable {
 
     package var subsystem: Subsystem {
         switch self {
-        case .linkUp, .linkEnded, .connectionFailed, .dialFailed, .seedWrong, .memberChanged,
-            .clockCorrected, .addressTaken, .addressGiven, .addressFailed:
+        case .linkUp, .linkEnded, .connectionFailed, .dialFailed, .peerOutdated,
+            .addressCacheFailed, .keepAliveShortened, .seedWrong, .memberChanged, .gatewayBypassed,
+            .gatewayRestored, .clockCorrected, .addressTaken, .addressGiven, .addressFailed:
             .links
-        case .rootChanged, .rootNotKept, .secretChanged, .secretRefused, .secretNotKept, .approved,
-            .approvalRefused, .approvalNotKept, .approvalWanted, .revoked, .ticketUsedTwice,
-            .locked, .keyReturned, .unlockCodeIssued, .unlockCodeUsed, .keySlotNotKept:
+        case .fleetChanged, .fleetNotSaved, .rootChanged, .rootNotKept, .secretChanged,
+            .secretRefused, .secretNotKept, .approved, .approvalRefused, .approvalNotKept,
+            .approvalWanted, .revoked, .ticketUsedTwice, .locked, .keyReturned, .unlockCodeIssued,
+            .unlockCodeUsed, .keySlotNotKept:
             .trust
-        case .gatewayBypassed, .gatewayRestored: .links
-        case .addressCacheFailed, .keepAliveShortened, .peerOutdated: .links
-        case .fleetChanged, .fleetNotSaved: .trust
-        case .diskFailed, .writtenTwice, .folderUnused: .records
-        case .diskStalled, .diskReadOnly, .diskFull, .diskRecovered: .records
-        case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
-            .expiryFailed, .retentionFailed, .housekeepingFailed, .storeOperationFailed,
-            .notesCorrupt:
+        case .retentionFailed, .expiryFailed, .diskFailed, .diskStalled, .diskReadOnly, .diskFull,
+            .diskRecovered, .databaseCorrupt, .databaseRebuilt, .notesCorrupt, .writesLost,
+            .retryUnverified, .housekeepingFailed, .storeOperationFailed, .writtenTwice,
+            .folderUnused, .erasureDone, .erasureDelayed, .backupSent, .backupFailed,
+            .databaseUnavailable, .databaseAvailable, .leaseLost, .standby, .storeMissing,
+            .storeRemoved:
             .records
-        case .erasureDone, .erasureDelayed: .records
-        case .backupSent, .backupFailed: .records
-        case .databaseUnavailable, .databaseAvailable, .leaseLost, .standby: .records
-        case .storeMissing, .storeRemoved: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
-            .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
+            .releaseComplete, .releaseActive, .releaseEarly, .releaseRemoved, .probeNotRun,
+            .probeFailed:
             .content
-        case .releaseEarly, .releaseRemoved: .content
-        case .certificateEnds, .certificateUnread: .http
-        case .certificateRenewed, .renewalIgnored, .renewalFailed: .http
-        case .clientTimedOut, .operatorAction: .http
+        case .certificateEnds, .certificateUnread, .certificateRenewed, .renewalIgnored,
+            .renewalFailed, .clientTimedOut, .operatorAction:
+            .http
         case .settingsRead, .settingsWrong: .program
         }
     }
@@ -144,41 +140,24 @@ package enum LogCode: String, CaseIterable, Sendable {
         switch self {
         case .connectionFailed, .dialFailed, .secretRefused, .approvalRefused: .debug
         case .linkUp, .linkEnded, .memberChanged: .info
-        case .unlockCodeIssued, .unlockCodeUsed: .notice
-        case .keySlotNotKept: .error
-        case .rootChanged, .secretChanged, .approved, .approvalWanted, .locked, .keyReturned,
-            .clockCorrected, .addressTaken, .addressGiven, .releaseComplete, .releaseActive,
-            .settingsRead:
+        case .keepAliveShortened, .fleetChanged, .gatewayRestored, .clockCorrected, .addressTaken,
+            .addressGiven, .rootChanged, .secretChanged, .approved, .approvalWanted, .locked,
+            .keyReturned, .unlockCodeIssued, .unlockCodeUsed, .diskRecovered, .erasureDone,
+            .backupSent, .databaseAvailable, .standby, .storeRemoved, .releaseComplete,
+            .releaseActive, .releaseRemoved, .certificateRenewed, .renewalIgnored, .clientTimedOut,
+            .operatorAction, .settingsRead:
             .notice
-        case .contentLinkClosed, .writtenTwice, .folderUnused, .ticketUsedTwice, .certificateEnds:
+        case .peerOutdated, .addressCacheFailed, .gatewayBypassed, .ticketUsedTwice,
+            .retentionFailed, .expiryFailed, .databaseRebuilt, .notesCorrupt, .retryUnverified,
+            .housekeepingFailed, .storeOperationFailed, .writtenTwice, .folderUnused,
+            .erasureDelayed, .contentLinkClosed, .releaseEarly, .certificateEnds, .renewalFailed:
             .warning
-        case .seedWrong, .addressFailed, .rootNotKept, .secretNotKept, .approvalNotKept,
-            .contentUnreadable, .contentChanged, .contentRefused, .probeNotRun, .certificateUnread,
-            .settingsWrong:
+        case .seedWrong, .fleetNotSaved, .addressFailed, .rootNotKept, .secretNotKept,
+            .approvalNotKept, .keySlotNotKept, .diskFull, .databaseCorrupt, .backupFailed,
+            .databaseUnavailable, .leaseLost, .storeMissing, .contentUnreadable, .contentChanged,
+            .contentRefused, .probeNotRun, .probeFailed, .certificateUnread, .settingsWrong:
             .error
-        case .databaseRebuilt, .retryUnverified, .retentionFailed, .housekeepingFailed: .warning
-        case .gatewayBypassed, .storeOperationFailed, .notesCorrupt, .expiryFailed: .warning
-        case .gatewayRestored: .notice
-        case .addressCacheFailed, .peerOutdated: .warning
-        case .keepAliveShortened: .notice
-        case .releaseEarly: .warning
-        case .releaseRemoved: .notice
-        case .backupSent: .notice
-        case .backupFailed: .error
-        case .certificateRenewed, .renewalIgnored: .notice
-        case .renewalFailed: .warning
-        case .fleetChanged: .notice
-        case .fleetNotSaved: .error
-        case .clientTimedOut, .operatorAction: .notice
-        case .erasureDone: .notice
-        case .erasureDelayed: .warning
-        case .databaseUnavailable, .leaseLost, .storeMissing: .error
-        case .databaseAvailable, .standby, .storeRemoved: .notice
-        case .databaseCorrupt, .probeFailed: .error
-        case .diskFailed, .revoked, .writesLost: .critical
-        case .diskStalled, .diskReadOnly: .critical
-        case .diskFull: .error
-        case .diskRecovered: .notice
+        case .revoked, .diskFailed, .diskStalled, .diskReadOnly, .writesLost: .critical
         }
     }
 

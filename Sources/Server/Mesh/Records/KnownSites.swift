@@ -22,8 +22,7 @@ package final class KnownSites: Sendable {
         // Only central servers hold other sites' records, and an invalid name gets an error.
         guard let site, store.fleetConfig.certificate.ticket.isCentral, Name.isValid(site),
             !names.withLock({ $0.contains(site) }),
-            !shards.needsOtherShards
-                || shards.map.ownedRange(of: site).owner == store.site
+            shards.serves(site)
         else { return nil }
         let all = Set(try store.certificates.all().map(\.ticket.site))
             .union([store.fleetConfig.certificate.ticket.site])

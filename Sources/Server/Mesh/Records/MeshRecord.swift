@@ -54,7 +54,7 @@ public struct MeshRecord: Sendable {
     /// The namespace.
     public var namespace: String { scope.namespace }
     /// The site, in a namespace that has records per site.
-    public var site: String? { if case .site(let name) = scope.audience { name } else { nil } }
+    public var site: String? { scope.siteName }
     /// The key.
     public var key: String { recordKey.description }
     /// The value as it was written; empty for a tombstone.

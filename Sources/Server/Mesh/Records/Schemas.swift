@@ -15,8 +15,6 @@ package struct Schemas: Sendable {
 
     private let cache = SchemaCache()
 
-    init(writer: StoreWriter) { self.writer = writer }
-
     private var definitions: Definitions {
         Definitions(of: "schema", in: NamespacePolicy.schemaNamespace, writer)
     }
