@@ -38,7 +38,6 @@ package struct StrictJSON {
         return members
     }
 
-    /// Throws unless the bytes are valid UTF-8.
     package init(_ bytes: [UInt8]) throws(Failure) {
         guard bytes.withUnsafeBufferPointer({ Self.isUTF8($0) }) else {
             throw Failure(reason: "not valid UTF-8", offset: 0)

@@ -23,8 +23,7 @@ package struct CSVWriter: Sendable {
     }
 
     private func append(_ text: String, to bytes: inout [UInt8]) {
-        // Quote control characters, quotes, commas and semicolons. Some spreadsheets also split at
-        // semicolons and tabs, which could expose a formula.
+        // Some spreadsheets also split at semicolons and tabs, which could expose a formula.
         let needsQuotes = text.utf8.contains { $0 < 0x20 || $0 == 0x22 || $0 == 0x2c || $0 == 0x3b }
         if needsQuotes { bytes.append(0x22) }
         if escapesFormulas, Self.isFormula(text) { bytes.append(UInt8(ascii: "'")) }

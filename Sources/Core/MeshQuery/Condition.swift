@@ -12,7 +12,6 @@ package enum FieldTest: Hashable, Sendable {
     /// Compares numbers and numeric text by value: digits in a URL may stand for either.
     case comparesDigits(Comparison, Scalar)
     case among([Scalar])
-    /// Text with this prefix.
     case begins(String)
     /// A `LIKE` pattern, in which `*` may stand for `%`.
     case matches(String, ignoresCase: Bool)
@@ -25,7 +24,6 @@ package enum FieldTest: Hashable, Sendable {
     /// A value that does not fit the field's type.
     case isInvalid
 
-    /// The values that the field is compared with.
     package var operands: [Scalar] {
         switch self {
         case .equals(let value), .compares(_, let value), .comparesDigits(_, let value): [value]

@@ -3,7 +3,6 @@
 /// The path of a field in a JSON value: `price`, `size.width`, or `variants[].colour` for a field
 /// of each element of a list.
 package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
-    /// The maximum number of components in a path.
     package static let namesMax = 8
     package static let nameBytesMax = 256
 

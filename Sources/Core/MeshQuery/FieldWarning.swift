@@ -62,7 +62,6 @@ package struct FieldStatistics: Sendable {
         set { counts[path, default: [:]][shape] = newValue }
     }
 
-    /// The warnings that apply to these uses of fields, each once.
     package func warnings(for uses: [FieldUse]) -> [FieldWarning] {
         uses.flatMap { operandWarnings($0) + valueWarnings($0) }.distinct
     }

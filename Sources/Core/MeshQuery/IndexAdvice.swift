@@ -4,7 +4,6 @@ internal import MeshCore
 
 /// Suggests the index that a query lacks, inferring field types from the query and sample values.
 package enum IndexAdvice {
-    /// How many values the caller should sample.
     package static let sampleSize = 100
 
     /// Returns the existing definition with the missing fields added. `samples` are stored values.
@@ -47,9 +46,8 @@ package enum IndexAdvice {
         return "'" + word.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
     }
 
-    /// Infers a field's type from the query's tests, and then from the sampled values (`cells`). A
-    /// cell's `shape` classifies its JSON, such as `.numericText` for "12.90". Text that is all
-    /// numbers or booleans gets that type, except for codes such as "007".
+    /// Infers a field's type from the query's tests, and then from the sampled values (`cells`).
+    /// Numeric text suggests a number, except for codes such as "007".
     private static func kind(for tests: [FieldTest], _ cells: [Cell]) -> IndexDefinition.Kind {
         let operands = tests.flatMap(\.operands).filter { $0 != .null }
         let textCells = cells.filter { $0.value.isText && $0.shape != .plain }

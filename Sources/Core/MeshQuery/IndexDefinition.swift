@@ -81,7 +81,7 @@ package struct IndexDefinition: Hashable, Sendable {
         return Array(text.utf8)
     }
 
-    /// The subset that version 0.1.0 can parse. That version ignores any other definition.
+    /// The subset that version 0.1.0 can parse. That version ignores a definition that exceeds it.
     package var baseline: IndexDefinition {
         IndexDefinition(
             fields: fields.filter(\.path.isPlain).map { $0.kind == .boolean ? Field($0.path) : $0 },

@@ -9,12 +9,10 @@ package struct Query: Hashable, Sendable {
     package static let limitMax = 1000
     /// The most rows that a page token skips.
     package static let offsetMax = 100_000
-    /// The maximum number of selected fields.
     package static let fieldsMax = 64
     /// The maximum number of facets, and of values returned for each.
     package static let facetsMax = 8
     package static let facetValuesMax = 100
-    /// The maximum number of sort fields.
     package static let ordersMax = 4
 
     /// The sites whose records are searched. Records that all sites share are always included.
@@ -94,7 +92,6 @@ package struct Query: Hashable, Sendable {
     package var page = PageToken()
     /// The fields for which the result counts the matches by value.
     package var facets: [FieldPath] = []
-    /// Whether the result includes the total number of matches.
     package var wantsTotal = false
     package var sites: Sites
     package var scan: Scan?
@@ -119,7 +116,6 @@ package struct Query: Hashable, Sendable {
         package let uses: [FieldUse]
         package let needsText: Bool
 
-        /// Nil if the definition covers everything.
         package init?(
             _ namespace: String, uses: [FieldUse], wantsText: Bool, in definition: IndexDefinition?
         ) {
@@ -147,8 +143,6 @@ package struct Query: Hashable, Sendable {
     }
 
     /// Throws `Missing` unless the indexes cover the query.
-    ///
-    /// - Parameter definition: returns the index definition of a namespace, if it has one.
     package func check(_ definition: (String) throws -> IndexDefinition?) throws {
         let own = try definition(namespace)
         if let missing = Missing(namespace, uses: uses, wantsText: text != nil, in: own) {

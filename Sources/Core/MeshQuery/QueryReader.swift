@@ -7,7 +7,6 @@ package import MeshCore
 package struct QueryReader {
     private var json: StrictJSON
 
-    /// The maximum nesting depth of conditions.
     private static let depthMax = 16
     /// The maximum number of conditions on one level of a selector, and of values in `$in`.
     private static let partsMax = 64

@@ -46,7 +46,6 @@ extension String {
         return isQuoted ? nil : parts + [part]
     }
 
-    /// The text without spaces and tabs at its ends.
     var trimmed: Substring {
         var bytes = utf8.drop { $0 == 0x20 || $0 == 0x09 }
         while bytes.last == 0x20 || bytes.last == 0x09 { bytes = bytes.dropLast() }

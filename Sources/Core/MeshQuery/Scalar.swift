@@ -76,7 +76,6 @@ package enum Scalar: Hashable, Sendable {
     package var isBool: Bool { if case .bool = self { true } else { false } }
     package var isText: Bool { if case .text = self { true } else { false } }
 
-    /// The value as plain text; empty for null.
     package var plainText: String {
         switch self {
         case .null: ""

@@ -9,7 +9,6 @@ internal import NIOHTTP1
 /// Authenticates, limits and routes the requests of one listener, before their bodies are read. It
 /// also decides whether the HTTP server may cache a response and replay it for identical requests.
 final class APIHandler: RequestHandler {
-    /// The clients that a listener is for.
     enum Audience {
         case operators, apps, content, monitors
     }
@@ -263,7 +262,6 @@ final class APIHandler: RequestHandler {
             try countConnection(of: request)
             return nil
         }
-        // Pages of any origin may display published content.
         let access = try authenticate(request, for: &observer, isForDisplay: true)
         try countRequest(request, of: access)
         guard access.mayRead("_content") else {

@@ -213,7 +213,6 @@ public struct APIServer: Sendable {
         }
     }
 
-    /// Names the setting of a listener, for error messages.
     private func setting(_ audience: APIHandler.Audience) -> String {
         switch audience {
         case .operators: "the admin socket \(configuration.adminSocket)"

@@ -13,7 +13,6 @@ struct Audit: Sendable {
     private let activity: ActivityService
     private let call: Call
 
-    /// Nil if the request is not logged.
     init?(_ call: Call, to route: Route, in activity: ActivityService) {
         guard route.method != .GET, !call.access.isAdmin,
             call.access.operatorRight != nil || call.request.headers.has(Self.header),

@@ -51,7 +51,6 @@ struct Call: Sendable {
         return flag
     }
 
-    /// The parameter `namespace`, a list with commas.
     var namespaces: [String] {
         request.parameter("namespace")?.split(separator: ",", omittingEmptySubsequences: false)
             .map(String.init) ?? []

@@ -41,7 +41,6 @@ final class ContentPasses: Sendable {
         }
     }
 
-    /// Nil if the pass is unknown or has expired.
     subscript(secret: String) -> Pass? {
         guard let pass = passes.withLock({ $0[secret] }), pass.expiry > .now else { return nil }
         return pass

@@ -29,18 +29,18 @@ struct DiskGate: Sendable {
         let entered: DiskWaiters.RequestHandle? = waiters.enter(kind) { error in
             reply { throw error }
         }
-        guard let ticket = entered else { return }
+        guard let handle = entered else { return }
         Task(executorPreference: disk.readers) {
-            guard waiters.isWaiting(ticket) else {
-                waiters.leave(ticket)
+            guard waiters.isWaiting(handle) else {
+                waiters.leave(handle)
                 return
             }
             do {
                 let response: Response = try await result.response()
-                if waiters.leave(ticket) { reply { response } }
+                if waiters.leave(handle) { reply { response } }
             } catch {
                 let reported: any Error = explained(error)
-                if waiters.leave(ticket) { reply { throw reported } }
+                if waiters.leave(handle) { reply { throw reported } }
             }
         }
     }

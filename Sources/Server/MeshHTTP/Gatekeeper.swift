@@ -142,7 +142,6 @@ struct Gatekeeper: Sendable {
         return isOfSite ? origin : nil
     }
 
-    /// The CORS headers of the response.
     func crossOriginFields(_ request: Request) throws -> Fields {
         if configuration.origins.isEmpty, !request.headers.has(.origin) { return [:] }
         guard let origin = try allowedOrigin(request) else { return [.vary: "Origin"] }

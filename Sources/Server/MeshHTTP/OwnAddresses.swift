@@ -12,7 +12,7 @@ struct OwnAddresses: Sendable {
 
     var listen: Address? { configuration.listen.flatMap { Address($0) } }
 
-    /// `http.urls` if it is set, or else a URL for each of `hosts`.
+    /// `http.urls` if it is set, or else a URL for each of `reachableHosts`.
     var advertisedURLs: [String] {
         configuration.urls.isEmpty ? reachableHosts.map(url(of:)) : configuration.urls
     }

@@ -28,7 +28,6 @@ struct RequestRate: Sendable {
         self.onRefusal = onRefusal
     }
 
-    /// Counts a request, or returns false if the client has exceeded its rate.
     func admits(_ peer: Peer, as access: Access) -> Bool {
         guard let limiter, peer.host != nil || !exemptsLoopback else { return true }
         return limiter.admits(Client(host: peer.host, owner: access.owner))

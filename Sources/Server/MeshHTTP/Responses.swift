@@ -36,7 +36,6 @@ extension Response {
         return json(bytes: ByteBuffer(bytes: writer.bytes))
     }
 
-    /// Sends encoded JSON, followed by a newline.
     static func json(
         bytes: ByteBuffer, status: HTTPResponseStatus = .ok, headers: Fields = [:]
     ) -> Response {
@@ -60,7 +59,6 @@ extension Response {
         (body, compressedBodies) = (.bytes(bytes), nil)
     }
 
-    /// Prepends a warning to the header `Mesh-Warning`.
     mutating func addWarning(_ warning: String) {
         // The text may quote another server, and a header holds only visible ASCII.
         let text = String(warning.unicodeScalars.filter { (" "..."~").contains($0) }.prefix(1000))

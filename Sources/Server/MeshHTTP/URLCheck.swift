@@ -38,9 +38,8 @@ struct URLCheck: Sendable {
         guard let listen: Address = addresses.listen else { return nil }
         let urls: [String] = addresses.advertisedURLs
         if urls.isEmpty {
-            // This server listens only on loopback. The operator has probably forgotten
-            // `http.listen` if it is unset, this server replaces an earlier one, and the site
-            // advertises an address to clients on other hosts.
+            // This server listens only on loopback. That is probably a mistake if `http.listen` is
+            // unset, the server replaces an earlier one, and the site has URLs for other hosts.
             guard !configuration.isListenExplicit,
                 try site.urls().compactMap(Self.address).contains(where: {
                     OwnAddresses.isReachable($0.bareHost)
@@ -57,7 +56,6 @@ struct URLCheck: Sendable {
             }
             if configuration.urls.isEmpty { return nil }
         }
-        // Check the URLs. If the operator configured none, they are derived from the interfaces.
         var failures: [Failure] = []
         for url in urls {
             if let cause = try await failureCause(at: url, listen: listen) {

@@ -104,10 +104,8 @@ package final class BeaconPort: Sendable {
         self.onReceive = onReceive
     }
 
-    /// The statistics of the interfaces that are in use.
     package var traffic: [Traffic] { state.withLock { $0.senders.map(\.traffic) } }
 
-    /// The networks of this host's interfaces.
     package static func attachedNetworks() -> [IPNetwork] {
         ((try? System.enumerateDevices()) ?? []).compactMap { device in
             guard let host = device.address?.ipAddress.flatMap({ IPAddress($0) }),
@@ -323,7 +321,6 @@ package final class BeaconPort: Sendable {
         _ = socket?.send(bytes, to: address)
     }
 
-    /// Sends one datagram on every interface whose name is accepted.
     package func send(_ bytes: [UInt8], on accepts: (String) -> Bool = { _ in true }) {
         state.withLock { state in
             for index in state.senders.indices where accepts(state.senders[index].name) {

@@ -13,7 +13,6 @@ package final class DatagramPort: Sendable {
     private let sockets: [DatagramSocket]
     private let channels: [any Channel]
     private let lost = Atomic<Int>(0)
-    /// How many datagrams could not be sent.
     package var unsent: Int { lost.load(ordering: .relaxed) }
 
     private init(_ sockets: [DatagramSocket], _ channels: [any Channel]) {
@@ -57,7 +56,6 @@ package final class DatagramPort: Sendable {
         return (socket, try await socket.receive(by: bootstrap))
     }
 
-    /// Sends a datagram. If that fails, the datagram is dropped and counted.
     package func send(_ bytes: [UInt8], to address: SocketAddress) {
         let socket = sockets.first { $0.family == address.protocol }
         guard let socket, socket.send(bytes, to: address) == nil else {

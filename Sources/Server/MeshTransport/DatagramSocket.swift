@@ -44,7 +44,6 @@ final class DatagramSocket: Sendable {
 
     deinit { close() }
 
-    /// Sets a socket option, and returns whether that succeeded.
     @discardableResult
     func set<Value>(_ level: CInt, _ name: CInt, value: Value) -> Bool {
         descriptor.withLock { descriptor in

@@ -103,7 +103,6 @@ package struct InterfaceAddress: Sendable {
         return (try? reader.u32()).map { -CInt(bitPattern: $0) } ?? EIO
     }
 
-    /// Broadcasts gratuitous ARP for the address.
     package func announce() {
         let descriptor = socket(AF_PACKET, CInt(SOCK_RAW.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return }

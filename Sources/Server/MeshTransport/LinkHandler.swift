@@ -103,7 +103,6 @@ final class LinkHandler: ChannelDuplexHandler {
         setDeadline(within: limits.handshake + allowance, context)
     }
 
-    /// Replaces the deadline after which the handshake times out.
     private func setDeadline(within time: TimeAmount, _ context: ChannelHandlerContext) {
         deadline?.cancel()
         let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
@@ -343,7 +342,6 @@ final class LinkHandler: ChannelDuplexHandler {
     private func write(_ bytes: [UInt8], _ context: ChannelHandlerContext) {
         if bytes.isEmpty { return }
         if bytesWaiting == bytesQueued { lastDrain = .now() }
-        // A peer that stops reading is disconnected at a byte limit or a time limit.
         guard reserve(bytes.count), .now() - lastDrain <= limits.write else {
             shared.add(-bytes.count)
             return dropSlowReader(context)

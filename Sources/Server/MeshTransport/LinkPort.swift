@@ -46,7 +46,7 @@ package final class LinkPort: Sendable {
         /// Handshake results by channel, because a route's addresses are tried in parallel.
         let results = AsyncStream.makeStream(of: (ObjectIdentifier, DialError?).self)
 
-        /// Identifies the remote server, for which versions (epochs) of the mesh secret are tried.
+        /// The key under which `EpochSelector` tracks which version of the mesh secret to try.
         var peerKey: Address { isProxied ? address : route.key }
     }
 
@@ -63,8 +63,6 @@ package final class LinkPort: Sendable {
     /// All links of a thread share one compression context.
     private static let codecs = ThreadSpecificVariable<NIOLoopBoundBox<Zstd>>()
 
-    /// Creates a port without opening a socket.
-    ///
     /// - Parameter compresses: whether messages between sites are compressed.
     package init(
         group: any EventLoopGroup, identity: LinkIdentity, callbacks: LinkCallbacks,

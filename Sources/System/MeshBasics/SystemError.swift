@@ -12,7 +12,6 @@ package struct SystemError: Error, CustomStringConvertible {
     package let subject: String
     package let code: Int32
 
-    /// - Parameter code: by default, the current `errno`.
     package init(_ subject: String, code: Int32? = nil) {
         self.code = code ?? errno
         self.subject = subject

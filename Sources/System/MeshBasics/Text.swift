@@ -31,7 +31,6 @@ extension StringProtocol {
         return String(scalars)
     }
 
-    /// Appends spaces up to `width` characters.
     package func padded(to width: Int) -> String {
         String(self) + String(repeating: " ", count: Swift.max(0, width - count))
     }

@@ -15,7 +15,6 @@ enum ContentCoding: String, CaseIterable {
     /// The most bytes compressed in one step, because a step may block the event loop.
     static let pieceByteCount = 1 << 16
 
-    /// The best coding that the client accepts, if any.
     static func accepted(by request: Request) -> Self? {
         let field = request.headers[.acceptEncoding]
         return allCases.first { Accept.includes($0.rawValue, in: field) }

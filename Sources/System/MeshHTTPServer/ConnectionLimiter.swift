@@ -36,7 +36,6 @@ package final class ConnectionLimiter: Sendable {
     private let onEviction: @Sendable () -> Void
     private let state = Mutex(State())
 
-    /// - Parameter onEviction: called for each evicted connection, for metrics.
     package init(quota: Quota, anonymousLimit: Int, onEviction: @escaping @Sendable () -> Void) {
         self.quota = quota
         anonymousMax = anonymousLimit

@@ -60,7 +60,6 @@ package final class HTTPServer: Sendable {
         dates = HTTPDates(serverName: name)
     }
 
-    /// Compresses a response and adds the headers that every response has.
     func complete(_ response: inout Response, to request: Request, adding more: Fields) {
         // Under TLS, compressed lengths would reveal the content to an eavesdropper (CRIME).
         if encryption == nil { response = response.compressed(for: request) }

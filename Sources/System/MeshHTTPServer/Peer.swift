@@ -12,8 +12,8 @@ package final class Peer: Sendable {
     package let isLoopback: Bool
     private let connection: ConnectionLimiter.ID
     private let authenticated = Atomic<Bool>(false)
-    private let replays: Atomic<Int> = Atomic(0)
-    private let replayPeriod: Atomic<Int> = Atomic(-1)
+    private let cacheHits: Atomic<Int> = Atomic(0)
+    private let cacheHitPeriod: Atomic<Int> = Atomic(-1)
     private let storedState = Mutex<(any AnyObject & Sendable)?>(nil)
 
     init(_ remote: SocketAddress?, on connection: ConnectionLimiter.ID) {
@@ -32,10 +32,10 @@ package final class Peer: Sendable {
 
     /// Counts a cached response. Returns and resets the count once per period, and otherwise nil.
     package func countCacheHit(in period: Int) -> Int? {
-        replays.wrappingAdd(1, ordering: .relaxed)
-        guard replayPeriod.load(ordering: .relaxed) != period else { return nil }
-        replayPeriod.store(period, ordering: .relaxed)
-        return replays.exchange(0, ordering: .relaxed)
+        cacheHits.wrappingAdd(1, ordering: .relaxed)
+        guard cacheHitPeriod.load(ordering: .relaxed) != period else { return nil }
+        cacheHitPeriod.store(period, ordering: .relaxed)
+        return cacheHits.exchange(0, ordering: .relaxed)
     }
 
     package var isAuthenticated: Bool { authenticated.load(ordering: .relaxed) }

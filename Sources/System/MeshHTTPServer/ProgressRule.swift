@@ -56,7 +56,6 @@ package struct ProgressRule: Sendable {
     private var available = Int.max
     private var silentSeconds = 0
 
-    /// - Parameter transferred: the byte count at which the transfer starts.
     package init(_ limits: Limits, transferred: Int = 0) {
         self.transferred = transferred
         let rate = Self.minimumBytesPerSecond

@@ -14,7 +14,6 @@ package final class Quota: Sendable {
     private let onRefusal: @Sendable () -> Void
     private let state = Mutex(State())
 
-    /// - Parameter onRefusal: called for each refusal, for metrics.
     package init(total: Int, onRefusal: @escaping @Sendable () -> Void) {
         self.total = total
         self.onRefusal = onRefusal

@@ -37,7 +37,6 @@ package struct Request: Sendable {
     /// Reads the body in pieces, whether it is streamed or in memory.
     package var bodyReader: BodyReader { streamedBody ?? BodyReader(body) }
 
-    /// Makes `bodyReader` read from `source`.
     package mutating func streamBody(from source: @escaping BodyReader.Source) throws {
         streamedBody = BodyReader(length: try bodyLength(atMost: .max), source: source)
     }

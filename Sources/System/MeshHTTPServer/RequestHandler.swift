@@ -116,7 +116,6 @@ package enum HandlerResult: Sendable {
         }
     }
 
-    /// Obtains the response and passes it to `reply`.
     func resolve(on executor: any TaskExecutor, isUrgent: Bool, reply: @escaping Reply) {
         switch self {
         case .now(let response): reply { response }

@@ -66,7 +66,6 @@ final class RequestHead: Sendable {
             cacheKey: nil)
     }
 
-    /// Refuses an overlong target, and a missing or repeated `Host` header.
     func validate() throws(HTTPFailure) {
         guard targetBytes <= Self.targetBytesMax else { throw .targetTooLong(bytes: targetBytes) }
         let hosts: Int = headers.count(of: .host)

@@ -24,7 +24,7 @@ package struct Response: Sendable {
     package var isCurrent: (@Sendable () -> Bool)?
     /// The handler's name for the error that it reports.
     package var errorCode: String?
-    /// Whether the client asked to wait, as for replication. Such a delay is not a fault.
+    /// Whether the client asked for a delay, which therefore does not show that the server is slow.
     package var wasAskedToWait: Bool = false
 
     package init(status: HTTPResponseStatus, headers: Fields = [:], body: Body = .none) {
@@ -38,7 +38,6 @@ package struct Response: Sendable {
 package struct ResponseWriter: Sendable {
     private let sink: @Sendable (ByteBuffer) async throws -> Void
 
-    /// Passes the parts to `sink`, one at a time.
     package init(_ sink: @escaping @Sendable (ByteBuffer) async throws -> Void) { self.sink = sink }
 
     init(channel: any Channel, isChunked: Bool) {

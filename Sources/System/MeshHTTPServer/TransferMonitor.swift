@@ -105,8 +105,6 @@ final class TransferMonitor: ChannelDuplexHandler {
             }
     }
 
-    // MARK: Channel events
-
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -136,8 +134,6 @@ final class TransferMonitor: ChannelDuplexHandler {
         }
         context.close(mode: mode, promise: promise)
     }
-
-    // MARK: Sampling
 
     private func schedule() {
         guard timer == nil, sending != nil || receiving != nil || state == .lingering else {

@@ -32,7 +32,6 @@ package struct TLSError: Error, CustomStringConvertible {
     }
 
     #if !TLS
-        /// The error of a build that leaves TLS out.
         static let notBuilt = TLSError(
             "this program was built without TLS; build it with: swift build -c release --traits TLS"
         )

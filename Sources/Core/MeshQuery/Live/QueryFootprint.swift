@@ -2,7 +2,7 @@
 
 /// Decides whether a write can change the result of a live query. It may give false positives.
 package struct QueryFootprint: Sendable {
-    /// The extent of the current result. Writes outside it need not rerun the query.
+    /// The extent of the current result, which can show that a write does not affect it.
     package struct Page: Sendable {
         /// The last row, if more matches follow it.
         let end: PageToken.Cursor?
@@ -19,7 +19,7 @@ package struct QueryFootprint: Sendable {
     private static let workMax: Int = 10_000
 
     package let query: Query
-    /// The largest change worth testing, as `IndexChange.weight`: the cost of one comparison.
+    /// The largest total `IndexChange.weight` of one update that is worth testing.
     package let weightMax: Int
     /// By namespace, the statistics behind the query's warnings, such as how many prices are stored
     /// as text. Even a record that does not match the query can change them.

@@ -98,9 +98,9 @@ package struct RowMatcher {
         }
     }
 
-    /// Whether a text contains the literal parts of a `LIKE` pattern. A pattern with NUL or the
-    /// byte 0xEF always passes, because SQLite stops at NUL, and reads some other characters as
-    /// U+FFFD, whose UTF-8 form starts with 0xEF.
+    /// Returns false only if the text lacks a literal part of a `LIKE` pattern. A pattern with NUL
+    /// or the byte 0xEF always passes, because SQLite stops at NUL, and reads some other characters
+    /// as U+FFFD, whose UTF-8 form starts with 0xEF.
     private static func mayBe(_ text: String, like pattern: String, ignoresCase: Bool) -> Bool {
         if pattern.utf8.contains(where: { $0 == 0 || $0 == 0xEF }) { return true }
         if ignoresCase {

@@ -4,7 +4,6 @@
 package struct Pattern: Hashable, Sendable {
     package static let byteCountMax = 256
 
-    /// The expression as it was written.
     package let text: String
     private let program: RE2Program
 
@@ -22,7 +21,6 @@ package struct Pattern: Hashable, Sendable {
         } catch { throw QueryError("'\(text)': \(error)") }
     }
 
-    /// Whether the expression matches any part of a text.
     package func isFound(in text: some StringProtocol) -> Bool {
         let utf8 = Array(text.utf8)
         return program.matches(utf8, in: utf8.indices, anchor: .none)

@@ -76,8 +76,6 @@ struct SchemaEvaluator {
         }
     }
 
-    // MARK: Subschemas for the value itself
-
     private mutating func checkConjunctions(
         _ value: SchemaValue, node: SchemaNode, _ evaluated: inout Evaluated
     ) throws(Exhausted) -> SchemaMismatch? {
@@ -131,8 +129,6 @@ struct SchemaEvaluator {
         }
         return nil
     }
-
-    // MARK: Subschemas for elements and members
 
     private mutating func checkArray(
         _ elements: [SchemaValue], node: SchemaNode, _ evaluated: inout Evaluated

@@ -4,7 +4,6 @@
 struct SchemaLinker {
     typealias ID = SchemaNode.ID
 
-    /// A place in the document.
     struct Location {
         /// A JSON Pointer from the document's root.
         var pointer: [UInt8] = []

@@ -9,7 +9,6 @@ internal import MeshCore
 package struct ValueSchema: Sendable {
     package static let contentType = "application/schema+json"
 
-    /// Why a value is refused.
     package struct Violation: Error, Equatable, CustomStringConvertible {
         package let description: String
         /// Whether validation reached a limit, in which case the value may well be valid.
@@ -45,7 +44,6 @@ package struct ValueSchema: Sendable {
         }
     }
 
-    /// Validates one value with a budget of its own.
     package func check(_ bytes: [UInt8]) throws(Violation) {
         var budget = SchemaBudget()
         try check(bytes, budget: &budget)

@@ -38,7 +38,8 @@ struct LockedHandler: RequestHandler {
     func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
 
     private func verdict(_ request: Request) throws -> Admission.Verdict {
-        // Liveness passes, as a restart would not help. `/healthz` means ready, so it fails.
+        // `/livez` passes, as a restart would not help. `/healthz` fails, because clients take it
+        // for readiness.
         if request.path == "/livez" { return .respond(.plain("ok\n")) }
         if audience == .monitors { throw Self.refusal }
         guard request.path == "/v1/lock" || request.path == UnlockPage.path else {

@@ -77,7 +77,7 @@ struct ClientObserver: Sendable {
             guard isInteractive || path[0] == "content" || Self.bulkPaths.contains(path[1])
             else { return nil }
         } else {
-            // Slowness counts only for small requests that did not ask to wait, as for replication.
+            // Slowness counts only for small requests that did not ask to wait for replication.
             guard isInteractive, !response.wasAskedToWait, request.body.count < Self.bulkBytes,
                 request.parameter("ack") ?? "local" == "local"
             else { return nil }

@@ -45,7 +45,6 @@ final class RequestMeter: Sendable {
 
     func noteCacheHit() { cacheHits.wrappingAdd(1, ordering: .relaxed) }
 
-    /// Records a response that starts now, given the arrival time of its request's head.
     func record(_ status: HTTPResponseStatus, since start: NIODeadline) {
         let (status, seconds) = (Int(status.code), Double((.now() - start).nanoseconds) / 1e9)
         let bucket = Self.bounds.firstIndex { seconds <= $0 } ?? Self.bounds.count

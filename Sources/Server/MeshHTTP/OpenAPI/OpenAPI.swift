@@ -12,7 +12,6 @@ internal import NIOHTTP1
 /// Records, queries and health are described member by member. Trust and content responses are
 /// described only as objects.
 enum OpenAPI {
-    /// Two different schemas have the same name.
     struct NameConflict: Error {
         let name: String
     }

@@ -85,7 +85,6 @@ extension Schema {
         .object(required.merging(optional) { $1 }, required: required.keys.sorted())
     }
 
-    /// An object that also has the member `v`.
     static func versioned(required: [String: Schema], optional: [String: Schema] = [:]) -> Schema {
         .object(
             required: required.merging(["v": .count("The API version.")]) { $1 }, optional: optional

@@ -10,7 +10,6 @@ internal import NIOHTTP1
 /// `/v1/acknowledgements`: how far an earlier write has replicated. The URL identifies the write by
 /// its log position, `GENERATION-SEQUENCE`, which the API calls a place.
 struct AcknowledgementResource: Sendable {
-    /// The most log positions in one URL.
     private static let positionsMax = 64
 
     let acknowledger: Acknowledger
@@ -122,8 +121,6 @@ extension Parameter {
 }
 
 extension MeshWriteOptions {
-    /// Reads the parameters `site`, `ack` and `wait`, and the headers `Idempotency-Key`,
-    /// `Mesh-Origin` and `Mesh-Retry`.
     init(_ call: Call) throws {
         self.init(site: call.site, idempotencyKey: call.request.headers[.idempotencyKey])
         origin = call.request.headers[.writeOrigin]

@@ -18,7 +18,6 @@ struct BatchReader {
     /// The index of the write that an error would be about.
     private var currentWrite: Int?
 
-    /// - Throws: a problem that names the write and what is wrong with it.
     static func read(_ bytes: [UInt8], isLegacy: Bool) throws -> Batch {
         var reader = BatchReader(json: try StrictJSON(bytes), isLegacy: isLegacy)
         do {

@@ -147,7 +147,6 @@ private struct FeedFormat: Sendable {
 
     private var heartbeat: String { isNDJSON ? "\n" : ":\n\n" }
 
-    /// Returns a heartbeat if there are no changes.
     func encode(_ changes: [MeshChange]) -> ByteBuffer {
         var buffer = changes.isEmpty ? ByteBuffer(string: heartbeat) : ByteBuffer()
         for change in changes {

@@ -11,7 +11,7 @@ internal import NIOHTTP1
 
 /// Serves `/content/CHANNEL/PATH`. A channel is a named series of releases of published files.
 ///
-/// Bytes are read into memory and verified. `sendfile` could send bytes modified later.
+/// Bytes are copied and then verified. `sendfile` would pass on changes made during the transfer.
 struct ContentFileResource {
     let content: ContentService
 

@@ -43,7 +43,6 @@ struct FleetResource: Sendable {
         return Response(relaying: reply)
     }
 
-    /// The certificate of the server that the rest of the path names.
     func server(_ call: Call) async throws -> Certificate {
         try await service.certificate(of: try Call.decodeSubject(call.lastPathVariable))
     }

@@ -18,8 +18,6 @@ struct ReleaseResource {
 
     let content: ContentService
 
-    // MARK: Reading
-
     func latest(_ call: Call) async throws -> Response {
         guard let signed = try await content.latest(call.name) else {
             throw Problem.notFound("there is no channel '\(call.name)'")
@@ -52,8 +50,6 @@ struct ReleaseResource {
         return Self.binary(bytes)
     }
 
-    // MARK: Publishing
-
     func begin(_ call: Call) async throws -> Response {
         var reader = WireReader(try call.request.body(upTo: Self.bodyBytesMax))
         let signed: [UInt8]
@@ -81,8 +77,6 @@ struct ReleaseResource {
         let number = try await content.commitPublication(bytes)
         return try .json(PublishedView(release: "\(number)"), status: .created)
     }
-
-    // MARK: Removing
 
     func prune(_ call: Call) async throws -> Response {
         let text = call.request.parameter("dry_run") ?? "false"

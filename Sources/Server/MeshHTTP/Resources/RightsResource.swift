@@ -27,7 +27,7 @@ struct RightsResource: Sendable {
         )
     }
 
-    /// Releases the server named at the end of the path. The centre relays this to its site.
+    /// Releases the rights of the server that the path names. The centre relays this to its site.
     func release(_ call: Call) async throws -> Response {
         let server: String = try Call.decodeSubject(call.lastPathVariable)
         if let reply = try await remote.release(server) { return Response(relaying: reply) }

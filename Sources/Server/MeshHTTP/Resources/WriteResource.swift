@@ -118,7 +118,6 @@ final class WriteResource: Sendable {
         return submit(prepared, respond: try responder(to: call))
     }
 
-    /// Reads the key and the options of a single write from its request.
     func parse(_ operation: MeshWrite.Operation, _ call: Call) throws -> MeshWrite {
         var write = MeshWrite(operation, key: try call.key().utf8, in: call.name)
         write.series = call.request.parameter("series")
@@ -127,7 +126,6 @@ final class WriteResource: Sendable {
         return write
     }
 
-    /// Returns the function that turns the result of a single write into its response.
     func responder(to call: Call) throws -> @Sendable (MeshWriteResult) -> Response {
         let isPut = call.request.method == .PUT
         let warning = try sites.warning(about: call.site)

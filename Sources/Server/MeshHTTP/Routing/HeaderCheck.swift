@@ -54,7 +54,7 @@ enum HeaderCheck {
         return ignored.prefix(warningsMax).map(warning(ignoring:))
     }
 
-    /// Warns of headers that the response shows to have had no effect. For example, `If-Match`
+    /// Warns of headers that the response shows to have had no effect. For example, `If-None-Match`
     /// works for a query, but not for a plain list at the same URL.
     static func warnings(about request: Request, given response: Response) -> [String] {
         guard response.status == .ok else { return [] }

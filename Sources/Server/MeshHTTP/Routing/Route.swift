@@ -11,7 +11,6 @@ internal import NIOHTTP1
 /// Each resource declares its routes. A request is matched before its body arrives, so an unknown
 /// path, method or parameter is refused at once, and in the same way for every route.
 final class Route: Sendable {
-    /// Who may call a route.
     enum Permission: Equatable {
         /// Any client on the network, without a token.
         case anybody
@@ -32,7 +31,7 @@ final class Route: Sendable {
     /// What a route needs of the disk, which decides its response while the disk has failed.
     enum DiskUse {
         case writes, reads
-        /// It tells operators what is wrong, so it must respond even then.
+        /// The route tells operators what is wrong.
         case respondsDespiteFailure
     }
 
@@ -113,7 +112,6 @@ final class Route: Sendable {
 
     var makesChanges: Bool { method != .GET && !(diskUse == .reads && traits.contains(.unaudited)) }
 
-    /// Refuses query parameters that this route does not take.
     func check(_ request: Request) throws {
         var seen: [String] = []
         for (name, value) in try request.parameters() {

@@ -18,7 +18,6 @@ enum RouteTable {
         prefix(of: PathTemplate.split($0.path.description))
     }
 
-    /// The first segment, not counting `v1`.
     private static func prefix(of path: [String]) -> String {
         path.first == "v1" && path.count > 1 ? path[1] : path.first ?? ""
     }

@@ -11,7 +11,6 @@ struct OmittedSites: Sendable {
     let missing: [MissingRange]
     let reason: String
 
-    /// Nil if every shard responded.
     init?(unavailable missing: [MissingRange]) {
         guard !missing.isEmpty else { return nil }
         (self.missing, reason) = (missing, missing.map(\.message).joined(separator: "; "))
@@ -20,10 +19,10 @@ struct OmittedSites: Sendable {
     /// Describes the sites of all shards but this server's.
     init(othersThan shards: ShardService) {
         let (map, home): (ShardMap, String) = (shards.map, shards.localShard)
-        missing = map.ownedRanges.filter { $0.owner != home }.map { share in
-            guard let owner = share.owner else { return MissingRange(share, nil) }
+        missing = map.ownedRanges.filter { $0.owner != home }.map { owned in
+            guard let owner = owned.owner else { return MissingRange(owned, nil) }
             return MissingRange(
-                range: share.range.description, partition: owner,
+                range: owned.range.description, partition: owner,
                 reason: "it was not asked; select it with the header Mesh-Partition")
         }
         let others: [String] = missing.map { "\($0.partition ?? "no shard") (\($0.range))" }

@@ -43,7 +43,7 @@ enum Placement: Sendable {
     /// If the request names no site, it goes to all shards and the closure merges their responses.
     /// The result is marked as partial if a shard does not respond.
     case allShards(@Sendable (ScatterGather) async throws -> Response)
-    /// Each shard contributes the changes of its own sites to one paged feed (`/v1/changes`).
+    /// Each shard contributes the changes of its own sites to one paged feed (`POST /v1/changes`).
     case feed(@Sendable (FleetFeed) async throws -> Response)
 
     var isLocal: Bool {

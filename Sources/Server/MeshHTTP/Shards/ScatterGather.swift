@@ -42,7 +42,6 @@ struct ScatterGather: Sendable {
     let forwarder: ShardForwarder
     private let gaps: Gaps = Gaps()
 
-    /// Runs `merge`, and marks its response as partial if a shard did not respond.
     static func response(
         to call: Call, _ forwarder: ShardForwarder, merge: (ScatterGather) async throws -> Response
     ) async throws -> Response {

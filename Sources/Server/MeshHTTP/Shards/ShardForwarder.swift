@@ -107,7 +107,6 @@ struct ShardForwarder: Sendable {
     private static func head(of call: Call) -> RequestHead {
         let request = call.request
         var headers = request.headers
-        // The client's credentials are not sent to the other shard.
         for name in [FieldName.authorization, .cookie] { headers[name] = nil }
         headers[.host] = request.authority
         let access =

@@ -7,7 +7,7 @@ internal import MeshHTTPServer
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// Lets a client send any request to any central server, even if the centre is sharded.
+/// Routes requests among the shards of the centre, so that a client can use any central server.
 ///
 /// Each shard ("partition" in the API) owns a hash range of sites. Depending on the route's
 /// `Placement`, a request is handled here, forwarded to one shard, or sent to all and merged.
@@ -49,7 +49,6 @@ struct ShardRequestRouter: Sendable {
         if case .feed(let make) = route.placement {
             return .later { try await make(try FleetFeed(call, forwarder: forwarder)) }
         }
-        // Nothing needs forwarding while this shard owns every site.
         guard shards.needsOtherShards else { return nil }
         let site = Self.site(of: call, route)
         if let name = call.request.headers[Self.shardHeader], site == nil || site == "*" {

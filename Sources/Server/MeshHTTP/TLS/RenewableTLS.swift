@@ -18,7 +18,6 @@ struct RenewableTLS: Sendable {
     /// A renewal in use that has not reached the disk yet.
     private var unsaved: Renewal?
 
-    /// Returns nil if TLS is off.
     init?(_ configuration: APIConfiguration, logger: Logger) throws {
         guard let files = configuration.tls else { return nil }
         (file, self.logger) = (configuration.renewalFile, logger)
