@@ -55,7 +55,7 @@ public struct IPAddress: Hashable, Sendable {
                 bytes += last
                 continue
             }
-            guard (1...4).contains(group.utf8.count), group.utf8.allSatisfy({ isHexDigit($0) }),
+            guard (1...4).contains(group.utf8.count), group.utf8.allSatisfy({ Hex.isDigit($0) }),
                 let number = UInt16(group, radix: 16)
             else { return nil }
             bytes += [UInt8(number >> 8), UInt8(number & 0xff)]
@@ -64,10 +64,6 @@ public struct IPAddress: Hashable, Sendable {
     }
 
     private static func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
-
-    private static func isHexDigit(_ byte: UInt8) -> Bool {
-        isDigit(byte) || (0x61...0x66).contains(byte | 0x20)
-    }
 }
 
 /// A CIDR block of IP addresses, such as `10.0.0.0/8`.

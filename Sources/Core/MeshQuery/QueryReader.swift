@@ -138,10 +138,10 @@ package struct QueryReader {
         return try reader.selector()
     }
 
-    private mutating func selector() throws -> Condition { try object([], depth: 0) }
+    private mutating func selector() throws -> Condition { try object(depth: 0) }
 
     /// Parses a selector object as the conjunction of its field conditions and logical operators.
-    private mutating func object(_ parentPath: [String], depth: Int) throws -> Condition {
+    private mutating func object(depth: Int) throws -> Condition {
         guard depth < Self.depthMax else { throw QueryError("the selector is nested too deeply") }
         var (parts, members) = ([Condition](), try json.beginObject())
         while let name = try json.nextMember(&members) {
@@ -155,18 +155,16 @@ package struct QueryReader {
                 let options = try conditions(depth)
                 parts.append(options.isEmpty ? .matchAll : .any(options))
             case "$nor": parts.append(.not(.any(try conditions(depth))))
-            case "$not": parts.append(.not(try object(parentPath, depth: depth + 1)))
+            case "$not": parts.append(.not(try object(depth: depth + 1)))
             case _ where name.hasPrefix("$"): throw QueryError("'\(name)' is not allowed here")
-            default:
-                let text = (parentPath + [name]).joined(separator: ".")
-                parts.append(try field(try .parse(text), depth: depth))
+            default: parts.append(try field(try .parse(name), depth: depth))
             }
         }
         return parts.count == 1 ? parts[0] : .all(parts)
     }
 
     private mutating func conditions(_ depth: Int) throws -> [Condition] {
-        try list(atMost: Self.partsMax) { try $0.object([], depth: depth + 1) }
+        try list(atMost: Self.partsMax) { try $0.object(depth: depth + 1) }
     }
 
     private mutating func field(_ path: FieldPath, depth: Int) throws -> Condition {
@@ -193,7 +191,7 @@ package struct QueryReader {
                 let inner =
                     try testsElementsDirectly()
                     ? try field(FieldPath(list: nil, names: []), depth: depth + 1)
-                    : try object([], depth: depth + 1)
+                    : try object(depth: depth + 1)
                 guard !inner.uses.isEmpty, inner.uses.allSatisfy({ $0.path.list == nil }) else {
                     throw QueryError("$elemMatch needs a condition, and cannot contain an array")
                 }

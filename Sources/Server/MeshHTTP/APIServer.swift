@@ -147,8 +147,7 @@ public struct APIServer: Sendable {
                 siteDirectory: node.siteDirectory, advertiser: node.makeAdvertiser(),
                 mesh: node.configuration, configuration: configuration)
             tasks.addTask(executorPreference: node.disk.readers) { await endpoints.advertise() }
-            let urls: URLCheck = URLCheck(
-                addresses: endpoints.own, site: node.siteDirectory, tls: tls)
+            let urls = URLCheck(addresses: endpoints.own, site: node.siteDirectory, tls: tls)
             tasks.addTask(executorPreference: node.disk.readers) {
                 await urls.run(reportingTo: node.clients)
             }

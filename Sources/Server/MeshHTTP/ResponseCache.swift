@@ -100,8 +100,7 @@ final class ResponseCache: Sendable {
 extension Route {
     /// A report that is the same for every caller, and takes `max_age`.
     static func polled(
-        _ path: PathTemplate, summary: String, permission: Permission,
-        placement: Placement = .partial,
+        _ path: PathTemplate, summary: String, permission: Permission, placement: Placement,
         parameters: [Parameter] = [], responses: [ResponseDescription],
         build: @escaping @Sendable (Resources, Call) async throws -> Response
     ) -> Route {

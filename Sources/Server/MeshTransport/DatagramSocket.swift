@@ -100,9 +100,7 @@ extension SocketAddress {
             return -1
         }
     }
-}
 
-extension SocketAddress {
     /// The address bytes in network order; nil for a Unix socket.
     package var networkBytes: [UInt8]? {
         switch self {

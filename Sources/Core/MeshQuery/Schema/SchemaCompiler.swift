@@ -30,8 +30,6 @@ struct SchemaCompiler {
         return graph
     }
 
-    private init(ignoresIdentifiers: Bool) { self.ignoresIdentifiers = ignoresIdentifiers }
-
     private mutating func subschema(
         _ value: SchemaValue, at location: Location
     ) throws(QueryError) -> ID {

@@ -51,11 +51,6 @@ struct BatchReader {
         return try enter(member: "key") ? json.string() : nil
     }
 
-    private init(json: StrictJSON, isLegacy: Bool) {
-        self.json = json
-        self.isLegacy = isLegacy
-    }
-
     private mutating func batch() throws -> Batch {
         var namespace: String?
         var site: String?

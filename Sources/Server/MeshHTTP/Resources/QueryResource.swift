@@ -110,21 +110,16 @@ struct QueryResource: Sendable {
         let live = try queries.follow(query, as: call.access)
         let slot = try feedQuota.claimFeed(for: call.access)
         let clientTag = call.request.headers[.lastEventID]
-        var response = Response(
-            status: .ok, headers: [.contentType: "text/event-stream", .cacheControl: "no-store"],
-            body: .stream { writer in
-                defer { slot.release() }
-                var sent = live.first
-                if clientTag != sent.tag { try await writer.write(Self.fullResultEvent(sent)) }
-                for await _ in live.wakeups {
-                    guard try live.isAuthorized() else { return }
-                    guard let next = try live.current() else { continue }
-                    try await writer.write(Self.events(from: sent, to: next))
-                    sent = next
-                }
-            })
-        response.isEndless = true
-        return response
+        return .feed("text/event-stream", follows: true, claim: slot, warning: nil) { writer in
+            var sent = live.first
+            if clientTag != sent.tag { try await writer.write(Self.fullResultEvent(sent)) }
+            for await _ in live.wakeups {
+                guard try live.isAuthorized() else { return }
+                guard let next = try live.current() else { continue }
+                try await writer.write(Self.events(from: sent, to: next))
+                sent = next
+            }
+        }
     }
 
     private static func fullResultEvent(_ result: LiveResult) -> ByteBuffer {

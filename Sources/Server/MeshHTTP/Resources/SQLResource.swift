@@ -85,8 +85,7 @@ struct SQLResource: Sendable {
         of job: SQLStatements.Job, for call: Call
     ) async throws -> (response: Response, namespaces: [String]) {
         guard call.accepts("text/csv") else {
-            let table: SQLStatements.Outcome<SQLStatements.Table> = try await statements.table(
-                of: job)
+            let table = try await statements.table(of: job)
             let bytes: ByteBuffer = ByteBuffer(bytes: Self.json(table.rows, table.warnings))
             return (.json(bytes: bytes), table.namespaces)
         }

@@ -66,13 +66,10 @@ struct ErasureMerger: Sendable {
     }
 
     func status() async throws -> Response {
-        let (call, forwarder, home) = (gather.call, gather.forwarder, shards.localShard)
+        let (call, forwarder) = (gather.call, gather.forwarder)
         let (views, missing) = await shards.gather { shard -> [ErasureView] in
             do {
-                let response =
-                    shard == home
-                    ? try await forwarder.local(call)
-                    : try await forwarder.response(to: call, from: shard)
+                let response = try await forwarder.response(to: call, from: shard)
                 return [try response.decoded()]
             } catch let problem as Problem where problem.status == 404 { return [] }
         }
