@@ -21,8 +21,7 @@ package protocol CatchUpMarker: Sendable {
 /// - Access data. A scope of tokens, revocations or policies is *unconfirmed* while it may lack
 ///   records, because a key that looks absent may exist at a peer. A marker file records this.
 /// - Bounded counters. Missing decrements would overstate this server's *rights*, the amount that
-///   it may subtract. `counterState`, a local value in the database, says whether they are safe to
-///   use.
+///   it may subtract. `counterState`, a row of local state, says whether they are safe to use.
 final class CatchUpMonitor: Sendable {
     /// The marker's content if the database began empty. A restore leaves the marker empty.
     private static let beganEmpty: [UInt8] = Array("new\n".utf8)

@@ -8,8 +8,8 @@ internal import MeshStore
 
 /// Steps the engine and performs its effects. One thread owns it, and it never waits for the disk.
 ///
-/// *Rights* are the amount that a server may subtract from a bounded counter. A stopping server
-/// leaves its rights in a neighbour's *custody*. `Effect` documents each effect.
+/// *Rights* are the amount that a server may subtract from a bounded counter. A stopping server can
+/// leave its rights in a neighbour's *custody*. `Effect` documents each effect.
 package struct EngineDriver {
     package private(set) var engine: Engine
     private let writer: StoreWriter

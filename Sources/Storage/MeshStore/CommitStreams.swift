@@ -314,7 +314,7 @@ struct StreamReader {
         }
     }
 
-    /// Wraps a commit that does not extend the peer's log, which the empty range 0 to 0 signals.
+    /// Wraps a single commit. The empty range (0, 0] says that it does not extend the peer's log.
     private func standaloneMessage(_ log: LogName, _ commit: Commit) -> CommitsMessage {
         CommitsMessage(
             scope: log.scope, author: log.author, after: 0, through: 0, commits: [commit])

@@ -91,7 +91,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// `StoreLimits.pageBytes` of values, so only an empty one marks the end.
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry]
 
-    /// Validates a consumer's cursor. An epoch is the part of the feed that one process wrote.
+    /// Validates a consumer's cursor. Each start, and some repairs, begin a new epoch of the feed.
     /// Returns nil if the epoch is unknown or ends earlier, or if the cursor's entry was lost.
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition?
 

@@ -114,7 +114,7 @@ package protocol RecoveryStatus: Sendable {
     /// Call this when a peer turns out to lack one of this server's logs beyond a sequence number.
     func peerLacks(_ log: LogName, after sequence: UInt64) throws
 
-    /// Call this after anti-entropy. `isEqual` says whether the peer has the same in a scope.
+    /// Call this after anti-entropy. `isEqual` says whether a scope is equal at the peer.
     func peerAgrees(on isEqual: (Scope) throws -> Bool) throws
 
     /// Lines for `meshctl status`.

@@ -109,8 +109,7 @@ package final class Store: Sendable {
         reader.process.heartbeat(at: wall)
     }
 
-    /// The state of this process, as a snapshot of its virtual machine would retain it. It includes
-    /// the IDs of its logs (generation), its membership (incarnation) and its feed (epoch).
+    /// The state of this process, as a snapshot of its virtual machine would retain it.
     package var resumedState: StoredStart {
         StoredStart(
             node: reader.author.node, generation: reader.author.generation,

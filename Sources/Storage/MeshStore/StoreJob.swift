@@ -22,10 +22,10 @@ enum StoreJob {
     case fence(RequestFence, @Sendable (Bool) -> Void)
     /// Deletes the oldest superseded records that exceed their quota.
     case trim
-    /// Only forces a transaction, since each one cancels increments that were counted twice.
+    /// Only forces a transaction. Every transaction cancels the increments that count twice.
     case reconcileRetries
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
-    /// Rewrites the records whose signed commit is lost, except at the given sites.
+    /// Rewrites the records whose signed commit is lost, except those of the given sites.
     case rewriteUnsigned(exceptOf: Set<String>)
 
     /// Whether a server that is leaving the mesh refuses the job. This includes transfers, because

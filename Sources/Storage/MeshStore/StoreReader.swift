@@ -120,8 +120,8 @@ package final class StoreReader: Sendable {
 
     // MARK: Following commits
 
-    /// A random ID that changes at each start. Cursors include it, as a restore may reuse
-    /// positions.
+    /// A random ID that changes at each start and after some repairs. Cursors include it, as a
+    /// restore may reuse positions.
     package var epoch: [UInt8] { process.read { $0.epoch } }
 
     /// The last position of the change feed.

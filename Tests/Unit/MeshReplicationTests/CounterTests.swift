@@ -176,7 +176,7 @@ import Testing
         next.generation = WriterGeneration(99)
         for id in 5..<9 { original.add(UInt64(id), 10) }
         for id in 20..<23 { next.add(UInt64(id), 1) }
-        // Both cells include the first 5 × 10. `lost` adds 4 × 10, and `next` adds 3 × 1.
+        // Both cells include the first 5 × 10. `original` adds 4 × 10, and `next` adds 3 × 1.
         #expect(value([original, next]) == 93)
         let (one, other) = (try #require(original.cell), try #require(next.cell))
         #expect(!one.includes(other) && !other.includes(one))

@@ -67,8 +67,8 @@ import Testing
         // The 5 counts once in both cases: it is added to node 0's first two increments (20), and
         // is already part of the total of all three (25).
         for (count, total, value) in [(UInt64(2), Int64(20), Int64(25)), (3, 25, 25)] {
-            let witness = try #require(CounterCell(try cell(count: count, total: total)))
-            #expect(CounterSum([own, (.zero, witness)]).value == value)
+            let keptCopy = try #require(CounterCell(try cell(count: count, total: total)))
+            #expect(CounterSum([own, (.zero, keptCopy)]).value == value)
         }
         let malformed = try cell(count: 2, total: 0, field(132, Array(bytes.dropLast())))
         #expect(CounterCell(malformed)?.cancellations == [])

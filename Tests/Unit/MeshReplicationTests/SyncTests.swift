@@ -111,7 +111,7 @@ private struct ManyScopes: RecordIndex {
             }
             round += 1
         }
-        // Each round covers one window of about 2,048 scopes.
+        // Each round covers one subset of about 2,048 scopes.
         #expect(windows == 5)
         #expect(differing == [Scope("orders@site/s4321")!])
     }

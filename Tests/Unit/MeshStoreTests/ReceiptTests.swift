@@ -54,8 +54,8 @@ import Testing
                 == [receipt(author, 5, isNew: false)])
     }
 
-    /// A trace is what a server stores to recognise the same request when a client has retried it
-    /// at another server.
+    /// The trace (`RequestAttempts`) is what a server stores to recognise the same request when a
+    /// client has retried it at another server.
     @Test func `keep the trace of their request`() throws {
         let receipts = [receipt(try author(1), 5)]
         let trace = RequestAttempts(

@@ -48,8 +48,8 @@ extension CounterCell {
             }
             let merged = result.merging(candidate, current: author.generation)
             let earlierCount = merged.entries.count { $0.generation != author.generation }
-            // Merge only if the result is within the size limits and includes both inputs. It may
-            // not after a fork, in which two clones of a machine wrote in the same generation.
+            // Merge only if the result is within the size limits and includes both inputs. That can
+            // fail after a fork, in which two clones of a machine wrote in the same generation.
             if earlierCount < CounterTuning.generationsMax, merged.isWithinTransferLimit,
                 merged.includes(result),
                 merged.includes(candidate.cell),

@@ -112,7 +112,7 @@ package struct CounterRights: Sendable {
             ? 0 : usableAmounts[shortID].map(Self.clamped) ?? 0
     }
 
-    /// The balances after absent servers' rights pass to their stand-ins. They never pass on twice.
+    /// The balances after absent servers' rights pass to their stand-ins. They pass only one step.
     private var usableAmounts: [UInt64: Int128] {
         var usableAmounts: [UInt64: Int128] = balances
         for absent in succession.standIns.keys { usableAmounts[absent] = nil }

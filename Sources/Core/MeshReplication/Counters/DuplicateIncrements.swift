@@ -30,7 +30,7 @@ package struct DuplicateIncrements: Sendable {
         }
     }
 
-    /// In order. Each must reach the other servers of the site.
+    /// They must be written in order, and each must reach the other servers of the site.
     package private(set) var cellsToWrite: [CounterCell] = []
     /// The increments that those cells cancel.
     package private(set) var cancelled: [Increment] = []
@@ -60,11 +60,12 @@ package struct DuplicateIncrements: Sendable {
             $0.otherNode < author.node && seen.insert($0.increment).inserted
         }
         let toKeep = duplicates.filter { seen.insert($0.increment).inserted }
-        // Put off cancelling while all are recent and count once. It shortens the recent list,
-        // which is needed to tell apart the increments of two clones of this node.
+        // Put off cancelling while all are recent and count once. Cancelling shortens the recent
+        // list, which is needed to tell apart the increments of two clones of this node.
         if toCancel.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(toCancel) }
         // A restored database receives duplicates that were corrected long ago, so skip those of
-        // earlier generations. The other node cancels an uncorrected one on seeing this cell.
+        // earlier generations. The other node cancels an uncorrected one when it receives the cell
+        // that listed it.
         let unlisted = toKeep.filter { duplicate in
             (hasAllCells || duplicate.generation == author.generation)
                 && !ownCells.contains { $0.lists(duplicate.increment) }

@@ -79,7 +79,7 @@ package struct RightsDirectory: Sendable {
     /// The scopes that have caught up so far; nil if no catch-up is in progress.
     package private(set) var confirmedScopes: Set<Scope>?
     package private(set) var isFirstStart: Bool = false
-    /// The former servers of this site. Always empty at the centre.
+    /// The former servers of this site. Central servers are never included.
     package private(set) var formerNeighbours: Set<NodeID> = []
     /// The former neighbours whose last decrements have arrived. Nil means that tracking has not
     /// begun, so none is awaited: a new or 0.3.0 database begins it on its first link to a peer.

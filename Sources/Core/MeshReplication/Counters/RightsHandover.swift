@@ -45,13 +45,13 @@ package struct RightsHandover: Sendable {
         self.stoppingFor = stoppingFor
     }
 
-    /// The records to write now; none if an operator has reassigned (`released`) this server's own
-    /// rights.
+    /// The records to write now; none while starting, or if an operator has reassigned (`released`)
+    /// this server's own rights.
     package var changes: [CustodyChange] {
         if directory.isStarting || directory.released.contains(own) { return [] }
         return directory.memberCustodies.compactMap { custody in
             guard custody.holder == own else {
-                // If a borrower is gone, the site's earliest enrolled server (the heir) takes over.
+                // If a borrower is gone, `RightsDirectory.heir` takes over.
                 guard !custody.isWithOwner, isGone(custody.holder), directory.heir?.node == own,
                     isCaughtUpWithPeers
                 else { return nil }
@@ -137,7 +137,7 @@ package struct RightsHandover: Sendable {
         !directory.awaitsFormerServers && peers.values.allSatisfy(\.isCaughtUp)
     }
 
-    /// Whether a server is no longer a member, or is unreachable and declared off by an operator.
+    /// Whether a server is no longer a member, or is unreachable and released by an operator.
     private func isGone(_ node: NodeID) -> Bool {
         directory.releasedAndUnreachable.contains(node)
             || directory.servers(of: directory.site)

@@ -18,9 +18,9 @@ package struct RightsSpread: Sendable {
     /// Nothing is spread.
     package init() { (servers, ownID) = ([], 0) }
 
-    init(over servers: [NodeID], by ownID: NodeID) {
+    init(over servers: [NodeID], by own: NodeID) {
         self.servers = servers.map(CounterCell.Transfer.shortID).sorted()
-        self.ownID = CounterCell.Transfer.shortID(of: ownID)
+        ownID = CounterCell.Transfer.shortID(of: own)
     }
 
     /// An upper bound of the transfers that one addition makes.

@@ -60,7 +60,8 @@ package struct SettledCells: Sendable {
             }
     }
 
-    /// Adds a cell to its node's sum. Returns false, and changes nothing, if that would overflow.
+    /// Adds a cell to its node's sum. Returns false, and changes nothing, if a sum would exceed
+    /// what one entry can hold.
     private mutating func add(_ cell: CounterCell, of node: NodeID) -> Bool {
         let limit: Int64 = CounterSpecification.amountMax
         var sum: CounterCell =

@@ -35,7 +35,7 @@ package struct FieldSet: Sendable {
                 field.siblings.append(index)
             }
             // A field that was only rewritten to renew its time to live is not a conflict.
-            if let losingCommit = field.siblings.last, versions[losingCommit].record.isAutomatic {
+            if let loser = field.siblings.last, versions[loser].record.isAutomatic {
                 field.siblings.removeLast()
             }
             fields[version.record.part] = field

@@ -304,7 +304,7 @@ extension SyncSession {
         }
     }
 
-    /// Describes a node of the trie to the peer: its logs if it is a leaf, else its child hashes.
+    /// Describes a node of the trie to the peer: a bucket's logs, or else the children's hashes.
     private mutating func describe(
         _ trie: AuthorTrie, _ path: AuthorTrie.Path, at number: Int
     ) -> SyncPart {

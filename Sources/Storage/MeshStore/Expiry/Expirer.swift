@@ -24,9 +24,9 @@ package struct Expirer {
     private let keys: ExpiringKeys
     private let now: @Sendable () -> Instant
     private var queue: ExpiryQueue
-    /// When the queue was opened, and the server's uptime by then (`running`), in milliseconds and
-    /// summed over restarts. Timers count in this uptime.
-    private var opened: (running: UInt64, at: Instant)?
+    /// When the queue was opened, and the server's uptime by then, in milliseconds and summed over
+    /// restarts. Timers count in this uptime. Nil until the queue is open.
+    private var opened: (uptime: UInt64, at: Instant)?
     private var saved = ExpiryQueue.Progress()
     private var position: FeedPosition = .beginning
     /// `changeCount` when the feed was last read to its end; nil if it has not been yet.
@@ -56,7 +56,7 @@ package struct Expirer {
             UInt64(clamping: now().since(start).nanoseconds / 1_000_000)
         }
         return ExpiryTime(
-            totalUptime: opened.map { $0.running + elapsed(since: $0.at) } ?? 0,
+            totalUptime: opened.map { $0.uptime + elapsed(since: $0.at) } ?? 0,
             wallClock: confirmedClock.map { $0.wall + elapsed(since: $0.at) })
     }
 

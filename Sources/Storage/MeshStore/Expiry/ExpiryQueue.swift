@@ -72,17 +72,17 @@ struct ExpiryQueue {
     }
 
     mutating func open() throws -> Progress {
-        guard let note = try localState.all(.expiry, named: [Self.progressName]).first else {
+        guard let row = try localState.all(.expiry, named: [Self.progressName]).first else {
             try removeAll()
             return Progress()
         }
         for index in Index.allCases { earliest[index] = try firstPage(of: index).first?.time }
-        var reader = WireReader(try Self.verified(note.value))
-        let (running, feedEpoch, text) = (try reader.u64(), try reader.short(), try reader.short())
+        var reader = WireReader(try Self.verified(row.value))
+        let (uptime, feedEpoch, text) = (try reader.u64(), try reader.short(), try reader.short())
         guard let position = FeedPosition(String(decoding: text, as: UTF8.self)) else {
             throw Corruption()
         }
-        return Progress(totalUptime: running, position: position, feedEpoch: feedEpoch)
+        return Progress(totalUptime: uptime, position: position, feedEpoch: feedEpoch)
     }
 
     /// Deletes the progress first. If `open` finds the progress missing, it finishes the removal.

@@ -65,7 +65,7 @@ struct PurgeSweep {
                 }
                 return true
             }
-            // No peer can resend a purged record, so stop trying to repair the corrupt ones.
+            // Peers purge the listed records too, so stop trying to repair the corrupt ones.
             if head.firstCorrupt != nil { try writer.purges.run(.abandonRepair(log, listed)) }
         }
         return isComplete

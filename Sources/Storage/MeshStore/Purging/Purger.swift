@@ -30,6 +30,7 @@ package struct Purger: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private var timers: [Scope: Timer] = [:]
+    /// Caches the result of `readCentreRevocations`.
     private var centreRevocations: [UInt64]?
     private var nextRun = Timer(start: 0, wait: .zero)
     private var archiveTimer: Timer = Timer(start: 0, wait: .zero)

@@ -67,7 +67,8 @@ struct RelistReview {
 
         // The requester may be compromised, so gather this server's own knowledge. A record is
         // confirmed if the local history of the lists (the ledger) has it. After a central server's
-        // revocation, it also suffices that an eligible author wrote it and it is not stored here.
+        // revocation, it also suffices that it is not stored here and its author is the requester,
+        // has left or is revoked.
         let scan = try ScopeScan(request.scope, in: store, pause: pause)
         let ledger: PurgeLedger = try store.read {
             try StoredLedger(of: request.scope, in: $0).value

@@ -37,7 +37,8 @@ package struct RightsRegistry: Sendable {
         return Set(scopes).sorted().filter { store.fleetConfig.certificate.allows(.read, $0) }
     }
 
-    /// Counts this site's counters to which given servers have rights, ignoring loans and releases.
+    /// Counts the counters, of this site or shared, to which given servers have rights. It ignores
+    /// loans and releases.
     ///
     /// - Parameters:
     ///   - groupByHolder: groups servers by short ID. With `[a: x, b: x]`, `counts[x]` is the
@@ -93,7 +94,7 @@ package struct RightsRegistry: Sendable {
             counterScopes: counters, prerequisites: prerequisites,
             caughtUp: equalPrerequisites.union(try equal(among: counters))
         )
-        // A round sends only the tails of logs, so it cannot fill the gaps that a rebuild has left.
+        // Streaming the tails of logs does not fill the gaps that a rebuild has left.
         let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
         comparison.coveredByRound = counters.union([scope]).filter {
             agreement.isCompared($0) && holes?.mayAffect($0) != true
