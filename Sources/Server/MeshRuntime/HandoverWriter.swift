@@ -50,7 +50,6 @@ final class HandoverWriter: Sendable {
         }
         if isInvolved { return true }
         let ownID: UInt64 = CounterCell.Transfer.shortID(of: ownNode)
-        // Look for any counter to which this server has rights.
         let scan = try store.rights.countCounters(
             groupedBy: [ownID: ownID], examining: Self.examinedMax)
         return !scan.counts.isEmpty || !scan.isComplete

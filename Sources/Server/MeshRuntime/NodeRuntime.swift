@@ -30,7 +30,6 @@ package final class NodeRuntime: Sendable {
         package init(port: UInt16) { self.port = port }
     }
 
-    /// Writes that may have to wait for other servers.
     package let writes: WriteCoordinator
     private let store: Store
     private let scheduler: any RuntimeScheduler

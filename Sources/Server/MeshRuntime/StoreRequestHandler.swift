@@ -18,7 +18,7 @@ package struct StoreRequestHandler {
 
     package init(writer: StoreWriter) { self.writer = writer }
 
-    /// - Returns: the response for the engine, if it expects one.
+    /// Returns nil if the engine expects no response.
     package func respond(to request: StoreRequest) -> Input? {
         switch request {
         case .computeSync(let link, var session, let peerMessage):

@@ -22,7 +22,6 @@ struct VerificationPlan {
         return frontier
     }
 
-    /// Corrects the prediction by the store's result.
     mutating func correct(_ outcome: IngestOutcome, of message: CommitsMessage) {
         if outcome.refusal != nil {
             frontiers[message.log] = nil

@@ -109,7 +109,6 @@ package struct DataDirectory: Sendable {
         return certificate
     }
 
-    /// Reads and checks the node's identity.
     package func identity() throws -> Identity {
         guard isJoined else {
             throw DirectoryError.unusable(

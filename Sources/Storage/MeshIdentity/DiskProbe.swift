@@ -25,7 +25,6 @@ package final class DiskProbe: Sendable {
     /// Stays open, so that probes work while the process has no descriptor to spare.
     private let descriptor: CInt
 
-    /// Opens the directory's lock file, if it can be written.
     package init(_ directory: DataDirectory) {
         self.directory = directory
         descriptor = open(directory.lockFile, O_WRONLY | O_CLOEXEC)

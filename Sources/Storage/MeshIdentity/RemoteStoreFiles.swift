@@ -4,7 +4,6 @@ internal import FoundationEssentials
 internal import MeshBasics
 
 extension DataDirectory {
-    /// The database of the query indexes.
     package var queryIndex: String { path + "/index.sqlite" }
 
     package var remoteStore: RemoteStoreFiles { RemoteStoreFiles(directory: self) }
@@ -20,7 +19,6 @@ package struct RemoteStoreFiles: Sendable {
         case removeStore = "remove-store.signal"
     }
 
-    /// The name of the file with the store's number.
     package static let numberName: String = "store.number"
 
     let directory: DataDirectory

@@ -10,7 +10,6 @@ internal import Glibc
 package struct DevRegistry: Sendable {
     private let path: String
 
-    /// The registry under `$TMPDIR` or `/tmp`.
     package init() {
         let chosen: String = ProcessInfo.processInfo.environment["TMPDIR"] ?? ""
         path = "\(chosen.hasPrefix("/") ? chosen : "/tmp")/holdfast-dev-\(geteuid())"

@@ -19,7 +19,6 @@ package struct IssuedTicket {
     /// A short name for display, taken from the random end of the serial.
     package var name: String { Hex.encode(serial.suffix(6)) }
 
-    /// The entry as a line of the log.
     package var line: String {
         "\(Hex.encode(serial)) \(created) \(site) \(node)"
             + (ticketHash.map { " \($0)" } ?? "")

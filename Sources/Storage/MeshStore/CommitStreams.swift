@@ -37,11 +37,10 @@ package struct CommitStreams: Sendable {
             var reader = StreamReader(snapshot: snapshot)
             defer { missingRows = reader.missingRows }
             switch request {
-            // The live records of a log after a sequence number.
             case .tail(let scope, let author, let after):
                 let log = LogName(scope: scope, author: author)
                 return try reader.addingForkEvidence(try reader.tail(log, after), of: log)
-            // The same, plus superseded records if a client could retry their writes at the peer.
+            // Superseded records are included if a client could retry their writes at the peer.
             case .history(let scope, let author, let after):
                 let log = LogName(scope: scope, author: author)
                 let certificates = try snapshot.fetch(.certificates(of: author.node)).certificates
@@ -49,7 +48,6 @@ package struct CommitStreams: Sendable {
                     certificates[author.node]?.first?.ticket
                     .sharesClients(with: store.identity.certificate.ticket) ?? false
                 return try reader.addingForkEvidence(try reader.tail(log, after), of: log)
-            // A range of that history, which a relaying server had left out.
             case .backfill(let scope, let author, let after, let through):
                 reader.includesSuperseded = true
                 var chunk = try reader.tail(LogName(scope: scope, author: author), after)
@@ -59,21 +57,17 @@ package struct CommitStreams: Sendable {
                         ? .backfill(scope, author, after: next, through: through) : nil
                 }
                 return chunk
-            // Individual records that anti-entropy found missing.
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
                 return try reader.addingForkEvidence(
                     try reader.selectedRecords(log, entries), of: log)
-            // The commits at given sequence numbers.
             case .commits(let scope, let author, let sequences, let withRecords):
                 return try reader.addingDependencyHeaders(
                     try reader.commits(
                         LogName(scope: scope, author: author), sequences,
                         onlyRecords: withRecords ? nil : []))
-            // The headers that show a fork of the log.
             case .evidence(let scope, let author):
                 return try reader.evidence(LogName(scope: scope, author: author))
-            // The peer's own commits that lost a fork, so that it can write their records again.
             case .losers(let node, let number):
                 return try reader.addingDependencyHeaders(
                     try reader.losingCommits(of: node, after: number))
@@ -253,7 +247,6 @@ struct StreamReader {
                 records: []))
     }
 
-    /// Appends the log's evidence, after applying `addingDependencyHeaders`.
     func addingForkEvidence(_ chunk: StreamChunk, of log: LogName) throws -> StreamChunk {
         if chunk.messages.isEmpty { return chunk }
         var chunk = try addingDependencyHeaders(chunk)

@@ -42,7 +42,6 @@ package struct EscrowedKeys: Sendable {
         try !localState.all(.deposit, of: node.array).isEmpty
     }
 
-    /// The servers that have a key in escrow here.
     package func owners() throws -> Set<NodeID> {
         Set(try localState.all(.deposit).compactMap { NodeID(Array($0.name.prefix(32))) })
     }

@@ -25,7 +25,6 @@ extension RecordSnapshot {
         return versions.isEmpty ? nil : KeyState(key.key, positioned: versions)
     }
 
-    /// Keys that hold values, in key order. See `StoreReader.list`.
     func list(
         _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
         isLast: (KeyState) -> Bool
@@ -60,7 +59,6 @@ extension RecordSnapshot {
         return states
     }
 
-    /// A page of the feed. See `StoreReader.changes`.
     func changes(
         after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
@@ -97,7 +95,6 @@ extension RecordSnapshot {
         return (page.filter { !FilePart.isPart($0.parts.key) }, page.last?.position ?? position)
     }
 
-    /// The default implementation looks up each key separately.
     package func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])] {

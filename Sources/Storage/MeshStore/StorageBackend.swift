@@ -86,7 +86,6 @@ package protocol StorageMaintenance: Sendable {
     /// - Parameter isIdle: Whether nothing was written since the previous call.
     func maintain(isIdle: Bool) throws
 
-    /// Nil if the backend cannot make backups.
     var backups: (any BackupSource)? { get }
 
     /// Called after the root document, the mesh secret or the certificate changed on disk.

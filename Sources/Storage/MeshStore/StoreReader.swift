@@ -87,7 +87,6 @@ package final class StoreReader: Sendable {
     /// Why every job is refused while the disk is stalled or read-only.
     package var suspension: StoreError? { queue.suspension }
     package var transactionCount: Int { statistics.transactions.load(ordering: .relaxed) }
-    /// How often corrupt rows were found.
     package var corruptionEvents: Int { statistics.corruptionEvents.load(ordering: .relaxed) }
     /// For each log with a gap, the sequence numbers that its author has to send again.
     package var historyGaps: [LogName: ClosedRange<UInt64>] {
@@ -124,7 +123,6 @@ package final class StoreReader: Sendable {
     /// restore may reuse positions.
     package var epoch: [UInt8] { process.read { $0.epoch } }
 
-    /// The last position of the change feed.
     package var lastPosition: FeedPosition { feedEnd.withLock { $0.position } }
 
     var observers: StoreObservers {

@@ -18,7 +18,7 @@ package final class StoreStatistics: Sendable {
     /// The totals of all transactions since the start.
     package var counts: RuleCounts { totals.withLock { $0 } }
 
-    /// The time since corruption was last found; nil if there was none since the start.
+    /// Nil if no corruption was found since the start.
     package var timeSinceCorruption: Duration? {
         lastCorruption.withLock { $0.map { ContinuousClock.now - $0 } }
     }

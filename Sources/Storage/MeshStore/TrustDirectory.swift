@@ -155,7 +155,6 @@ package final class TrustDirectory: Sendable {
         }
     }
 
-    /// Every stored revocation that is still valid.
     package func revocations(_ db: some TrustRows) throws -> [Revocation] {
         try verifiedRevocations(db).filter(\.isTrusted)
     }

@@ -29,8 +29,6 @@ package final class WatermarkFile: WatermarkStore {
 
     private let descriptor: Int32
 
-    /// Opens or creates the file.
-    ///
     /// - Returns: nil if the directory is not on tmpfs, is writable by others, or is in use.
     package init?(_ path: String) {
         var folder = stat()

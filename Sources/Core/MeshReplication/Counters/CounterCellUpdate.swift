@@ -8,8 +8,7 @@ package import MeshCore
 /// apply one increment, so entries *list* increments by ID, and readers count each ID once.
 /// `recent` has the latest increments, and `pinned` keeps older ones that are listed elsewhere too.
 ///
-/// Updates also carry along the cell's `cancellations` (duplicates that the node has undone) and
-/// `claims` (allowances to subtract that it has taken over from absent nodes).
+/// Updates also carry along the cell's `cancellations` and `claims`.
 extension CounterCell {
     package struct WithAuthor: Sendable {
         package let author: Author

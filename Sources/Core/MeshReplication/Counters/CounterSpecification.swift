@@ -17,7 +17,6 @@ package enum CounterSpecification {
     /// How many transfers of the right to subtract a cell may list, over all writer generations.
     package static let transfersMax = 1024
 
-    /// The maximum encoded size of a listed increment.
     package static let incrementBytesMax = 16
 }
 

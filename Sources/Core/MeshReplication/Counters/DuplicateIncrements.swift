@@ -43,8 +43,6 @@ package struct DuplicateIncrements: Sendable {
     private let hasAllCells: Bool
     private var cells: [CounterCell.WithAuthor]
 
-    /// Plans the corrections.
-    ///
     /// - Parameters:
     ///   - duplicates: In the order in which they were found, one for each other node's copy.
     ///   - cells: The live cells of the counter. A node has several if one filled up, or if they

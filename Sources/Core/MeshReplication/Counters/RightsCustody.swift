@@ -34,7 +34,6 @@ package struct RightsCustody: Hashable, Sendable {
 
     package var isWithOwner: Bool { isAccepted && holder == owner }
 
-    /// The winning record for each owner.
     package static func latest(of all: [RightsCustody]) -> [NodeID: RightsCustody] {
         Dictionary(all.map { ($0.owner, $0) }) {
             ($0.serial, $0.giver, $0.holder) < ($1.serial, $1.giver, $1.holder) ? $1 : $0

@@ -123,7 +123,7 @@ package struct RightsDirectory: Sendable {
 
     package var memberCustodies: [RightsCustody] { members.map { custody(of: $0.node) } }
 
-    /// Who has a server's rights. Without a record, it has them itself.
+    /// Without a record, a server has its rights itself.
     package func custody(of owner: NodeID) -> RightsCustody {
         custody[owner] ?? RightsCustody(of: owner, serial: 0, from: owner, to: owner)
     }
@@ -176,7 +176,6 @@ package struct RightsDirectory: Sendable {
         servers(of: site).filter { $0.isUnreachable && released.contains($0.node) }.map(\.node)
     }
 
-    /// The server that uses the rights of this site's released servers.
     package var heir: Server? {
         servers(of: site).first { $0.state != .former && !released.contains($0.node) }
     }

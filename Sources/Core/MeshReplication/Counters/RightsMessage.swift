@@ -39,7 +39,6 @@ package struct RightsMessage: Hashable, Sendable {
 
 /// A relayed request, for when the `holder` of rights has no link to the `receiver` who needs them.
 package struct RoutedRightsMessage: Hashable, Sendable {
-    /// How many servers may pass a request on.
     package static let hopsMax: UInt8 = 8
 
     /// The `CounterCell.Transfer.shortID` of the server that is asked.

@@ -179,7 +179,6 @@ package struct AuthorTrie: Sendable {
             ? subtree.hash : Self.hash(of: subtree.entries.filter { path.contains($0.key) })
     }
 
-    /// The hashes of a subtree's sixteen children.
     package func children(_ path: Path) -> [Digest] { (0..<16).map { hash(path.child($0)) } }
 
     /// The scope's digest. It is equal on two servers if all their log states are.

@@ -103,7 +103,6 @@ package struct AckTracker: Sendable {
         if commits[oldest]?.isEmpty == true { commits[oldest] = nil }
     }
 
-    /// Finds the remembered commit that contains a sequence number.
     private func commit(_ log: LogName, at sequence: UInt64) -> CommitHeader? {
         guard let list = commits[log] else { return nil }
         var (low, high) = (list.startIndex, list.endIndex)
@@ -163,7 +162,6 @@ package struct AckTracker: Sendable {
     /// When the first waiting write times out. This visits all of them.
     package var nextDeadline: Instant? { waiting.values.joined().lazy.map(\.deadline).min() }
 
-    /// Whether a write up to a sequence number still waits for a level.
     package func isWaiting(_ log: LogName, through: UInt64, for level: AckLevel) -> Bool {
         waiting[log]?.contains { $0.through <= through && $0.level == level } ?? false
     }

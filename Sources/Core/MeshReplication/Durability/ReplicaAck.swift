@@ -13,7 +13,6 @@ package struct ReplicaAck: Hashable, Sendable {
     package let range: StoredRange
     package let signature: Signature
 
-    /// Signs an acknowledgement with the replica's node key.
     package init(of log: LogName, _ range: StoredRange, key: SigningKey, mesh: MeshID) {
         holder = key.publicKey.node
         self.log = log

@@ -16,10 +16,8 @@ package struct FileCopy: Hashable, Sendable {
     }
 
     package static let contentType: String = "application/vnd.holdfast.file-part"
-    /// The keys of all markers start with these bytes.
     package static let markerPrefix: [UInt8] = FilePart.prefix + Array("m:".utf8)
 
-    /// The key of the file.
     package let fileKey: RecordKey
     /// See `FileHead.upload`.
     package let upload: String
@@ -33,7 +31,6 @@ package struct FileCopy: Hashable, Sendable {
         (self.fileKey, self.upload, self.attempt) = (fileKey, upload, Hex.encode(attempt))
     }
 
-    /// Returns nil if the key is not that of a marker.
     package init?(marker key: RecordKey) {
         let fields: [String] = key.utf8.prefix(FilePart.headerBytes)
             .split(separator: UInt8(ascii: ":")).map { String(decoding: $0, as: UTF8.self) }
@@ -48,7 +45,6 @@ package struct FileCopy: Hashable, Sendable {
 
     package func chunk(_ index: Int) -> RecordKey { key(kind: "c", index: index) }
 
-    /// The keys of this copy's chunks start with these bytes.
     package var chunkPrefix: [UInt8] { prefix(kind: "c") }
 
     private func prefix(kind: String) -> [UInt8] {

@@ -100,7 +100,6 @@ package struct Checkpoint: Hashable, Sendable {
     /// The number of individually listed logs in each scope.
     package var counts: [Scope: Int] { logs.mapValues(\.count) }
 
-    /// Returns nil for a log that is not listed.
     package func progress(of log: LogName) -> DeliveredPrefix? {
         logs[log.scope]?[Self.short(log.author)]
     }

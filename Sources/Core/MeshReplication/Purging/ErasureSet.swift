@@ -16,7 +16,7 @@ package struct ErasureSet: Sendable {
     private var prefixLengths: Set<Int> = []
     /// The ids of the erasures, the newest first.
     package let ids: [String]
-    /// The erasures, in the order of `ids`.
+    /// In the order of `ids`.
     package let all: [Erasure]
 
     package init(_ erasures: [Erasure], of scope: Scope, mesh: MeshID) {

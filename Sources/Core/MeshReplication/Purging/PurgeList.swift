@@ -25,7 +25,6 @@ package struct PurgeList: Hashable, Sendable {
 
     package init() {}
 
-    /// Where the lists of a scope are stored.
     package static func scope(for scope: Scope) -> Scope {
         Scope(namespace: namespace, audience: scope.audience)
     }

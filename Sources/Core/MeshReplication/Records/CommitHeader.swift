@@ -12,7 +12,6 @@ package struct CommitHeader: Hashable, Sendable {
     package static let recordsMax = 1024
     /// The size limit of a commit's encoded records, including a 4-byte length for each.
     package static let recordBytesMax = 960 * 1024
-    /// The maximum number of generations in `inherits`.
     package static let inheritsMax = 64
     package static let byteCountMax = 20 * 1024
 
@@ -51,7 +50,6 @@ package struct CommitHeader: Hashable, Sendable {
 
     package var range: ClosedRange<UInt64> { first...last }
 
-    /// The sequence number of the record at a zero-based offset.
     package func sequence(at offset: Int) -> UInt64 {
         // Bounded: a header is decoded only if its last sequence is at most 2^62.
         first + UInt64(offset)

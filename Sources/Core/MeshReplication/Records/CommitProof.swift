@@ -9,7 +9,7 @@ internal import MeshCrypto
 /// their commit have been dropped. The leaves are record hashes. The tree has the shape of RFC
 /// 6962: the left subtree of `n` leaves has the largest power of two below `n`.
 package struct CommitProof: Hashable, Sendable {
-    /// For each leaf, whether its record is present.
+    /// Indexed by leaf.
     package private(set) var present: [Bool]
     /// Hashes of the largest absent subtrees, from left to right.
     package private(set) var absent: [Digest]

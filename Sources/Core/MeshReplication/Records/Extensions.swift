@@ -30,7 +30,6 @@ package struct Extensions: Hashable, Sendable {
 
     package subscript(tag: UInt8) -> [UInt8]? { fields.first { $0.tag == tag }?.bytes }
 
-    /// The same fields with one added or replaced.
     package func setting(_ field: Field) -> Extensions {
         Extensions((fields.filter { $0.tag != field.tag } + [field]).sorted { $0.tag < $1.tag })
     }

@@ -99,9 +99,7 @@ package struct Version: Hashable, Sendable {
 /// of arrival leaves the same versions live.
 package enum Merge {
     package enum Integration: Hashable, Sendable {
-        /// The new version is live and supersedes these.
         case live(superseding: [Dot])
-        /// A live version already supersedes the new one.
         case superseded(by: Dot)
     }
 

@@ -11,7 +11,6 @@ package import MeshTrust
 package struct PolicyID: Hashable, Comparable, Sendable {
     package let hash: Digest
 
-    /// The ID of the fixed policies of built-in namespaces.
     package static let builtIn = PolicyID(.zero)
 
     package init(_ hash: Digest) { self.hash = hash }
@@ -113,7 +112,6 @@ package struct NamespacePolicy: Hashable, Sendable {
     /// For a site's client tokens, whose records can be neither changed nor deleted.
     package static let tokens = NamespacePolicy(audience: .site, writers: .site, merge: .log)
 
-    /// For the status records of a site's servers.
     package static let status = NamespacePolicy(audience: .site, writers: .site, merge: .register)
 
     /// For the centre's periodic heartbeat.
@@ -123,9 +121,7 @@ package struct NamespacePolicy: Hashable, Sendable {
     package static let purgeLists = NamespacePolicy(
         audience: .each, writers: .central, merge: .register)
 
-    /// Holds the index definitions of other namespaces.
     package static let indexNamespace = "_indexes"
-    /// Holds the schemas of other namespaces' values.
     package static let schemaNamespace = "_schemas"
     /// Holds the named SQL statements that clients may run.
     package static let statementNamespace = "_statements"

@@ -168,7 +168,6 @@ package struct ScopeGenerations: Hashable, Sendable {
         set { nodes[node] = newValue }
     }
 
-    /// Whether a version vector that contains `later` covers `earlier`.
     package func covers(_ later: Dot, _ earlier: Dot) -> Bool {
         guard later.author.node == earlier.author.node else { return false }
         if later.author.generation == earlier.author.generation {
@@ -177,7 +176,6 @@ package struct ScopeGenerations: Hashable, Sendable {
         return nodes[later.author.node]?.covers(later, earlier) ?? false
     }
 
-    /// Whether the writer of `later` had seen `earlier` as part of its own history.
     package func precedes(_ earlier: Dot, _ later: Dot) -> Bool {
         guard later.author.node == earlier.author.node else { return false }
         return (nodes[later.author.node] ?? NodeGenerations()).precedes(earlier, later)

@@ -30,7 +30,6 @@ package struct Reassertion: Hashable, Sendable {
     package let original: Write
     /// One more than the greatest depth among the stale records. Ordinary records have depth 0.
     package let depth: UInt8
-    /// The writes that its author found to be stale.
     package let staleWrites: [Write]
 
     /// The caller must keep to `staleWritesMax`.

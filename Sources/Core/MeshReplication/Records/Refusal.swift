@@ -4,7 +4,6 @@ package import MeshCore
 
 /// Why a commit or record from a peer was refused. Metrics count each reason by its raw value.
 package enum Refusal: String, Error, CaseIterable, Sendable {
-    /// It cannot be decoded.
     case malformed
     /// The signature or the Merkle proof does not verify.
     case badSignature = "bad_signature"

@@ -30,12 +30,10 @@ package struct RequestInfo: Hashable, Sendable {
         self.isNew = isNew
     }
 
-    /// Hashes a qualified idempotency key.
     package static func id(of text: String) -> [UInt8] {
         Array(Blake2b.hash(Array(text.utf8)).array.prefix(byteCount))
     }
 
-    /// Returns nil if the extension is absent or malformed.
     package init?(_ extensions: Extensions) {
         guard let field = extensions.fields.first(where: { $0.tag == Self.tag }) else {
             return nil

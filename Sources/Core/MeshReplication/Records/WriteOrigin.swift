@@ -6,7 +6,6 @@ internal import MeshCore
 ///
 /// It is a label and no credential: any writer can give any origin. Layout: `RecordFormat`.
 package struct WriteOrigin: Hashable, Sendable {
-    /// Identifies the record extension that holds the name.
     private static let tag: UInt8 = 133
 
     /// Follows the syntax of site names.
@@ -17,7 +16,6 @@ package struct WriteOrigin: Hashable, Sendable {
         self.name = name
     }
 
-    /// Returns nil if a record has no origin or a malformed one.
     package init?(_ extensions: Extensions) {
         guard let bytes = extensions[Self.tag] else { return nil }
         self.init(String(decoding: bytes, as: UTF8.self))

@@ -17,7 +17,6 @@ package struct Inquiry: Hashable, Sendable {
 
         package var name: String { "\(self)" }
 
-        /// Accepts only the topics in `diagnostics`.
         package init?(name: String) {
             guard let topic = Self.diagnostics.first(where: { $0.name == name }) else { return nil }
             self = topic
@@ -39,7 +38,6 @@ package struct Inquiry: Hashable, Sendable {
         (self.number, self.topic, self.subject) = (number, topic, subject)
     }
 
-    /// The key prefix of all requests to a server.
     package static func prefix(to target: NodeID) -> [UInt8] { Array("ask/\(target)/".utf8) }
 
     /// Each pair of servers has one key, and so one request at a time.

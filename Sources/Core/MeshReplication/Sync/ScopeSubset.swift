@@ -11,7 +11,6 @@ package struct ScopeSubset: Hashable, Sendable {
     package static let countMax = 4096
     /// The target number of scopes per subset.
     package static let scopes = SyncSpecification.scopesMax / 2
-    /// The one subset that holds every scope.
     package static let all = ScopeSubset(index: 0, count: 1)
 
     package let index: Int

@@ -54,7 +54,6 @@ package enum SyncPart: Hashable, Sendable {
     /// The sequence numbers of the records that the sender requests.
     case requests(scope: Int, author: UInt64, [LeafEntry])
 
-    /// The index of the part's scope; nil if the part does not concern a single scope.
     var scopeNumber: Int? {
         switch self {
         case .summary, .inSync, .scopes: nil

@@ -7,8 +7,7 @@ internal import MeshTrust
 /// One anti-entropy round with one peer, as a state machine without I/O.
 ///
 /// The sides exchange messages until the initiator has nothing left to ask:
-/// 1. The initiator sends a *summary*: one hash over all shared scopes. If it matches, the round
-///    ends.
+/// 1. The initiator sends a *summary*: one hash over all shared scopes. A match ends the round.
 /// 2. They compare each scope's root hash, and then the frontier (last known sequence number) of
 ///    each log in the scopes that differ. The side that is ahead sends the tail.
 /// 3. If frontiers are equal but hashes differ, they descend that log's Merkle tree to the leaves.
@@ -57,7 +56,6 @@ package struct SyncSession: Sendable {
     }
 
     package let role: Role
-    /// Bounded by `SyncTuning.messagesPerRoundMax`.
     package private(set) var messagesReceived = 0
 
     /// The sites whose scopes the peer may read, so that the index can skip the rest; nil for all.
@@ -105,8 +103,6 @@ package struct SyncSession: Sendable {
         return SyncMessage([.summary(salt.tag(encodedRoots), subset)])
     }
 
-    /// Processes one message of the peer.
-    ///
     /// - Throws: `SyncViolation` if the message breaks the protocol, or any error of the index.
     package mutating func receive(
         _ message: SyncMessage, _ index: some RecordIndex

@@ -20,7 +20,6 @@ package struct FeedSubscription: Sendable {
         }
     }
 
-    /// The most scopes in a consumer's progress.
     package static let scopesMax = 200_000
 
     /// The last cursor that the consumer received.

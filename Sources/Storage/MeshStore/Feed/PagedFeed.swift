@@ -98,7 +98,6 @@ package struct PagedFeed: Sendable {
     /// The scopes that may have erasures which the consumer has not received.
     private var scopesWithErasures: Set<Scope> = []
 
-    /// Opens the feed for a consumer that stores only a cursor.
     package init(
         _ store: StoreReader, from cursorOnlyStart: ConsumerStart, filter: FeedSubscription.Filter
     ) {

@@ -33,7 +33,6 @@ package struct PermanentRecords: Sendable {
         return store.permanentSet.withLock { $0[record] != nil }
     }
 
-    /// The erasures that are in force.
     package var erasures: [Erasure] {
         let scopes: [Scope] = store.permanentSet.withLock { $0.scopes }
         return scopes.filter { PermanentRecord.Kind($0) == .erasure }.sorted().flatMap(erasures)
@@ -126,7 +125,6 @@ package struct PermanentRecords: Sendable {
                 var (page, added): ([KeyState], [Entry]) = ([], [])
                 defer { enforce(added) }
                 repeat {
-                    // The closure could end a page early, which is not needed here.
                     page = try snapshot.list(
                         scope, prefix: prefix, after: page.last?.key, limit: Self.keysPerPage
                     ) { _ in false }

@@ -50,7 +50,6 @@ struct PermanentSet {
         return changes
     }
 
-    /// Returns the entries in insertion order.
     func all(in scope: Scope) -> [Entry] {
         insertionOrder[scope]?.compactMap { entries[scope]?[$0] } ?? []
     }

@@ -239,8 +239,7 @@ package final class Republisher: Sendable {
         return true
     }
 
-    /// Returns nil if the record needs an endorsement, and this server can neither give nor relay
-    /// one.
+    /// Returns nil if the record needs an endorsement that this server can neither give nor relay.
     private func verifiableCopy(of record: PermanentRecord) -> RecordCopy? {
         guard record.kind == .tokenRevocation else { return RecordCopy(record) }
         let ownCertificate: Certificate = store.identity.certificate

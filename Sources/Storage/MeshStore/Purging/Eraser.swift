@@ -77,7 +77,6 @@ package struct Eraser: Sendable {
     private func trimLosingCommits(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws
     {
         let mesh = store.identity.root.meshID
-        // The paging cursor: the number of the last commit read, or 0 at the start.
         var after: UInt64 = 0
         while true {
             let page = try store.read {

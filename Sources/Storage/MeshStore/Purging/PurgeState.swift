@@ -82,7 +82,7 @@ package final class PurgeState: Sendable {
     /// The feed has forgotten deletions up to this position, so an earlier cursor is unusable.
     package var horizon: FeedPosition { horizonPosition.withLock { $0 } }
 
-    /// Whether a cursor lies before the horizon. A cursor at the beginning has missed nothing.
+    /// A cursor at the beginning has missed nothing.
     package func isBeforeHorizon(_ position: FeedPosition) -> Bool {
         position > .beginning && position < horizon
     }
@@ -92,7 +92,6 @@ package final class PurgeState: Sendable {
         horizon != start && isBeforeHorizon(position)
     }
 
-    /// The first scope of a namespace in which retention is blocked, and the reason.
     package func obstacle(in namespace: String) -> (scope: Scope, obstacle: Obstacle)? {
         obstacles.withLock { $0.filter { $0.key.namespace == namespace } }.min { $0.key < $1.key }
             .map { ($0.key, $0.value) }

@@ -39,7 +39,7 @@ struct RelistReview {
         }
         if let overflow { throw overflow }
         let newest: FeedPosition? = states.flatMap(\.versions).map(\.position).max()
-        // Back off as the requests grow older: wait for a quarter of the newest one's age.
+        // Back off as the requests grow older.
         return newest.map { min(max($0.age(at: now) / 4, Self.retryMin), Self.retryMax) }
     }
 

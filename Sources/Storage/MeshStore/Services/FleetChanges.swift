@@ -107,8 +107,6 @@ package struct FleetChanges: Sendable {
         return store.fleetCache.state.withLock { state in changes.filter { state.insert($0) } }
     }
 
-    // MARK: Receipts
-
     package static func receiptScope(of site: String) -> Scope {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
     }

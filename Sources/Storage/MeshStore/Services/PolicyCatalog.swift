@@ -7,7 +7,6 @@ internal import MeshTrust
 /// The policy that applies to a namespace's new writes.
 package struct CurrentPolicy: Sendable {
     package let policy: NamespacePolicy
-    /// The default acknowledgement level.
     package let ackLevel: AckLevel
 }
 
@@ -17,7 +16,6 @@ package struct KnownPolicy: Sendable {
     /// The ID by which commits refer to the policy.
     package let id: PolicyID
     package let document: PolicyDocument
-    /// Whether it applies to new writes.
     package let isCurrent: Bool
 
     package var policy: NamespacePolicy { document.policy }
@@ -27,7 +25,6 @@ package struct KnownPolicy: Sendable {
 package struct PolicyCatalog: Sendable {
     let store: StoreReader
 
-    /// The policy of a namespace for new writes, if one is known here.
     package func current(of namespace: String) throws -> NamespacePolicy? {
         try cached(namespace)?.policy
     }

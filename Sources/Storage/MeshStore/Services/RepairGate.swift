@@ -45,12 +45,10 @@ package struct RepairGate: Sendable {
         return try snapshot?.lostRecordCount(in: scope) ?? store.lostRecordCount(in: scope) > 0
     }
 
-    /// Throws `StoreError.repairing` while a scope is repaired.
     package func requireComplete(_ scope: Scope) throws {
         if try !scope.isBuiltIn && isRepairing(scope) { throw StoreError.repairing(scope) }
     }
 
-    /// Throws `StoreError.repairing` while any of the namespaces is repaired.
     package func requireComplete(namespaces: some Sequence<String>, site: String?) throws {
         for namespace in namespaces { try requireComplete(namespace: namespace, site: site) }
     }

@@ -13,7 +13,6 @@ package struct SavedPeers: Sendable {
         self.wallMilliseconds = wallMilliseconds
     }
 
-    /// Stores the address at which a node was last reached.
     package func remember(_ node: NodeID, at address: Address) throws {
         try localState.put(.address, node.array, value: Array(address.description.utf8))
     }
