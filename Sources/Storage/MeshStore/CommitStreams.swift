@@ -125,10 +125,7 @@ struct StreamReader {
         } else if through < end.frontier, commits.isEmpty || end.header.first > through {
             // No live record follows, so send the last header to prove where the log ends. If the
             // peer has a different commit there, this reveals the fork.
-            commits.append(
-                Commit(
-                    header: end.header, signature: end.signature,
-                    proof: CommitProof(noneOf: end.header), records: []))
+            commits += headerOnly(log, end.header, signature: end.signature).commits
             through = end.frontier
         }
         // A peer cannot accept a log without its first commit.
@@ -279,9 +276,7 @@ struct StreamReader {
             where referenced.contains(where: { $0.author.node == summary.node }) {
                 let log = LogName(scope: scope, author: summary)
                 guard headers.count < StoreLimits.evidencePerRead, addedLogs.insert(log).inserted
-                else {
-                    continue
-                }
+                else { continue }
                 headers += try evidence(log).messages
             }
             for dot in referenced where authors.contains(dot.author) {

@@ -49,8 +49,8 @@ package struct EscrowedKeys: Sendable {
     /// A server's intact keys, the oldest first.
     package func keys(of node: NodeID) throws -> [Bytes32] {
         let stored = try localState.all(.deposit, of: node.array)
-        return try stored.sorted { Self.serial($0.value) < Self.serial($1.value) }.compactMap {
-            row in
+            .sorted { Self.serial($0.value) < Self.serial($1.value) }
+        return try stored.compactMap { row in
             try Digest(Array(row.name.dropFirst(32))).flatMap { try key($0, of: node) }
         }
     }
@@ -58,9 +58,7 @@ package struct EscrowedKeys: Sendable {
     /// A server's key with the given hash; nil if it is absent or corrupt.
     package func key(_ hash: Digest, of node: NodeID) throws -> Bytes32? {
         guard let value = try localState.all(.deposit, of: node.array + hash.array).first?.value
-        else {
-            return nil
-        }
+        else { return nil }
         let bytes = Array(value.dropFirst(8))
         let key = Bytes32(cipher.map { $0.decrypt(bytes) ?? [] } ?? bytes)
         return key.flatMap { StorageCipher.keyID(of: $0) == hash ? $0 : nil }

@@ -23,13 +23,14 @@ import Testing
 
         mutating func add(_ id: Int, _ amount: Int64, for receiver: CounterCell.Transfer? = nil) {
             cells[author.node] = .incremented(
-                by: Increment(id: UInt64(id), amount: amount), giving: receiver, of: author,
+                by: Increment(id: UInt64(id), amount: amount), of: author,
                 liveCells: cells.map { key, cell in
                     .init(
                         Author(
                             node: key,
                             generation: cell.entries.last?.generation ?? WriterGeneration(0)), cell)
                 })
+            if let receiver { cells[author.node] = cells[author.node]?.giving([receiver]) }
         }
     }
 

@@ -24,15 +24,12 @@ extension CounterCell {
     /// A node can have several live cells, for example after a restore from a backup. As many as
     /// possible are merged into the new cell, which then supersedes them.
     ///
-    /// - Parameters:
-    ///   - transfer: Passes part of the amount that this node may subtract to another node. The
-    ///     increment's amount is then zero.
-    ///   - hasAllCells: False if the database may lack cells. Those of earlier generations are then
-    ///     not merged: they may be outdated, and trimming their lists could drop the ID of a
-    ///     duplicate whose other copy is in a missing cell.
+    /// - Parameter hasAllCells: False if the database may lack cells. Those of earlier generations
+    ///   are then not merged: they may be outdated, and trimming their lists could drop the ID of a
+    ///   duplicate whose other copy is in a missing cell.
     package static func incremented(
-        by increment: Increment, giving transfer: Transfer? = nil, of author: Author,
-        liveCells cells: [WithAuthor], hasAllCells: Bool = true
+        by increment: Increment, of author: Author, liveCells cells: [WithAuthor],
+        hasAllCells: Bool = true
     ) -> CounterCell {
         var (result, separate) = (CounterCell([]), cells.filter { $0.author.node != author.node })
         // Start with the current generation's cell, then the longest, which likely includes others.
@@ -69,7 +66,6 @@ extension CounterCell {
         // Bounded: totals and amounts are below 2^53, so their sum fits in 64 bits.
         entry.total += increment.amount
         entry.recent.append(increment)
-        if let transfer { entry.transfer(transfer) }
         result.entries.append(entry)
         result.trimLists(otherCells: separate)
         result.cancellations = Cancellation.compacted(result.cancellations)

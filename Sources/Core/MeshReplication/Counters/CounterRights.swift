@@ -109,7 +109,7 @@ package struct CounterRights: Sendable {
     package func of(_ node: NodeID) -> Int64 {
         let shortID: UInt64 = CounterCell.Transfer.shortID(of: node)
         return shortID == succession.suspendedServer
-            ? 0 : usableAmounts[shortID].map(Self.clamped) ?? 0
+            ? 0 : usableAmounts[shortID].map(CounterSum.clamped) ?? 0
     }
 
     /// The balances after absent servers' rights pass to their stand-ins. They pass only one step.
@@ -142,19 +142,14 @@ package struct CounterRights: Sendable {
         let target: UInt64 = CounterCell.Transfer.shortID(of: receiver)
         let charge: Int128 = charges[source] ?? 0
         let debt: Int128 = -min(0, balances[target] ?? 0)
-        return Self.clamped(target < source ? charge : min(charge, debt))
-    }
-
-    private static func clamped(_ amount: Int128) -> Int64 {
-        let limit = Int128(CounterSpecification.amountMax)
-        return Int64(max(-limit, min(limit, amount)))
+        return CounterSum.clamped(target < source ? charge : min(charge, debt))
     }
 
     /// The servers that have rights, the richest first.
     package var holders: [Holder] { Self.holders(usableAmounts) }
 
     private static func holders(_ amounts: [UInt64: Int128]) -> [Holder] {
-        amounts.map { Holder(shortID: $0.key, amount: Self.clamped($0.value)) }
+        amounts.map { Holder(shortID: $0.key, amount: CounterSum.clamped($0.value)) }
             .filter { $0.amount > 0 }
             .sorted { ($1.amount, $0.shortID) < ($0.amount, $1.shortID) }
     }

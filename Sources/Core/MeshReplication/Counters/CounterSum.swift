@@ -35,7 +35,7 @@ package struct CounterSum: Sendable {
         value = Self.clamped(sum)
     }
 
-    private static func clamped(_ sum: Int128) -> Int64 {
+    static func clamped(_ sum: Int128) -> Int64 {
         let limit = Int128(CounterSpecification.amountMax)
         return Int64(max(-limit, min(limit, sum)))
     }

@@ -48,9 +48,8 @@ package struct PurgeList: Hashable, Sendable {
     }
 
     private static func key(of log: LogName, part: String) -> RecordKey {
-        let (node, bucket) = (
-            Hex.encode(log.author.node.array), log.author.generation.value % generationBuckets
-        )
+        let node = Hex.encode(log.author.node.array)
+        let bucket = log.author.generation.value % generationBuckets
         let text = "\(log.scope.namespace)/\(node)/\(bucket)/\(part)"
         guard let key = try? RecordKey(text) else {
             preconditionFailure("'\(text)' is a valid key")

@@ -35,11 +35,9 @@ package struct RequestInfo: Hashable, Sendable {
     }
 
     package init?(_ extensions: Extensions) {
-        guard let field = extensions.fields.first(where: { $0.tag == Self.tag }) else {
-            return nil
-        }
+        guard let bytes = extensions[Self.tag] else { return nil }
         do throws(WireError) {
-            var reader = WireReader(field.bytes)
+            var reader = WireReader(bytes)
             id = try reader.take(Self.byteCount)
             index = Int(try reader.u16())
             count = Int(try reader.u16())

@@ -267,9 +267,7 @@ extension SyncSession {
             theirs.allSatisfy({
                 $0.scope.hasGroupAudience || mayShare($0.scope) || wasShared($0.scope)
             })
-        else {
-            throw SyncViolation.unknownScope
-        }
+        else { throw SyncViolation.unknownScope }
         if role == .responder {
             let listed = Set(scopesByNumber)
             for entry in theirs {
@@ -285,11 +283,7 @@ extension SyncSession {
         if !onlyMine.isEmpty { add(.scopes(entries(onlyMine)), &outcome) }
         let myRoots = Dictionary(uniqueKeysWithValues: mine.map { ($0.scope, $0.root) })
         for (number, entry) in theirs.enumerated() where mayShare(entry.scope) {
-            guard let root = myRoots[entry.scope] else {
-                add(describe(try trie(of: entry.scope, index), .root, at: number), &outcome)
-                continue
-            }
-            if salt.shortHash(root) == entry.root { continue }
+            if let root = myRoots[entry.scope], salt.shortHash(root) == entry.root { continue }
             add(describe(try trie(of: entry.scope, index), .root, at: number), &outcome)
         }
         for (scope, _) in onlyMine {

@@ -164,11 +164,7 @@ package struct PermanentRecords: Sendable {
         // entry does not count as endorsed. A revoked endorser may have been stolen, so its
         // endorsement stays. Such entries are limited in number, and each is republished only once
         // its token has arrived.
-        if isCentral, let endorser,
-            !store.revoked.contains(endorser)
-        {
-            entry.endorsement = nil
-        }
+        if isCentral, let endorser, !store.revoked.contains(endorser) { entry.endorsement = nil }
         return entry
     }
 

@@ -64,9 +64,8 @@ struct PurgeListRecovery {
 
     /// Checks for an answer to the open request, and writes the next request if one is needed.
     private func requestRelisting(_ ledger: inout PurgeLedger) throws {
-        let (statusScope, node): (Scope, NodeID) = (
-            CopyCodec.scope(at: store.site), store.author.node
-        )
+        let statusScope: Scope = CopyCodec.scope(at: store.site)
+        let node: NodeID = store.author.node
         if !ledger.requested.isEmpty {
             let requestKey = KeyName(
                 scope: statusScope, key: try RelistRequest.key(of: scope, by: node))

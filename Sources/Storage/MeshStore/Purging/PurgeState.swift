@@ -102,9 +102,9 @@ package final class PurgeState: Sendable {
     }
 
     func addRemovals(_ context: inout RuleContext) {
-        (context.erasures, context.droppedNamespaces, context.purgeBlocklists) = (
-            erasures, droppedNamespaces, blocklists.all
-        )
+        context.erasures = erasures
+        context.droppedNamespaces = droppedNamespaces
+        context.purgeBlocklists = blocklists.all
     }
 
     /// Updates the blocklists and queues work for the purger. Call it before the next transaction.

@@ -26,10 +26,7 @@ struct PurgeSweep {
     ///   by this server's clock.
     func run(
         collecting removed: inout PurgeLedger.RemovedRows, onLiveValues: (DotSet) throws -> Void
-    )
-        throws
-        -> Bool
-    {
+    ) throws -> Bool {
         var isComplete = true
         for (log, head) in scan.logs {
             guard let listed = lists.dots.logs[log.author] else { continue }

@@ -44,12 +44,8 @@ struct ScopeScan {
             generations[node: name.node] = nodeLogs.generations
             for (generation, head) in nodeLogs.heads.all
             where !generation.isSummary && head.frontier > 0 {
-                logs.append(
-                    (
-                        LogName(
-                            scope: scope, author: Author(node: name.node, generation: generation)),
-                        head
-                    ))
+                let author = Author(node: name.node, generation: generation)
+                logs.append((LogName(scope: scope, author: author), head))
             }
         }
         logs.sort { $0.log < $1.log }

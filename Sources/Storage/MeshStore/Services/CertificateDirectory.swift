@@ -139,15 +139,11 @@ package struct CertificateDirectory: Sendable {
         guard let all = store.attempt("read the certificates", { try self.all() }),
             let copyRows = store.attempt(
                 "read the copies of certificates", { try store.localState.all(.certificate) })
-        else {
-            return
-        }
+        else { return }
         let (originals, copies) = (byHash(all.map(\.encoded)), byHash(copyRows.map(\.value)))
         for (hash, bytes) in copies where originals[hash] == nil {
             guard let certificate = try? Certificate(decoding: bytes, root: store.identity.root)
-            else {
-                continue
-            }
+            else { continue }
             store.attempt("restore a certificate") { try store.records.save(certificate) }
             cache.version.add(1, ordering: .releasing)
         }

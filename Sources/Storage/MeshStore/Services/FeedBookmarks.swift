@@ -22,9 +22,7 @@ package struct Bookmark: Sendable {
     }
 
     /// A bookmark that is valid only at this server, for when a corrupt record was not delivered.
-    var localOnly: Bookmark {
-        Bookmark(position: position, checkpoint: nil)
-    }
+    var localOnly: Bookmark { Bookmark(position: position, checkpoint: nil) }
 }
 
 /// Caches the bookmarks for the current feed position, as many consumers follow the same scopes.

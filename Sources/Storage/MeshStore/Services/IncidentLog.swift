@@ -97,10 +97,7 @@ package struct IncidentLog: Sendable {
     }
 
     private static func site(of scope: Scope) -> String? {
-        if case .site(let site) = scope.audience, scope == Self.scope(of: site) {
-            site
-        } else {
-            nil
-        }
+        guard case .site(let site) = scope.audience else { return nil }
+        return scope == Self.scope(of: site) ? site : nil
     }
 }

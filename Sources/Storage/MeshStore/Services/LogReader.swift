@@ -6,13 +6,8 @@ internal import MeshRules
 
 /// Answers queries about the stored logs. A log's frontier is the sequence number it has reached.
 package struct LogReader: Sendable {
-    private let source: StoreReader
-    private let mesh: MeshID
-
-    init(source: StoreReader, mesh: MeshID) {
-        self.source = source
-        self.mesh = mesh
-    }
+    let source: StoreReader
+    let mesh: MeshID
 
     /// A log's frontier and last commit; nil if the log is absent, forked or corrupt.
     package func end(of log: LogName) throws -> StoredRange? {

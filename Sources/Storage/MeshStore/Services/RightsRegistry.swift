@@ -126,9 +126,7 @@ package struct RightsRegistry: Sendable {
 
     package func loadFormerServers() throws {
         guard let entry = try store.localState.all(.copy, named: [Self.formerServersKey]).first
-        else {
-            return
-        }
+        else { return }
         let nodes: [NodeID] = stride(from: 1, to: entry.value.count, by: 32).compactMap {
             NodeID(Array(entry.value[$0...].prefix(32)))
         }

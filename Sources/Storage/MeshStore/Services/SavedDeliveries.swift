@@ -7,9 +7,7 @@ package struct SavedDeliveries: Sendable {
     /// Limits one call of `remove`, because each removal is a transaction that delays the start.
     private static let removalsMax: Int = 64
 
-    private let localState: any LocalStateStore
-
-    init(localState: any LocalStateStore) { self.localState = localState }
+    let localState: any LocalStateStore
 
     package func save(_ positions: [LogName: UInt64]) throws {
         try localState.put(

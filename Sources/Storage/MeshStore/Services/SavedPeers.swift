@@ -5,13 +5,8 @@ package import MeshTrust
 
 /// What this node remembers about its peers across restarts.
 package struct SavedPeers: Sendable {
-    private let localState: any LocalStateStore
-    private let wallMilliseconds: @Sendable () -> UInt64
-
-    init(localState: any LocalStateStore, wallMilliseconds: @escaping @Sendable () -> UInt64) {
-        self.localState = localState
-        self.wallMilliseconds = wallMilliseconds
-    }
+    let localState: any LocalStateStore
+    let wallMilliseconds: @Sendable () -> UInt64
 
     package func remember(_ node: NodeID, at address: Address) throws {
         try localState.put(.address, node.array, value: Array(address.description.utf8))
@@ -59,9 +54,7 @@ package struct SavedPeers: Sendable {
         return try byNode(.report).compactMapValues { value in
             var reader = WireReader(value)
             guard let reportedAt = try? reader.u64(), let bytes = try? reader.take(reader.left)
-            else {
-                return nil
-            }
+            else { return nil }
             return (bytes, .milliseconds(Int64(clamping: now - min(now, reportedAt))))
         }
     }
