@@ -23,7 +23,8 @@ package enum RecordJob: Sendable {
     case trim
     /// Writes records again as this node's own, because their signed commit is corrupt and no
     /// connected peer can supply it. `exceptOf` names the sites with an unreachable server. Their
-    /// scopes are skipped, because that server may have the commit or a newer version.
+    /// scopes and all shared ones are skipped, because that server may have the commit or a newer
+    /// version.
     case rewriteUnsigned(exceptOf: Set<String>)
     /// Performs a step in deleting records that are past their retention period, or erased.
     case purge(PurgeJob)

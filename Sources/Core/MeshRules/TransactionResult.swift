@@ -66,7 +66,7 @@ package struct RuleCounts: Hashable, Sendable {
     /// Commits that list where this node's earlier logs end, so that those logs can be removed.
     package var lineageSummaries = 0
     package var logsRemoved = 0
-    /// Commits that had to wait for a dependency.
+    /// Messages in which a commit had to wait for a dependency.
     package var commitsDeferred = 0
     /// Transfers to another server of rights to subtract from a bounded counter.
     package var rightsTransfers = 0

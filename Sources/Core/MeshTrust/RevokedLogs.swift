@@ -5,13 +5,13 @@ package import MeshCore
 /// An index of all known revocations: who is revoked, and how much of each log remains valid.
 ///
 /// A revocation gives each log a *cutoff*, its last valid sequence number. A stolen key could sign
-/// other commits below the cutoff, so the revocation also refers to *inventories*: lists of the
-/// hashes of the genuine commits. An inventory's ID (`[UInt8]`) is a hash of its content.
+/// other commits below the cutoff, so the revocation also refers to an *inventory*: one or more
+/// lists of the hashes of the genuine commits. A list's ID (`[UInt8]`) is a hash of its content.
 package struct RevokedLogs: Sendable {
     private var entries = ShardedDictionary<NodeID, [Entry]>()
     private var nodesByPrefix = ShardedDictionary<UInt64, [NodeID]>()
     private var ticketSerials = ShardedDictionary<[UInt8], Void>()
-    private var logsByInventoryID = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
+    private var logsByListID = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
 
     /// One revocation. A log in `coveredLogs` without a cutoff is entirely void.
     private struct Entry: Hashable {
@@ -21,25 +21,25 @@ package struct RevokedLogs: Sendable {
 
     private struct LogCutoff: Hashable {
         let through: UInt64
-        let inventoryIDs: [[UInt8]]
+        let listIDs: [[UInt8]]
     }
 
     package init() {}
 
-    /// Adds a revocation. If several cover a log, the lowest cutoff wins. A revocation whose
-    /// signing keys are retired revokes nothing, but its inventories can still be looked up.
+    /// Adds a revocation. If several cover a log, the lowest cutoff wins. An untrusted revocation
+    /// revokes nothing, but its inventory lists can still be looked up.
     package mutating func add(_ revocation: Revocation) {
         for cutoff in revocation.cutoffs {
             let author = Author(node: revocation.node, generation: cutoff.generation)
-            for inventoryID in cutoff.lists {
-                logsByInventoryID.set((cutoff.scope, author), for: inventoryID)
+            for listID in cutoff.lists {
+                logsByListID.set((cutoff.scope, author), for: listID)
             }
         }
         guard revocation.isTrusted else { return }
         for serial in revocation.serials { ticketSerials.set((), for: serial) }
         var cutoffs: [Revocation.Log: LogCutoff] = [:]
         for cutoff in revocation.cutoffs {
-            cutoffs[cutoff.log] = LogCutoff(through: cutoff.through, inventoryIDs: cutoff.lists)
+            cutoffs[cutoff.log] = LogCutoff(through: cutoff.through, listIDs: cutoff.lists)
         }
         let entry = Entry(coveredLogs: revocation.span, cutoffs: cutoffs)
         if entries[revocation.node]?.contains(entry) == true { return }
@@ -78,15 +78,15 @@ package struct RevokedLogs: Sendable {
             .map { $0.cutoffs[log]?.through ?? 0 }.min()
     }
 
-    /// The IDs of a log's inventories, in one array for each revocation.
+    /// The IDs of a log's inventory lists, in one array for each revocation.
     package func lists(of author: Author, in scope: Scope) -> [[[UInt8]]] {
         let log = Revocation.Log(scope: scope, generation: author.generation)
-        return (entries[author.node] ?? []).compactMap { $0.cutoffs[log]?.inventoryIDs }
+        return (entries[author.node] ?? []).compactMap { $0.cutoffs[log]?.listIDs }
             .filter { !$0.isEmpty }
     }
 
-    /// The log that an inventory describes; nil if no revocation refers to it.
-    package func log(ofList inventoryID: [UInt8]) -> (scope: Scope, author: Author)? {
-        logsByInventoryID[inventoryID]
+    /// The log that an inventory list describes; nil if no revocation refers to it.
+    package func log(ofList listID: [UInt8]) -> (scope: Scope, author: Author)? {
+        logsByListID[listID]
     }
 }

@@ -4,10 +4,9 @@ package import MeshCore
 
 /// Which central site is responsible for which sites, according to the known certificates.
 ///
-/// The centre can be sharded into partitions, each serving a range of the slots to which site names
-/// hash. Where ranges overlap, the oldest partition owns the slots. A new partition therefore owns
-/// nothing while it copies its predecessor's records, and takes over once the predecessor's last
-/// server has left.
+/// The centre can be split into shards, each serving a range of the slots to which site names hash.
+/// Where ranges overlap, the oldest shard owns the slots. A new shard therefore owns nothing while
+/// it copies its predecessor's records, and takes over once the predecessor's last server has left.
 package struct ShardMap: Equatable, Sendable {
     /// The central servers of one site.
     package struct Shard: Equatable, Sendable {
@@ -21,7 +20,7 @@ package struct ShardMap: Equatable, Sendable {
     /// A range with one owner.
     package struct OwnedRange: Hashable, Sendable {
         package let range: SiteRange
-        /// The partition's site; nil if no partition covers the range.
+        /// The shard's site; nil if no shard covers the range.
         package let owner: String?
     }
 
@@ -29,22 +28,22 @@ package struct ShardMap: Equatable, Sendable {
     package let shards: [Shard]
     /// All slots, ascending.
     package let ownedRanges: [OwnedRange]
-    /// Whether any current member was enrolled as a server of a partition.
+    /// Whether any current member was enrolled as a server of a shard.
     package let isSharded: Bool
 
     /// - Parameters:
-    ///   - tickets: of all central servers, even former ones. A partition is as old as its first.
+    ///   - tickets: of all central servers, even former ones. The oldest dates its shard.
     ///   - isMember: whether a server has neither left nor been revoked.
     package init(_ tickets: [NodeID: Ticket], isMember: (NodeID) -> Bool) {
         let sites = Dictionary(grouping: tickets, by: \.value.site)
-        let dated = sites.compactMap { site, all -> (serial: [UInt8], partition: Shard)? in
+        let dated = sites.compactMap { site, all -> (serial: [UInt8], shard: Shard)? in
             let all = all.sorted { $0.value.serial.lexicographicallyPrecedes($1.value.serial) }
             let members = all.filter { isMember($0.key) }
             guard let range = members.first?.value.servedRange else { return nil }
             let shard = Shard(site: site, range: range, servers: members.map(\.key).sorted())
             return (all[0].value.serial, shard)
         }
-        shards = dated.sorted { $0.serial.lexicographicallyPrecedes($1.serial) }.map(\.partition)
+        shards = dated.sorted { $0.serial.lexicographicallyPrecedes($1.serial) }.map(\.shard)
         ownedRanges = Self.ownedRanges(of: shards)
         isSharded = tickets.contains { $0.value.shard != nil && isMember($0.key) }
     }
@@ -76,7 +75,7 @@ package struct ShardMap: Equatable, Sendable {
         ownedRanges.filter { $0.owner == site }.map(\.range)
     }
 
-    /// Whether a server of `site` has to involve other partitions to see every site.
+    /// Whether a server of `site` has to involve other shards to see every site.
     package func needsOtherShards(from site: String) -> Bool {
         isSharded && ownedRanges.contains { $0.owner != site }
     }

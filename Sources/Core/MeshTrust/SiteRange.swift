@@ -3,8 +3,8 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// A range of the slots to which site names hash. The centre can be sharded into partitions, each
-/// of which serves one range. See the article `TrustDocuments`.
+/// A range of the slots to which site names hash. The centre can be split into shards, each of
+/// which serves one range. See the article `TrustDocuments`.
 package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
     package static let all = SiteRange(0 ... .max)
 
@@ -30,8 +30,8 @@ package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
         self == .all || slots.contains(Self.slot(of: site))
     }
 
-    /// Whether this range's partition supplies a scope to a change feed that spans all partitions.
-    /// They all store the scopes that belong to no site, so only the first range supplies those.
+    /// Whether this range's shard supplies a scope to a change feed that spans all shards. They all
+    /// store the scopes that belong to no site, so only the first range supplies those.
     package func feeds(_ scope: Scope) -> Bool {
         if case .site(let site) = scope.audience { contains(site: site) } else { slots.contains(0) }
     }
@@ -76,13 +76,13 @@ package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// The additional fields in the enrolment ticket of a server that belongs to a partition.
+/// The additional fields in the enrolment ticket of a server that belongs to a shard.
 package struct PartitionRole: Hashable, Sendable {
     package static let addressesMax = 4
 
-    /// The centre's site name before it was sharded. All partitions share its records and tokens.
+    /// The centre's site name before it was sharded. All shards share its records and tokens.
     package let centre: String
-    /// Where sites and other partitions reach the server.
+    /// Where sites and other shards reach the server.
     package let addresses: [Address]
 
     /// Creates a role; the caller has checked the name and the count.

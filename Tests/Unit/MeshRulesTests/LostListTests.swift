@@ -13,7 +13,7 @@ import Synchronization
 import Testing
 
 /// The centre writes *purge lists*, which name the obsolete records that all servers remove. A
-/// server first hides a listed record, and deletes its row after a grace period of 30 days.
+/// server first hides a listed record, and deletes its row after an undo period of 30 days.
 /// Revoking a central server invalidates its lists, so a stale replica could bring purged records
 /// back. To prevent that, a site server sends a *relist request*, which asks the centre to list
 /// them again.
@@ -63,13 +63,13 @@ import Testing
     /// Advances the clock. Then, three times over, all `servers` purge and sync with `servers[0]`.
     private func settle(after seconds: UInt64 = 0, _ servers: Store...) async throws {
         clock.now.add(seconds * 1000, ordering: .relaxed)
-        var evidence = PurgeConditions()
-        (evidence.now, evidence.isClockConfirmed) = (siteServer.reader.nowMs, true)
-        evidence.syncedOrDeparted = Set(servers.map(\.reader.author.node))
+        var conditions = PurgeConditions()
+        (conditions.now, conditions.isClockConfirmed) = (siteServer.reader.nowMs, true)
+        conditions.syncedOrDeparted = Set(servers.map(\.reader.author.node))
         for _ in 0..<3 {
             for server in servers {
                 var purger = Purger(server.writer)
-                try purger.run(evidence) {}
+                try purger.run(conditions) {}
             }
             for server in servers.dropFirst() { _ = try await server.reconcile(with: servers[0]) }
         }
@@ -110,7 +110,7 @@ import Testing
         for scope in [carts, orders] { _ = try await siteServer.put(scope, "k", "x") }
         try await settle(first, siteServer, stale)
         try await siteServer.delete(carts, "k")
-        // Outlast the retention period of 100 days, and then the grace period of 30 days.
+        // Outlast the retention period of 100 days, and then the undo period of 30 days.
         for days: UInt64 in [0, 101, 31] { try await settle(after: days * day, first, siteServer) }
         #expect(
             try siteServer.reader.liveCount(in: carts) + siteServer.reader.liveCount(in: orders)
@@ -222,7 +222,7 @@ import Testing
         try expectValue("x", in: carts)
     }
 
-    @Test func `are written again although another claim overflows its list`() async throws {
+    @Test func `are written again although another request overflows its list`() async throws {
         try await purgeWithoutStale()
         try await revokeFirst(at: second, siteServer)
         try await settle(second, siteServer)

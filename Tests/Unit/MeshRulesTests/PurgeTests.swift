@@ -58,12 +58,12 @@ private struct Fleet {
     /// Runs retention. The servers assume that they have all writes of everyone but `unsettled`.
     func purge(_ servers: Store..., unsettled: Store? = nil) throws {
         for server in servers {
-            var evidence = PurgeConditions()
-            (evidence.now, evidence.isClockConfirmed) = (server.reader.nowMs, true)
-            evidence.syncedOrDeparted = Set(
+            var conditions = PurgeConditions()
+            (conditions.now, conditions.isClockConfirmed) = (server.reader.nowMs, true)
+            conditions.syncedOrDeparted = Set(
                 stores.filter { $0 !== unsettled }.map(\.reader.author.node))
             var purger = Purger(server.writer)
-            try purger.run(evidence) {}
+            try purger.run(conditions) {}
         }
     }
 

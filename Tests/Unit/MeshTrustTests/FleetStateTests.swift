@@ -73,8 +73,8 @@ import Testing
         let grants = Grant.edge(site: "s1", groups: ["north"])
         let member = mesh.identity("a", grants: grants).certificate
         let plain = mesh.identity("b").certificate
-        // `current` gives a server's present groups. `withPastGroups` gives all it ever had, and
-        // decides whether its records are accepted.
+        // `withCurrentGroups` gives a server's present groups. `withPastGroups` gives all it ever
+        // had, and decides whether its records are accepted.
         var state = FleetState([north(false, at: 2)])
         #expect(!state.withCurrentGroups(member).allows(.read, offers))
         #expect(state.withPastGroups(member).allows(.write, offers))

@@ -83,7 +83,7 @@ package struct ScopeProgress: Sendable {
     }
 
     package var isAheadOfServer: Bool { !logsAheadOfServer.isEmpty }
-    /// Hashed into the event IDs of states. See `renewEventIDs`.
+    /// See `renewEventIDs`.
     package var eventIDSalt: UInt64 { status.eventIDSalt }
     /// Whether the consumer has received everything up to the cursor.
     package var isCurrentAtCursor: Bool { status.flags.contains(.isCurrentAtCursor) }

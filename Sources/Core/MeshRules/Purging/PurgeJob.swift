@@ -67,7 +67,7 @@ package enum PurgeJob: Sendable {
         case .replaceArchivePage(let page, let old, let new):
             DiscardArchive.replace(page, old: old, new: new, in: &work)
         case .removeFeedNotices(let position): work.change(.removeFeedNotices(through: position))
-        case .metadata(let hash, let value): work.change(.setMetadata(hash, value))
+        case .metadata(let name, let value): work.change(.setMetadata(name, value))
         }
         return nil
     }

@@ -81,7 +81,8 @@ package struct PurgeRule: Sendable {
         min(max(verificationDelay, .seconds(20)), .seconds(60))
     }
 
-    /// How long the centre adds no tombstones to the lists, so that restored values can reach it.
+    /// How long the centre adds no tombstones to the lists after a list is lost. Restored values
+    /// must reach it first, or it would take them for superseded.
     package var pauseAfterListLoss: Duration { lostListTimeout + min(undoPeriod, .seconds(3600)) }
 
     /// Whether the policy lets a listed record be purged. This checks the age of a log entry, so a

@@ -8,7 +8,8 @@ package import MeshReplication
 /// was superseded, at least one retention period ago.
 ///
 /// Suppose that tombstone B:7 deleted the value A:3. If only B:7 were purged, a server that was
-/// offline could bring A:3 back. So both are listed, and servers may be offline for any time.
+/// offline could bring A:3 back. So both are listed, and servers may be offline for any time. See
+/// the article `Purging`.
 package struct TombstonePlan: PurgePlan {
     /// The maximum number of deleted keys in one round.
     package static let keysMax = 100_000
@@ -31,7 +32,7 @@ package struct TombstonePlan: PurgePlan {
     /// The store's quota for superseded rows limits the size of this array.
     private var recentlySuperseded: [(key: RecordKey, dot: Dot)] = []
 
-    /// - Parameter isUpToDate: Whether this server has received all of an author's log, so that any
+    /// - Parameter isUpToDate: Whether this server has all of an author's log intact, so that any
     ///   missing record must have been superseded.
     package init(
         _ rule: PurgeRule, period: Duration, generations: ScopeGenerations,

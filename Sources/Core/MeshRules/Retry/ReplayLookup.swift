@@ -52,8 +52,8 @@ struct ReplayLookup {
         }
     }
 
-    /// Refuses a request that this server has promised never to apply (a fence). The promise only
-    /// binds if all neighbours made it too, so it is void once any has applied the request.
+    /// Refuses a request that this server has promised never to apply (a fence). If some server has
+    /// applied it, then not all servers made that promise, and it is void.
     func checkFence(of parts: [RequestPart], in work: Workspace) throws(WriteRefusal) {
         guard let identity = parts.first?.identity,
             let reason = FenceTable.reason(against: identity, in: work),

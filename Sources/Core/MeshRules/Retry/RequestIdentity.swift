@@ -82,7 +82,7 @@ enum IncrementEntries {
     /// The entry for an increment. It reuses `Receipt`: `dot` identifies the cell that counts the
     /// increment, and `value` stores `ordinal`.
     ///
-    /// - Parameter ordinal: n for the nth increment of a local generation; nil if that is unknown.
+    /// - Parameter ordinal: The local generation's increment count after the request, if known.
     static func entry(
         _ increment: Increment, at dot: Dot, ordinal: UInt64? = nil,
         attempts: RequestAttempts? = nil

@@ -7,8 +7,8 @@ internal import MeshReplication
 /// loads the data from which the corrections are planned.
 ///
 /// For a value, `VersionRepair` restores newer writes that the duplicate has displaced. For a
-/// counter, `DuplicateIncrements` makes the node with the higher ID cancel its copy. Each node
-/// lists its recent increments in its own record of the counter, called its *cell*.
+/// counter, `DuplicateIncrements` decides which node cancels its copy. Each node lists its recent
+/// increments in its own record of the counter, called its *cell*.
 ///
 /// This type does no I/O. The caller loads what `nextQuery` asks for into the workspace, and
 /// repeats that until it returns nil.

@@ -6,8 +6,8 @@ internal import MeshReplication
 /// The cells (per-node subtotals) of a counter, reduced to what one increment needs.
 ///
 /// Each live record version of a counter holds one cell. A cell gains an entry when its node writes
-/// after a restart, and is full at 64, so old cells pile up. A full cell is *settled* if no other
-/// cell mentions its entries or its increment IDs. The sum of the settled cells is cached.
+/// in a new writer generation, and is full at 64, so old cells pile up. A full cell is *settled* if
+/// no other cell mentions its entries or its increment IDs. The sum of the settled cells is cached.
 struct CounterView {
     /// The versions outside the cached sum. Only these can be updated, or have the increment's ID.
     let active: [RecordVersion]

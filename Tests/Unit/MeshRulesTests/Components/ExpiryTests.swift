@@ -28,8 +28,8 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
     return KeyLifetime(versions)
 }
 
-/// A timer counts down a key's time to live in milliseconds of the server's running time. Downtime
-/// counts only between wall-clock readings that peers have confirmed, less a five-minute margin.
+/// A timer counts down a key's time to live in milliseconds of the server's uptime. Downtime counts
+/// only between wall-clock readings that peers have confirmed, less a five-minute margin.
 @Suite struct `An expiry timer` {
     private func timer(
         _ key: KeyLifetime?, after earlier: ExpiryTimer? = nil, running: UInt64,
@@ -67,14 +67,14 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
 }
 
 /// Servers take turns of five seconds to delete an expired key, so that usually only one does.
-@Suite struct `The expiry duty` {
+@Suite struct `The turn to expire a key` {
     /// The first second at which server 5 expires a key that server 9 of the site wrote.
     private func turn(at site: String, shop: [ExpiryTurns.Peer]?) throws -> Int? {
         let peers: [String: [ExpiryTurns.Peer]] = shop.map { ["shop": $0] } ?? [:]
-        let duty = ExpiryTurns(of: try node(5), at: site, uptime: .seconds(100), peers: peers)
+        let turns = ExpiryTurns(of: try node(5), at: site, uptime: .seconds(100), peers: peers)
         let writer: NodeID = try node(9)
         return (0..<1000).first {
-            duty.mayExpire(writtenBy: writer, homeSite: "shop", overdue: .seconds($0))
+            turns.mayExpire(writtenBy: writer, homeSite: "shop", overdue: .seconds($0))
         }
     }
 
