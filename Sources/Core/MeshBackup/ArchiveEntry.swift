@@ -25,7 +25,6 @@ package struct ArchiveEntry: Hashable, Sendable {
         self.mode = mode & 0o777
     }
 
-    /// Whether the entry belongs to published content.
     package var isContent: Bool {
         path.utf8.prefix { $0 != UInt8(ascii: "/") }.elementsEqual(Self.contentDirectory.utf8)
     }

@@ -2,7 +2,6 @@
 
 /// Describes a backup. It is the first entry of the archive, as JSON.
 package struct BackupManifest: Codable, Sendable {
-    /// The name of the entry.
     package static let path = "holdfast-backup.json"
     package static let byteCountMax = 1 << 16
     /// The highest format that this program reads.

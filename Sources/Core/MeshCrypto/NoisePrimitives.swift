@@ -8,7 +8,7 @@ package struct AgreementKey: Sendable {
     package let publicKey: Bytes32
     private let locked: LockedBytes
 
-    /// Derives the key pair from `secret`. `LockedBytes` explains `isGuarded`.
+    /// `LockedBytes` explains `isGuarded`.
     package init(secret: Bytes32, isGuarded: Bool = false) {
         locked = LockedBytes(count: 32, isGuarded: isGuarded) {
             $0.update(from: secret.array, count: 32)

@@ -34,7 +34,6 @@ package enum SigningContext: String, CaseIterable, Sendable {
     /// A central server's signature of a token's revocation.
     case endorsement = "MESH1 endorse"
 
-    /// The label, padded with zeros to 32 bytes.
     package var label: [UInt8] {
         var label = [UInt8](repeating: 0, count: 32)
         _ = label.withUnsafeMutableBufferPointer { $0.update(fromContentsOf: rawValue.utf8) }
@@ -135,14 +134,12 @@ package struct SigningKey: Sendable {
         return signature
     }
 
-    /// Signs a body for one purpose within one mesh.
     package func sign(_ body: [UInt8], for context: SigningContext, in mesh: MeshID) -> Signature {
         sign(context.message(mesh: mesh, body: body))
     }
 }
 
 extension VerifyingKey {
-    /// Verifies a body that was signed for one purpose within one mesh.
     package func verify(
         _ signature: Signature, of body: [UInt8], for context: SigningContext, in mesh: MeshID
     ) -> Bool {

@@ -41,8 +41,6 @@ struct FollowUps {
 
     init(retries: RetryRepair = RetryRepair()) { self.retries = retries }
 
-    // MARK: Adding work
-
     /// Acts on a record that became live, if it is a policy, part of an inventory or a revocation.
     mutating func handleSystemRecord(
         _ record: Record, of scope: Scope, root: RootDocument, in work: inout Workspace
@@ -96,8 +94,6 @@ struct FollowUps {
     mutating func add(_ rewrite: Rewrite) { rewrites.append(rewrite) }
 
     mutating func removeIfEmpty(_ log: LogName) { removalCandidates.insert(log) }
-
-    // MARK: Taking work
 
     func commitRebuilder(_ context: RuleContext) -> CommitRebuilder? {
         corruptCommits.isEmpty ? nil : CommitRebuilder(corruptCommits, context)

@@ -26,7 +26,6 @@ package struct LogHead: Hashable, Sendable {
     package var lineage: [LineageEntry]
     /// Whether the first commit can be read. If not, `lineage` is unknown.
     package var hasFirstCommit = true
-    /// Nil if no headers are stored as evidence.
     package var evidence: Evidence?
     /// The first sequence number whose record or commit is corrupt and has to be refetched.
     package var firstCorrupt: UInt64?
@@ -38,7 +37,6 @@ package struct LogHead: Hashable, Sendable {
         /// The highest sequence number that the author has signed.
         package var through: UInt64
 
-        /// Returns nil if there are no headers.
         package init?(_ headers: [CommitHeader], in mesh: MeshID) {
             guard let through = headers.map(\.last).max() else { return nil }
             self.through = through

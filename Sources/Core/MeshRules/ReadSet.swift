@@ -36,9 +36,7 @@ package struct RevokedCommits: Sendable {
 
 /// The stored commits on either side of a sequence number that no stored commit covers.
 package struct CommitGap: Sendable {
-    /// The last commit that begins before the gap.
     package let before: CommitHeader?
-    /// The first commit that begins after the gap.
     package let after: CommitHeader?
 
     package init(before: CommitHeader?, after: CommitHeader?) {
@@ -55,7 +53,6 @@ package enum CorruptItem: Hashable, Sendable {
     case row(UInt64)
     /// The header, signature or proof of the commit with these sequence numbers.
     case commit(LogName, ClosedRange<UInt64>)
-    /// The stored head of a log.
     case head(LogName)
 
     /// The affected log; nil if it is unknown.
@@ -161,7 +158,6 @@ package struct ReadResults: Sendable {
     package var losingCommits: [Digest: Set<Int>] = [:]
     /// All known revocations. Always read.
     package var revokedLogs = RevokedLogs()
-    /// The corrupt data that the reads encountered.
     package var corruption: Set<CorruptItem> = []
 
     package init() {}

@@ -97,7 +97,6 @@ package struct RecordTransaction: Sendable {
         work.cache = input.cache
     }
 
-    /// Returns what the store has to read for the first call of `resume`.
     package func begin() -> ReadSet {
         var reads = ReadSet()
         for job in jobs {
@@ -124,7 +123,6 @@ package struct RecordTransaction: Sendable {
         return reads
     }
 
-    /// Continues with the results of the last read set.
     package mutating func resume(_ loaded: ReadResults) -> TransactionStep {
         work.load(loaded)
         switch phase {

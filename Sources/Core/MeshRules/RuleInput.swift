@@ -16,9 +16,8 @@ package struct RuleContext: Sendable {
     package let certificates: [Certificate]
     /// The signed changes to the membership of groups.
     package let fleet: FleetState
-    /// The longest *lineage*: a chain of a node's logs, in which each lists its predecessors. It is
-    /// counted in writer generations ("lives" in the message below). It ranges from 2 to the 64
-    /// that a commit header can list, and peers need not agree on it.
+    /// The longest *lineage*: a chain of a node's logs, in which each lists its predecessors. It
+    /// ranges from 2 to the 64 logs that a commit header can list, and peers need not agree on it.
     package let lineageLengthMax: Int
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.

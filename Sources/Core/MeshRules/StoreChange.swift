@@ -71,7 +71,6 @@ package enum StoreChange: Sendable {
 package struct TouchedKeys: Sendable {
     /// Beyond this many keys, only their scopes are tracked.
     private static let keysMax = 64
-    /// Any key may be touched.
     package static let unknown = TouchedKeys(areUnknown: true, touchesSystemScopes: true)
 
     package private(set) var keys: Set<KeyName> = []

@@ -27,7 +27,6 @@ package struct TransactionResult: Sendable {
     package var logGrowth = LogGrowth()
     /// Whether superseded records exceed their capacity, so that a trim job should follow.
     package var needsTrim = false
-    /// This node's writer generation after the transaction.
     package var generation: WriterGeneration
     /// Set if the transaction has invalidated all cursors of the change feed.
     package var newFeedEpoch: [UInt8]?

@@ -30,7 +30,6 @@ struct Workspace {
         let policy: NamespacePolicy
     }
 
-    /// Replaces the loaded data with the results of the latest reads.
     mutating func load(_ results: ReadResults) {
         loaded = results
         records = results.records.mapValues { list in
@@ -63,7 +62,6 @@ struct Workspace {
     /// Live records whose signed commit was lost to corruption.
     var unsignedRecords: [ScopedVersion] { loaded.unsignedRecords }
     var commitGaps: [LogName: [CommitGap]] { loaded.commitGaps }
-    /// The retained records that the requested range of each log has superseded.
     var supersededByRange: [LogName: [ScopedVersion]] { loaded.supersededByRange }
     var supersededOfNode: [NodeLogsID: [ScopedVersion]] { loaded.supersededOfNode }
     /// Every log of the requested nodes, with its last sequence number.
@@ -233,7 +231,6 @@ struct Workspace {
         if !records.isEmpty { records[log]?[sequence] = nil }
     }
 
-    /// Deletes a row, and removes it from the loaded records and live versions.
     mutating func remove(_ log: LogName, _ sequence: UInt64) {
         change(.remove(log, sequence))
         let loadedKey = records[log]?.removeValue(forKey: sequence)?.version.record.key

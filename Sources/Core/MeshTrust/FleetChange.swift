@@ -107,7 +107,6 @@ package struct FleetChange: Hashable, Sendable {
         return id < other.id
     }
 
-    /// Whether it adds a site to a group.
     var isAddition: Bool { if case .membership(_, _, true) = setting { true } else { false } }
 }
 

@@ -50,7 +50,6 @@ package struct FleetState: Equatable, Sendable {
         for (id, change) in other.changes where changes[id] == nil { insert(change) }
     }
 
-    /// The fleet's seeds; empty if none were set.
     package var seeds: [Address] {
         if case .seeds(let seeds) = seedChange?.setting { seeds } else { [] }
     }
@@ -72,7 +71,6 @@ package struct FleetState: Equatable, Sendable {
         return Blake2b.hash(entries.values.map(\.latest.id).sorted().flatMap(\.array))
     }
 
-    /// A certificate with the groups that its server belongs to now.
     package func withCurrentGroups(_ certificate: Certificate) -> Certificate {
         let ticket = certificate.ticket
         return certificate.overriding(groups: ticket.isCentral ? [:] : groups(of: ticket.site))

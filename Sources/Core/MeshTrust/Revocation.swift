@@ -90,7 +90,6 @@ package struct Revocation: Hashable, Sendable {
         encoded = SignedDocument(body, .revocation, key: key, mesh: mesh).encoded
     }
 
-    /// Whether a revocation with these parts keeps to the limits.
     package static func fits(reason: String, cutoffs: [Cutoff]) -> Bool {
         guard cutoffs.count <= cutoffsMax, reason.utf8.count <= reasonBytesMax else { return false }
         let maxSerials = Array(

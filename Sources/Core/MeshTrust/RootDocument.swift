@@ -172,7 +172,6 @@ package final class RootDocument: Sendable {
 
     package static let bundleBytesMax = 8 + chainBytesMax + Allowlist.countMax * 32
 
-    /// Decodes and verifies a `bundle`.
     package convenience init(bundle bytes: [UInt8], of mesh: MeshID? = nil) throws(TrustError) {
         let (document, list): ([UInt8], [UInt8])
         do throws(WireError) {
@@ -214,14 +213,10 @@ package final class RootDocument: Sendable {
     }
 }
 
-// MARK: Signatures by current and retired keys
-
 extension RootDocument {
     /// The purpose of a key other than a root key.
     package enum Role: Sendable {
-        /// Signs tickets and policies.
         case enrol
-        /// Signs revocations.
         case revoke
     }
 

@@ -17,7 +17,6 @@ package struct ShardMap: Equatable, Sendable {
         package let servers: [NodeID]
     }
 
-    /// A range with one owner.
     package struct OwnedRange: Hashable, Sendable {
         package let range: SiteRange
         /// The shard's site; nil if no shard covers the range.

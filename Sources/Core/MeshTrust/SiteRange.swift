@@ -116,7 +116,6 @@ extension Ticket {
         isCentral ? grants.lazy.compactMap(\.range).first ?? .all : nil
     }
 
-    /// Whether this is a central server for a site.
     package func serves(site: String) -> Bool { servedRange?.contains(site: site) ?? false }
 
     /// Whether this server escrows another's storage key: as its neighbour or as its centre.

@@ -9,12 +9,9 @@ package struct TicketFile: Sendable {
     package static let prefix = "mesh-ticket-1:"
     package static let seedsMax = 16
 
-    /// The mesh to join.
     package let root: RootDocument
     package let ticket: Ticket
-    /// The enrol key that signed the ticket.
     package let enrolKey: Bytes32
-    /// Its signature over the ticket's body.
     package let enrolSignature: Signature
     /// The seed of the ticket's private key. The node uses it once and does not store it.
     package let ticketSeed: Bytes32

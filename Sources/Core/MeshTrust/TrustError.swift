@@ -4,7 +4,6 @@ package import MeshCore
 
 /// Why a trust document was refused.
 package enum TrustError: Error, Hashable {
-    /// The named document cannot be decoded.
     case malformed(String, WireError)
     case unsupportedVersion(UInt32)
     /// The threshold is impossible, or not reached.
@@ -14,15 +13,10 @@ package enum TrustError: Error, Hashable {
     case unknownEnrolKey
     /// The enrol key was retired, and the signed document is not on the allowlist.
     case retiredEnrolKey
-    /// The ticket asks for an operator's approval, and the certificate has none.
     case notApproved
-    /// No version of the root document lists the key that signed the revocation.
     case unknownRevokeKey
-    /// A version of the root document does not chain to the previous one.
     case notASuccessor
-    /// The allowlist of retired keys' signatures does not match the hash in the root document.
     case wrongAllowlist
-    /// The root document exceeds `RootDocument.versionsMax`.
     case tooManyVersions
     /// A key has small order or is not canonical.
     case weakKey

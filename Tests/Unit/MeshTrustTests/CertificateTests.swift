@@ -91,8 +91,7 @@ import Testing
     }
 
     @Test func `is dated after the previous one, even if the clock went back`() {
-        // Times are milliseconds since 1970, limited to 48 bits. 4_102_444_800_000 is the year
-        // 2100.
+        // Times are milliseconds since 1970, limited to 48 bits.
         #expect(Ticket.time(now: 50, after: nil) == 50)
         #expect(Ticket.time(now: 50, after: 20) == 50)
         #expect(Ticket.time(now: 50, after: 50) == 51)

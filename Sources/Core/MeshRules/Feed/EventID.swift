@@ -41,7 +41,6 @@ package enum EventID {
         }
     }
 
-    /// The id of the retraction of a log's records after `last`.
     package static func retraction(after last: Dot, in scope: Scope) -> String {
         hash(.retraction, scope) {
             $0.author(last.author)
@@ -57,7 +56,6 @@ package enum EventID {
         }
     }
 
-    /// The id of the beginning or the end of a reset.
     package static func reset(of scope: Scope, salt: UInt64, isComplete: Bool) -> String {
         hash(isComplete ? .complete : .reset, scope) { $0.u64(salt) }
     }

@@ -25,7 +25,6 @@ package struct FeedItem: Sendable {
     package let scope: Scope
     package let kind: Kind
 
-    /// An entry of a log, among the live versions of its key.
     package init(entry: StoredVersion, among versions: [StoredVersion], in scope: Scope) {
         let key = entry.record.key
         (id, self.scope) = (EventID.entry(entry, in: scope), scope)
@@ -47,7 +46,6 @@ package struct FeedItem: Sendable {
         kind = .retraction(last)
     }
 
-    /// The removal of a key's records at a position of this server's feed.
     package init(removalOf name: KeyName, _ cause: Removal, at position: FeedPosition) {
         (id, scope) = (EventID.removal(of: name.key, in: name.scope, at: position), name.scope)
         kind = .removal(name.key, cause)

@@ -83,13 +83,11 @@ package struct ScopeProgress: Sendable {
     }
 
     package var isAheadOfServer: Bool { !logsAheadOfServer.isEmpty }
-    /// See `renewEventIDs`.
     package var eventIDSalt: UInt64 { status.eventIDSalt }
     /// Whether the consumer has received everything up to the cursor.
     package var isCurrentAtCursor: Bool { status.flags.contains(.isCurrentAtCursor) }
     /// Whether a reset is due or incomplete.
     package var isResetting: Bool { status.flags.contains(.isResetting) }
-    /// Whether the consumer has received states of keys, and not only log entries.
     package var hasStates: Bool { status.flags.contains(.hasStates) }
     /// Whether this server would replace a state that the consumer has with an older one.
     package var wouldRegress: Bool { hasStates && !logsAheadOfServer.isEmpty }
@@ -99,9 +97,7 @@ package struct ScopeProgress: Sendable {
     package func highestDelivered(of author: Author) -> UInt64 {
         logs[LogTag(author)]?.highest ?? 0
     }
-    /// Whether a record lies within the frontier of its log.
     package func covers(_ dot: Dot) -> Bool { dot.sequence <= frontier(of: dot.author) }
-    /// Whether the consumer has received more of a log than this server stores.
     package func isAheadOfServer(in author: Author) -> Bool {
         logsAheadOfServer.contains(LogTag(author))
     }

@@ -57,7 +57,6 @@ struct ForkResolver {
             commit, against: rivals, in: &work, followUps: &followUps, outcome: &outcome)
         let winners: [StoredCommit] = rivals.filter { beats($0.header, header, in: work) }
         if !winners.isEmpty {
-            // The new commit loses.
             if !commit.records.isEmpty, isOwnLog {
                 RecordRescue.rescue(
                     admitted, localAuthor: &author, in: &work, followUps: &followUps)

@@ -159,8 +159,6 @@ package struct Incident: Hashable, Sendable {
         return stored.hasExpired(at: detectedAt) ? self : union
     }
 
-    // MARK: Encoding
-
     package var encoded: [UInt8] {
         var writer: WireWriter = WireWriter()
         writer.short(kind.rawValue.utf8)

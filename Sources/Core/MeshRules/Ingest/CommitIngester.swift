@@ -36,7 +36,6 @@ struct CommitIngester {
         counterGaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
     }
 
-    /// Adds the rows that must be loaded before `ingest` runs.
     static func addReads(
         of message: CommitsMessage, records: [[Record]], context ruleContext: RuleContext,
         to reads: inout ReadSet
@@ -305,7 +304,6 @@ struct CommitIngester {
         for (index, admitted) in commits.enumerated() {
             let header: CommitHeader = admitted.commit.header
             let isBehindFrontier: Bool = !advancesLog || header.last <= frontier
-            // Detect and resolve a fork.
             let overlapping: [StoredCommit] = work.commits(
                 of: header.log, overlapping: header.range)
             let rivals: [StoredCommit] = ForkResolver.rivals(

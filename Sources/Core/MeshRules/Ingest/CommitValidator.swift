@@ -34,7 +34,6 @@ struct AdmittedCommit {
 
 /// Validates a peer's commit, with the checks of the article `CommitFormat` in their order there.
 struct CommitValidator {
-    /// Why a commit cannot be applied.
     enum Obstacle: Error {
         /// The author is at fault, or only an operator can remove the cause.
         case refused(Refusal)

@@ -13,7 +13,6 @@ package struct PermanentRecord: Hashable, Sendable {
     package enum Kind: Sendable {
         case tokenRevocation, policy, erasure, fleetChange
 
-        /// The kind of permanent record that a scope can hold.
         package init?(_ scope: Scope) {
             switch scope.namespace {
             case AppToken.namespace: self = .tokenRevocation

@@ -25,7 +25,6 @@ struct PurgeFilter {
         self.now = now
     }
 
-    /// Adds the purge lists that `filter` reads.
     static func addReads(of message: CommitsMessage, to reads: inout ReadSet) {
         guard !message.scope.isBuiltIn else { return }
         var lastListIndex: UInt64?

@@ -178,8 +178,6 @@ package struct PurgeLedger: Hashable, Sendable {
             .filter { !$0.dots.isEmpty }
     }
 
-    // MARK: The stored form
-
     private static var sets: [WritableKeyPath<Self, DotSet>] {
         [
             \.verified, \.unlistedUnverified, \.requested, \.futureDated, \.doubted,

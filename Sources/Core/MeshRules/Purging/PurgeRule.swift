@@ -19,7 +19,6 @@ package struct PurgeRule: Sendable {
     package enum Action: Sendable {
         /// It becomes a superseded row, which a revocation of the list can restore.
         case hide
-        /// Its row is deleted.
         case remove
     }
 

@@ -102,7 +102,6 @@ package struct ScopePurgeLists: Sendable {
         return batches.map { WriteRequest(scope: PurgeList.scope(for: scope), writes: $0.writes) }
     }
 
-    /// Splits a set into the parts that belong to each list.
     private func split(_ set: SequenceSet, of log: LogName) -> [RecordKey: SequenceSet] {
         var parts: [RecordKey: SequenceSet] = [:]
         for range in set.prefix(through: RuleLimits.purgedSequenceMax).ranges {

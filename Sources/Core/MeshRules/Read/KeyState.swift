@@ -27,7 +27,6 @@ extension StoredVersion {
             dot: version.dot, record: version.record, position: position, merge: version.merge)
     }
 
-    /// Returns a version with the same dot and timestamp, and with merged content.
     fileprivate func withContent(
         _ kind: MeshReplication.Record.Kind, _ type: String, body: [UInt8],
         position: FeedPosition

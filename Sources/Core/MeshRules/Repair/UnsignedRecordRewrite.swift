@@ -14,7 +14,6 @@ struct UnsignedRecordRewrite {
     private let scopes: Set<Scope>
     private let absentSites: Set<String>
 
-    /// Returns nil if there are no unsigned records.
     init?(_ records: [ScopedVersion], absentSites: Set<String>) {
         if records.isEmpty { return nil }
         scopes = Set(records.map(\.scope))

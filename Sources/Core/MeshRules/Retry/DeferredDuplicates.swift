@@ -12,7 +12,6 @@ package struct DeferredDuplicates: Sendable {
 
     package init() {}
 
-    /// Whether any of the counters is in a scope that has caught up.
     package func hasCancellable(given missingRecords: MissingRecords) -> Bool {
         increments.keys.contains { !missingRecords.mayAffect($0.scope) }
     }

@@ -14,7 +14,6 @@ enum FenceTable {
         IdempotencyEntry.neighbourPrefix + "!" + Hex.encode(request + fingerprint.field.bytes)
     }
 
-    /// Adds the entries that must be loaded before `store(_:missing:in:)` runs.
     static func addReads(of fence: RequestFence, to reads: inout ReadSet) {
         reads.idempotencyEntries.formUnion(appliedEntryKeys(of: fence))
         reads.idempotencyEntries.insert(entryKey(fence.requestID, fence.fingerprint))

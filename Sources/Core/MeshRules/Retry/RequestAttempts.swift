@@ -9,7 +9,6 @@ package struct RequestAttempts: Hashable, Sendable {
     package static let startDotsMax = 16
 
     package let fingerprint: RequestFingerprint
-    /// The timestamp of the earliest known attempt.
     package let firstStamp: HybridTime
     /// Log positions at or just after the start of each attempt, the earliest attempt first. A
     /// write whose author had seen any of them is later than the request. The list is empty for
@@ -24,7 +23,6 @@ package struct RequestAttempts: Hashable, Sendable {
 
     var firstAuthor: Author? { startDots.first?.author }
 
-    /// Combines what two sources know about the same request.
     func merging(_ other: RequestAttempts) -> RequestAttempts {
         let (earlier, later) = other.firstStamp < firstStamp ? (other, self) : (self, other)
         let all = earlier.startDots + later.startDots.filter { !earlier.startDots.contains($0) }

@@ -19,7 +19,6 @@ struct RetryDetection {
 
     let admitted: AdmittedCommit
     let work: Workspace
-    /// The author and sequence number of this node's next record in the scope.
     let nextLocalDot: Dot
 
     private var header: CommitHeader { admitted.commit.header }

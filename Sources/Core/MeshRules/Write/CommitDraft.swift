@@ -32,7 +32,6 @@ struct CommitDraft {
 
     var parity: LeafParity { LeafParity(of: ids, count: ids.count) }
 
-    /// The records as a store holds them, by sequence number.
     var rows: [UInt64: StoredCommit.Row] {
         var rows: [UInt64: StoredCommit.Row] = [:]
         for (offset, id) in ids.enumerated() {

@@ -35,7 +35,6 @@ struct LocalAuthor {
 
     var isInInitialGeneration: Bool { current.generation == initial.generation }
 
-    /// What `nextStamp` will return.
     var upcomingStamp: HybridTime { stamp.next(wall: wallMilliseconds) }
 
     mutating func nextStamp() -> HybridTime {

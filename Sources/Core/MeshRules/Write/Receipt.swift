@@ -31,10 +31,8 @@ package struct Receipt: Sendable {
         self.number = number
     }
 
-    /// The key's entity tag after the write.
     package var etag: String { tag ?? EntityTag.of(live) }
 
-    /// Whether `etag` can be computed from `live`.
     package var listsAllVersions: Bool { tag == nil || tag == EntityTag.of(live) }
 
     /// The form that is stored for retries. It shortens `live`, because a JSON object whose fields

@@ -42,7 +42,6 @@ struct RequestWriter {
         rights = input.rightsDirectory
     }
 
-    /// Adds the data that must be loaded into the workspace before `write` runs.
     static func addReads(of parts: [RequestPart], at node: NodeID, to reads: inout ReadSet) {
         for part in parts {
             reads.keys.reserveCapacity(reads.keys.count + part.writes.count + 1)

@@ -26,14 +26,12 @@ struct RightsTransfer {
         nonce = input.spareGeneration.value
     }
 
-    /// Adds what `grant` reads.
     static func addReads(of request: RightsRequest, at node: NodeID, to reads: inout ReadSet) {
         let counter = KeyName(scope: request.message.scope, key: request.message.key)
         addReads(of: counter, at: node, to: &reads)
         reads.certificates.formUnion([request.receiver, request.sender])
     }
 
-    /// Adds what `rebalance` reads.
     static func addReads(of counter: KeyName, at node: NodeID, to reads: inout ReadSet) {
         reads.keys.insert(counter)
         if let name = SystemNamespaces.policyKey(of: counter.scope.namespace) {

@@ -15,7 +15,6 @@ struct WritePlan {
     /// Who inherits former servers' *rights*: the amounts that they could subtract from a counter.
     var succession: RightsSuccession = RightsSuccession()
     var spread: RightsSpread = RightsSpread()
-    /// The counters that the request subtracts from.
     var decremented: Set<RecordKey> = []
 
     /// How to distribute the rights that an addition creates. They stay at this server if the same

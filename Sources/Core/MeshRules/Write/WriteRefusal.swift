@@ -24,7 +24,6 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     case missingIdempotencyKey(RecordKey)
     /// An increment is zero or out of range.
     case amount(String)
-    /// An increment would overflow the counter.
     case counterFull(String)
     /// A decrement that must not go below zero exceeds the counter's value or this server's rights.
     case floor(FloorShortage)
@@ -43,7 +42,6 @@ package enum WriteRefusal: Error, Hashable, Sendable {
 /// Explains why a decrement of a bounded counter was refused. The counter's value is divided into
 /// rights, and each server may subtract only those that it holds.
 package struct FloorShortage: Hashable, Sendable {
-    /// The rights that this server would have to obtain.
     package let missingRights: RightsMessage
     /// The counter's value, as far as this server knows.
     package let value: Int64

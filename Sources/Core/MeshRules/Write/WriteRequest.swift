@@ -7,7 +7,6 @@ package import MeshReplication
 package struct Write: Sendable {
     package var effect: Effect
     package var key: RecordKey
-    /// The write is refused unless the key meets this precondition.
     package var condition: Condition
     /// The time to live of a put or patch, within `Lifetime.validSeconds`.
     package var ttlSeconds: UInt32?
@@ -24,7 +23,6 @@ package struct Write: Sendable {
         /// Applies a JSON merge patch (RFC 7396).
         case patch([UInt8])
 
-        /// Whether a namespace of this merge kind accepts the effect.
         func isSupported(_ merge: MergeKind) -> Bool {
             switch (self, merge) {
             case (.put, .register), (.put, .log), (.put, .fields): true
@@ -49,12 +47,10 @@ package struct Write: Sendable {
         if case .delete = effect { .delete } else { .put }
     }
 
-    /// The media type; empty where the write has none.
     package var contentType: String {
         if case .put(let type, _) = effect { type } else { "" }
     }
 
-    /// The value or the patch.
     package var body: [UInt8] {
         switch effect {
         case .put(_, let body), .patch(let body): body
@@ -161,7 +157,6 @@ package struct WriteRequest: Sendable {
 
     package var count: Int { others.reduce(first.writes.count) { $0 + $1.writes.count } }
 
-    /// All parts, each with the index of its first write in the request.
     var parts: [RequestPart] {
         var parts: [RequestPart] = [RequestPart(first, of: self, start: 0)]
         var start: Int = first.writes.count

@@ -21,7 +21,6 @@ package struct UnlockChallenge: Equatable, Sendable, CustomStringConvertible {
         bytes = try reader.take(Self.byteCount)
     }
 
-    /// Reads what an operator typed.
     package init(parsing text: String) throws(DigitGroups.Typo) {
         bytes = try DigitGroups.challenge.parse(text)
     }
@@ -54,7 +53,6 @@ package struct UnlockCode: Sendable {
 
     fileprivate init(bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Reads what someone on site typed.
     package init(parsing text: String) throws(DigitGroups.Typo) {
         bytes = try DigitGroups.code.parse(text)
     }
