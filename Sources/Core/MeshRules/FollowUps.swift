@@ -114,15 +114,9 @@ struct FollowUps {
             rewrites: rewrites, context: context)
     }
 
-    mutating func takeRewrites() -> [Rewrite] {
-        defer { rewrites = [] }
-        return rewrites
-    }
+    mutating func takeRewrites() -> [Rewrite] { exchange(&rewrites, with: []) }
 
-    mutating func takeRetries() -> RetryRepair {
-        defer { retries = RetryRepair() }
-        return retries
-    }
+    mutating func takeRetries() -> RetryRepair { exchange(&retries, with: RetryRepair()) }
 
     mutating func takeLogRemoval() -> EmptyLogRemoval? {
         if removalCandidates.isEmpty { return nil }

@@ -142,6 +142,10 @@ struct Workspace {
         return bySequence.filter { range.contains($0.key) }.sorted { $0.key < $1.key }.map(\.value)
     }
 
+    func liveRecords(of log: LogName, in range: ClosedRange<UInt64>) -> [RecordVersion] {
+        records(of: log, in: range).filter(\.isLive).map(\.version)
+    }
+
     /// The rows in a header's range, even if no commit is stored for them.
     func rows(of header: CommitHeader) -> [UInt64: StoredCommit.Row] {
         var rows: [UInt64: StoredCommit.Row] = [:]
@@ -218,9 +222,8 @@ struct Workspace {
     }
 
     mutating func revive(_ scoped: ScopedVersion) {
-        let log = LogName(scope: scoped.scope, author: scoped.version.dot.author)
-        records[log]?[scoped.version.dot.sequence]?.isLive = true
-        change(.revive(log, scoped.version.dot.sequence))
+        records[scoped.log]?[scoped.version.dot.sequence]?.isLive = true
+        change(.revive(scoped.log, scoped.version.dot.sequence))
         loaded.keys[KeyName(scope: scoped.scope, key: scoped.version.record.key), default: []]
             .append(scoped.version)
     }

@@ -27,8 +27,7 @@ struct DiscardScan {
     mutating func resume(_ context: RuleContext, in work: inout Workspace) {
         guard let (log, range) = remaining.popLast() else { return }
         let window: ClosedRange<UInt64> = Self.window(of: range)
-        let live: [RecordVersion] = work.records(of: log, in: window).filter(\.isLive).map(
-            \.version)
+        let live: [RecordVersion] = work.liveRecords(of: log, in: window)
         DiscardArchive.add(live, of: log.scope, context: context, in: &work)
         // A log can be sparse, so skip to the next stored commit, which `reads` has asked for.
         let end: UInt64 = window.upperBound

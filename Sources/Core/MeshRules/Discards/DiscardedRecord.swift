@@ -33,8 +33,7 @@ package struct DiscardedRecord: Sendable {
             let dot: Dot = try Dot(author: reader.author(), sequence: reader.sequence())
             guard let merge = MergeKind(rawValue: try reader.u8()) else { throw .invalid("merge") }
             let record: Record = try Record(decoding: reader.long("record", limit: bytes.count))
-            let version: RecordVersion = RecordVersion(
-                dot: dot, id: .zero, record: record, merge: merge)
+            let version = RecordVersion(dot: dot, id: .zero, record: record, merge: merge)
             records.append(Self(scope: scope, version: version, discardedAt: try reader.u64()))
         }
         return records

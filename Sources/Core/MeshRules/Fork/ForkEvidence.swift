@@ -8,9 +8,7 @@ package import MeshReplication
 /// A log forks if a virtual machine resumes from an old snapshot and reuses sequence numbers, or if
 /// two machines have the same key.
 struct ForkEvidence {
-    private let mesh: MeshID
-
-    init(mesh: MeshID) { self.mesh = mesh }
+    let mesh: MeshID
 
     /// Stores the headers if they show that the fork began earlier or went further than was known.
     ///

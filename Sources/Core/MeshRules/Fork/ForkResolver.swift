@@ -10,13 +10,8 @@ internal import MeshTrust
 /// removed, and what it superseded is restored. Its live records were acknowledged to clients, so
 /// they go back to their author, which writes them again under new numbers (`RecordRescue`).
 struct ForkResolver {
-    private let node: NodeID
-    private let mesh: MeshID
-
-    init(node: NodeID, mesh: MeshID) {
-        self.node = node
-        self.mesh = mesh
-    }
+    let node: NodeID
+    let mesh: MeshID
 
     /// Adds the reads that show whether a commit has already lost a fork. The commit's author looks
     /// up the ID of each record, and other nodes look up the ID of the commit.
@@ -122,8 +117,7 @@ struct ForkResolver {
     /// their Merkle proof needs is lost.
     private func liveRemainder(of rival: StoredCommit, in work: Workspace) -> Commit? {
         let header: CommitHeader = rival.header
-        let live: [RecordVersion] = work.records(of: header.log, in: header.range)
-            .filter(\.isLive).map(\.version)
+        let live: [RecordVersion] = work.liveRecords(of: header.log, in: header.range)
         let liveOffsets: Set<Int> = Set(live.map { header.offset(of: $0.dot.sequence) })
         var hashes: [Int: Digest] = [:]
         for (sequence, row) in rival.rows { hashes[header.offset(of: sequence)] = row.id }

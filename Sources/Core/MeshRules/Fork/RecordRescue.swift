@@ -31,7 +31,7 @@ enum RecordRescue {
         of header: CommitHeader, localAuthor: inout LocalAuthor, in work: inout Workspace,
         followUps: inout FollowUps
     ) {
-        let live: [RecordVersion] = liveRecords(in: header, work)
+        let live: [RecordVersion] = work.liveRecords(of: header.log, in: header.range)
         // Even with nothing to rescue, the fork shows that the node has reused sequence numbers. It
         // moves to a new writer generation, which has new logs.
         guard let merge = live.first?.merge else {
@@ -53,17 +53,13 @@ enum RecordRescue {
         let arrivingHashes: [UInt64: Digest] = Dictionary(
             zip(admitted.commit.sequences, admitted.recordHashes),
             uniquingKeysWith: { first, _ in first })
-        let displaced: [RecordVersion] = liveRecords(in: header, work).filter { version in
+        let displaced = work.liveRecords(of: header.log, in: header.range).filter { version in
             arrivingHashes[version.dot.sequence].map { $0 != version.id } ?? false
         }
         guard let merge = displaced.first?.merge else { return }
         queue(
             displaced.map { ($0.id, $0.dot.sequence, $0.record) }, of: header, merge: merge,
             localAuthor: &localAuthor, in: &work, followUps: &followUps)
-    }
-
-    private static func liveRecords(in header: CommitHeader, _ work: Workspace) -> [RecordVersion] {
-        work.records(of: header.log, in: header.range).filter(\.isLive).map(\.version)
     }
 
     /// Queues the records, and begins a new writer generation if the fork affects the current one.

@@ -22,9 +22,7 @@ struct Rewrite {
 /// Rewrites therefore go into a *rescue generation*, a new log that is not ordered after the node's
 /// earlier logs. Each record's context (version vector) states all that its client had seen.
 struct RecordRewriter {
-    private let erasures: [Scope: ErasureSet]
-
-    init(erasures: [Scope: ErasureSet]) { self.erasures = erasures }
+    let erasures: [Scope: ErasureSet]
 
     /// Writes one record, unless it is erased or this node has the same write under another dot.
     func write(

@@ -201,8 +201,7 @@ package struct Incident: Hashable, Sendable {
         }
         for _ in 0..<(try reader.count("items", limit: Self.examplesMax)) {
             let scope: Scope = try reader.scope()
-            let author: Author = Author(
-                node: server, generation: WriterGeneration(try reader.u64()))
+            let author = Author(node: server, generation: WriterGeneration(try reader.u64()))
             let dot: Dot = Dot(author: author, sequence: try reader.u64())
             guard (1...Dot.sequenceMax).contains(dot.sequence) else { throw .invalid("sequence") }
             var example: Example = Example(scope: scope, dot: dot, keyHash: try reader.u64())

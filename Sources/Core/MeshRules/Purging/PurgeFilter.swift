@@ -10,20 +10,11 @@ internal import MeshTrust
 /// removal and it is on a *purge list*, the centre's replicated list of obsolete records. Revoking
 /// a central server can void its lists, so a local blocklist stands in for the lost ones.
 struct PurgeFilter {
-    private let root: RootDocument
-    private let erasures: [Scope: ErasureSet]
-    private let blocklists: [Scope: DotSet]
+    let root: RootDocument
+    let erasures: [Scope: ErasureSet]
+    let blocklists: [Scope: DotSet]
     /// Milliseconds since 1970.
-    private let now: UInt64
-
-    init(
-        root: RootDocument, erasures: [Scope: ErasureSet], blocklists: [Scope: DotSet], now: UInt64
-    ) {
-        self.root = root
-        self.erasures = erasures
-        self.blocklists = blocklists
-        self.now = now
-    }
+    let now: UInt64
 
     static func addReads(of message: CommitsMessage, to reads: inout ReadSet) {
         guard !message.scope.isBuiltIn else { return }

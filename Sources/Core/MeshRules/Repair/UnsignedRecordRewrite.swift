@@ -39,9 +39,8 @@ struct UnsignedRecordRewrite {
                     && $0.policy.admits(context.certificates, to: scoped.scope)
             }
             guard let policy else { continue }
-            let log = LogName(scope: scoped.scope, author: dot.author)
-            work.remove(log, dot.sequence)
-            work.change(.markRepaired(log, dot.sequence...dot.sequence))
+            work.remove(scoped.log, dot.sequence)
+            work.change(.markRepaired(scoped.log, dot.sequence...dot.sequence))
             rewrites.append(
                 Rewrite(
                     scope: scoped.scope, policy: policy.id, originalDot: dot,

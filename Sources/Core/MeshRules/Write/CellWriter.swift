@@ -8,13 +8,8 @@ internal import MeshReplication
 /// A counter's value is the sum of all cells. A node never changes the cell of another. A decrement
 /// *with a floor* may subtract only the node's *rights*, which are its part of the value.
 struct CellWriter {
-    private let missingRecords: MissingRecords
-    private let erasures: [Scope: ErasureSet]
-
-    init(missingRecords: MissingRecords, erasures: [Scope: ErasureSet]) {
-        self.missingRecords = missingRecords
-        self.erasures = erasures
-    }
+    let missingRecords: MissingRecords
+    let erasures: [Scope: ErasureSet]
 
     /// Returns the author's cell with one more increment. A decrement or a transfer (amount 0) may
     /// spend rights inherited from absent servers, so the cell then records taking those over.

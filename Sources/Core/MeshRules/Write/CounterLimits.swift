@@ -9,13 +9,8 @@ internal import MeshReplication
 /// must not take the counter below zero. It may therefore subtract only this node's *rights*: the
 /// part of the counter's value that is reserved for this node.
 struct CounterLimits {
-    private let author: Author
-    private let succession: RightsSuccession
-
-    init(author: Author, succession: RightsSuccession) {
-        self.author = author
-        self.succession = succession
-    }
+    let author: Author
+    let succession: RightsSuccession
 
     static func check(amount: Int64) throws(WriteRefusal) {
         let limit: Int64 = CounterSpecification.amountMax
