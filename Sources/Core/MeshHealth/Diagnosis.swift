@@ -133,7 +133,7 @@ package struct Diagnosis {
         return localStall() ?? HealthIssue(.inSync, address.address)
     }
 
-    /// Whether this server is cut off from the centre, or has records stuck on their way in or out.
+    /// The issue if this server is cut off from the centre, or its records are stuck in transit.
     private func localStall(in scope: Scope? = nil) -> HealthIssue? {
         assessment.localRules.centreUnreachableIssue(includingSuspect: true)
             ?? assessment.localRules.stalls(in: scope).first

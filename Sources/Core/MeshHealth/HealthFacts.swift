@@ -102,7 +102,7 @@ package struct HealthFacts: Sendable {
     package var rebuildWarnings: [String] = []
     /// Why the corrupt file of local, unreplicated state could not be replaced.
     package var localStateFailure: String?
-    /// The number of PostgreSQL standbys, if the store is in PostgreSQL.
+    /// The standby processes of this server, which share its PostgreSQL store.
     package var standbys: (running: Int, expected: Int)?
     package var backup: BackupStatus?
     /// How far this host's clock is ahead of its peers', if beyond the tolerance.

@@ -117,7 +117,8 @@ struct PeerRules: Sendable {
         return status
     }
 
-    /// Reports requests for a storage key, unless the server has stopped asking and runs again.
+    /// Reports requests for a storage key, unless the server has stopped asking and runs again,
+    /// which means that it got the key from a neighbour.
     private func keyRequestIssues(of server: ServerFacts) -> [HealthIssue] {
         server.keyRequests.filter { request in
             request.age <= Self.keyRequestGap

@@ -8,7 +8,7 @@ package struct RequestCounts: Sendable {
         let token: String?
         let isWrite: Bool
 
-        /// All unauthenticated reads and writes form one flow.
+        /// All unauthenticated reads and writes are counted together.
         package init(token: String?, isWrite: Bool) {
             self.token = token
             self.isWrite = isWrite && token != nil

@@ -526,8 +526,8 @@ package struct Membership: Sendable {
         if let state = verdict.state { transition(node, to: state, now: now) }
     }
 
-    private mutating func reassessVouches(by voucher: NodeID, now: Instant) {
-        for node in remote.subjects(vouchedBy: voucher) { reassessRemote(node, now: now) }
+    private mutating func reassessVouches(by signer: NodeID, now: Instant) {
+        for node in remote.subjects(vouchedBy: signer) { reassessRemote(node, now: now) }
     }
 
     // MARK: State changes

@@ -39,8 +39,7 @@ extension [Effect] {
 
 /// A write can wait until other servers acknowledge, with a signature, that it is on their disks.
 /// Each test drives one engine and plays its peers and store. `own` has written `ownCommit`;
-/// `neighbour` and `gateway` are in its site. The `holding…` counters count rejected
-/// acknowledgements, and the `want…` counters rejected requests for them.
+/// `neighbour` and `gateway` are in its site.
 @Suite struct `An acknowledgement` {
     private let mesh: TestMesh
     private let own: DataDirectory.Identity

@@ -10,9 +10,9 @@ import Testing
 
 @testable import MeshEngine
 
-/// A new or restored server may lack decrements of bounded counters, and could sell the same stock
-/// twice. So it uses a scope's counters only once the scope is *confirmed*: anti-entropy has shown
-/// that it has all that its neighbours and the centre had.
+/// A new or restored server may lack decrements of bounded counters, and could spend the same
+/// rights twice. So it uses a scope's counters only once the scope is *confirmed*: anti-entropy has
+/// shown that it has all that its neighbours and the centre had.
 ///
 /// The fixture is one such engine with two counter scopes. The test plays its peer and its store.
 @Suite struct CounterCatchUpTests {

@@ -10,8 +10,8 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Each partition (shard) of the centre serves a range of hash slots. The site `s2` hashes to the
-/// slot 47ad, and `s1` to 8fb4.
+/// Each shard of the centre serves a range of hash slots. The site `s2` hashes to the slot 47ad,
+/// and `s1` to 8fb4.
 private let (lower, upper) = (SiteRange(0...0x7fff), SiteRange(0x8000...0xffff))
 
 extension TestMesh {
@@ -30,7 +30,7 @@ extension TestMesh {
     }
 }
 
-/// A partition's certificate grants access only to the sites in its range of slots.
+/// A shard's certificate grants access only to the sites in its range of slots.
 @Suite struct `A range grant` {
     let mesh: TestMesh
 

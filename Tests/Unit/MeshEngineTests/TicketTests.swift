@@ -149,7 +149,7 @@ import Testing
                     .beaconReceived(second.node, Incarnation(1), address: "h:7374"))
             }
         }
-        // Beacons kept arriving for two minutes, but not all 31 of them may cause a dial.
+        // Beacons kept arriving for two minutes, but the dials back off.
         #expect((1...20).contains(count))
     }
 

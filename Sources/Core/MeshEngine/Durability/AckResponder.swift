@@ -7,8 +7,8 @@ internal import MeshReplication
 internal import MeshTrust
 
 /// Answers peers whose writes wait for a replica: once the commit is on this server's disk, it
-/// sends a signed acknowledgement. If this server is the gateway (its site's link to the centre),
-/// it also relays its neighbours' requests to the centre, and the acknowledgements back.
+/// sends a signed acknowledgement. If this server is the gateway, which links its site to the
+/// centre, it also relays its neighbours' requests to the centre, and the acknowledgements back.
 ///
 /// A draining server is about to leave the mesh. It acknowledges nothing, because records that
 /// arrive now may not be handed over to another server.

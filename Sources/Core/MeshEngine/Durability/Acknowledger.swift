@@ -158,6 +158,6 @@ extension ReplicaAck {
     func verify(in mesh: MeshID, _ out: inout Output) throws(PeerFault) {
         if isAuthentic(in: mesh) { return }
         out.count(.ackForged)
-        throw .forgery(.holdings)  // The log's word for acknowledgements.
+        throw .forgery(.holdings)  // Log messages call acknowledgements "holdings".
     }
 }

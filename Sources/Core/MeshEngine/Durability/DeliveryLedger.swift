@@ -27,8 +27,7 @@ struct DeliveryLedger {
     }
 
     private static let logsMax = 65_536
-    /// With more segments in a log, neighbouring segments are merged, which can only overstate an
-    /// age.
+    /// Beyond this limit, a log's adjacent segments are merged, which can only overstate an age.
     private static let segmentsMax = 64
     private static let resolution = Duration.seconds(1)
 

@@ -100,8 +100,7 @@ package struct ObservedServer: Sendable {
         }
     }
 
-    /// The records of the observed server's site that have not reached the centre; nil if that is
-    /// not known.
+    /// The records of the observed server's site that have not reached the centre; nil if unknown.
     ///
     /// If an unreachable server last reported zero, this is nil: it may have accepted writes since.
     package var unsent: PendingRecords? {

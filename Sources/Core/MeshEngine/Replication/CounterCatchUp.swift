@@ -25,7 +25,7 @@ struct CounterCatchUp {
 
     /// Set after a restore from a snapshot, which invalidates all confirmations so far.
     var wasRestored: Bool = false
-    /// If one is added, the catch-up restarts to collect its decrements too.
+    /// When another neighbour leaves the mesh, the catch-up restarts to collect its decrements too.
     private var formerNeighbours: Set<NodeID> = []
     private var nextPass: Instant = Instant(nanoseconds: 0)
     private var firstIdleAt: [LinkID: Instant] = [:]

@@ -161,7 +161,7 @@ struct Replicator {
                 encoded = bytes
                 sender.send(message, encoded: bytes, to: id, &out)
             case .eager:
-                // Out of credit: the commit waits for a round, which is rare on a metered link.
+                // Out of credit, so a round must deliver it. Metered links have few regular rounds.
                 out.count(.pushOverLimit)
                 if link.isMetered { antiEntropy.requestRound(id) }
                 progress.missed(message, by: link.node)

@@ -8,12 +8,12 @@ internal import MeshTrust
 /// Keeps the `RightsDirectory`, which lists the servers that can hold rights to decrement bounded
 /// counters, up to date with the membership. Each change is also emitted for the store.
 ///
-/// An operator can *release* the rights of a server that is switched off. The site's earliest
-/// enrolled server, the *heir*, then uses them. This type ends that once the server is back.
+/// An operator can *release* the rights of a server that is switched off. Another server of its
+/// site, the *heir*, then uses them. This type ends the release once their owner is back.
 struct RightsHolders {
     /// How long a server that starts waits for a neighbour to link.
     private static let linkTimeout: Duration = .seconds(3)
-    /// An idle link of this age counts as in sync, because under load digests are never equal.
+    /// An idle link of this age counts as in sync, because under load digests may never be equal.
     private static let settlingTime: Duration = .seconds(2)
     private static let syncTimeout: Duration = .seconds(30)
 

@@ -54,8 +54,8 @@ struct HostClock {
         (.zero - tolerance...tolerance).contains(offset)
     }
 
-    /// What to add to the time that is sent to peers. For a time source it is nil while it still
-    /// awaits its peers' clocks (`unchecked`), or if none has answered (`unconfirmed`).
+    /// What to add to the time that is sent to peers. Nil if this server is a time source whose own
+    /// clock is still `unchecked` or `unconfirmed`.
     var offsetForPeers: Duration? {
         guard isTimeSource else { return .zero }
         return [.unchecked, .unconfirmed].contains(verdict.status) ? nil : verdict.error ?? .zero

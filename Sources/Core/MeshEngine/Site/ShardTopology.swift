@@ -8,8 +8,8 @@ internal import MeshTrust
 
 /// Keeps each site linked to the shard of the centre that serves it.
 ///
-/// A shard (in tickets, a `partition`) is the central servers that store one range of sites. Any
-/// other shard answers a site with a *referral*, the certificates of the servers to dial instead.
+/// A shard is a set of central servers that store one range of sites. Any other shard answers a
+/// site with a *referral*, the certificates of the servers to dial instead.
 struct ShardTopology {
     /// A site without a centre asks each central server in turn for a referral, for this long.
     private static let referralPeriod: Duration = .seconds(5)

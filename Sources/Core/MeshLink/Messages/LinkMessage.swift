@@ -172,8 +172,8 @@ package enum LinkMessage: Hashable, Sendable {
         case .ping(let number): Self.put(&writer, .ping) { $0.u64(number) }
         case .pong(let number): Self.put(&writer, .pong) { $0.u64(number) }
         case .goodbye: Self.put(&writer, .goodbye) { _ in }
-        case .syncTurn(let turn): Self.put(&writer, .syncTurn) { $0.append(turn) }
-        case .syncAnswer(let turn): Self.put(&writer, .syncAnswer) { $0.append(turn) }
+        case .syncTurn(let bytes): Self.put(&writer, .syncTurn) { $0.append(bytes) }
+        case .syncAnswer(let bytes): Self.put(&writer, .syncAnswer) { $0.append(bytes) }
         case .syncEnd: Self.put(&writer, .syncEnd) { _ in }
         case .syncPlease: Self.put(&writer, .syncPlease) { _ in }
         case .commits(let bytes): Self.put(&writer, .commits) { $0.append(bytes) }
@@ -196,8 +196,8 @@ package enum LinkMessage: Hashable, Sendable {
         case .secret(let bytes): Self.put(&writer, .secret) { $0.append(bytes) }
         case .leaving(let isLeaving): Self.put(&writer, .leaving) { $0.u8(isLeaving ? 1 : 0) }
         case .deposit(let key): Self.put(&writer, .deposit) { $0.append(key) }
-        case .deposited(let name): Self.put(&writer, .deposited) { $0.append(name) }
-        case .wantKey(let name): Self.put(&writer, .wantKey) { $0.append(name) }
+        case .deposited(let keyID): Self.put(&writer, .deposited) { $0.append(keyID) }
+        case .wantKey(let keyID): Self.put(&writer, .wantKey) { $0.append(keyID) }
         case .key(let key): Self.put(&writer, .key) { $0.append(key) }
         case .noKey(let reason): Self.put(&writer, .noKey) { $0.u8(reason.rawValue) }
         case .window(let count): Self.put(&writer, .window) { $0.u32(count) }

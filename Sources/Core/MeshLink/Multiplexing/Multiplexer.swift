@@ -20,7 +20,7 @@ package struct Multiplexer {
     private var fragmenter: Fragmenter
     private var reassembler: Reassembler
     private var bytesReceived = 0
-    private var bytesAcknowledged = 0
+    private var bytesAckedToPeer = 0
 
     /// - Parameter codec: nil unless both ends agreed on compression.
     package init(salt: Salt, codec: Zstd?) {
@@ -33,7 +33,7 @@ package struct Multiplexer {
     package var bytesQueued: Int { queue.byteCount }
 
     /// Bulk bytes acknowledged in either direction. It grows while a transfer makes progress.
-    package var bytesDelivered: Int { window.acknowledged + bytesAcknowledged }
+    package var bytesDelivered: Int { window.acknowledged + bytesAckedToPeer }
 
     /// Whether the send window would admit more of what is queued.
     package var isReady: Bool { queue.byteCount > 0 && window.hasRoom }
@@ -56,8 +56,8 @@ package struct Multiplexer {
     ///
     /// - Parameter isSocketFull: holds back bulk data, as a full send window does.
     package mutating func next(isSocketFull: Bool = false, now: Instant) -> [UInt8]? {
-        if bytesReceived - bytesAcknowledged >= MultiplexMessage.acknowledgeAfter {
-            bytesAcknowledged = bytesReceived
+        if bytesReceived - bytesAckedToPeer >= MultiplexMessage.acknowledgeAfter {
+            bytesAckedToPeer = bytesReceived
             return MultiplexMessage.received(bytesReceived).encoded
         }
         if let message = queue.takeControl() { return message }

@@ -15,7 +15,7 @@ struct SendQueue {
         var rank: Int = 0
     }
 
-    /// A file chunk is overtaken at most this often in a row, as barriers have to wait for it.
+    /// A file chunk is overtaken at most this often in a row, as anti-entropy waits behind it.
     private static let overtakesMax: Int = 32
 
     private var queues: [TrafficClass: ArraySlice<Entry>] = [:]

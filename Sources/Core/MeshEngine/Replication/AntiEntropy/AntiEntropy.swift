@@ -44,8 +44,7 @@ struct AntiEntropy {
         /// The scopes in which the Merkle trees are not compared for now, but only log lengths.
         var descentPauses: DescentPauses = DescentPauses()
         var pushed: PushedRanges = PushedRanges()
-        /// Whether the round began before this server started to leave, and may miss its last
-        /// write.
+        /// Whether the round predates this server's departure, and so may miss its last write.
         var isRoundStale: Bool = false
         var hasBegunRound: Bool = false
 

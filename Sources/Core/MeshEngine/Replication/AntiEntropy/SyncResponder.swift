@@ -11,7 +11,7 @@ struct SyncResponder {
         /// The store is computing a response. Messages that arrive meanwhile are queued.
         case reading(waiting: [SyncMessage])
         /// A response was sent, and the peer will send another message or `syncEnd`.
-        case awaitingTurn(SyncSession)
+        case awaitingMessage(SyncSession)
     }
 
     /// How a received message relates to the current round.
@@ -39,7 +39,7 @@ struct SyncResponder {
             guard message.isFirst else { return .refused(.syncBeforeSummary) }
             phase = .reading(waiting: [])
             return .begins(message)
-        case .awaitingTurn(let session):
+        case .awaitingMessage(let session):
             phase = .reading(waiting: [])
             return message.isFirst ? .begins(message) : .continues(session, message)
         }
@@ -47,13 +47,12 @@ struct SyncResponder {
 
     /// Records that a response was sent, and returns the next queued message, if there is one.
     ///
-    /// - Parameter session: the state for the next message; nil if the round needs no further
-    ///   message.
+    /// - Parameter session: the state for the next message; nil if the round needs no more.
     mutating func responded(_ session: SyncSession?, limits: EngineLimits) -> Arrival? {
         guard case .reading(let waiting) = phase else {
             preconditionFailure("no response was being computed")
         }
-        phase = session.map(Phase.awaitingTurn) ?? .idle
+        phase = session.map(Phase.awaitingMessage) ?? .idle
         guard let first = waiting.first else { return nil }
         let arrival = receive(first, limits: limits)
         if case .reading = phase { phase = .reading(waiting: Array(waiting.dropFirst())) }
@@ -62,7 +61,7 @@ struct SyncResponder {
 
     /// Takes the peer's `syncEnd`, and returns false if too many are unconfirmed.
     mutating func receiveEnd(limits: EngineLimits) -> Bool {
-        if case .awaitingTurn = phase { phase = .idle }
+        if case .awaitingMessage = phase { phase = .idle }
         guard endsDue < limits.turnsWaiting else { return false }
         endsDue += 1
         return true

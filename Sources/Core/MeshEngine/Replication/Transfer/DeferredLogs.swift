@@ -71,8 +71,8 @@ struct DeferredLogs {
             entries[index].after == read.entry.after
         else { return [] }
         var entry: Entry = entries.remove(at: index)
-        if let run = messages.last(where: \.advancesLog) {
-            (entry.after, entry.isPaced) = (run.through, run.hasFileChunk)
+        if let lastRead = messages.last(where: \.advancesLog) {
+            (entry.after, entry.isPaced) = (lastRead.through, lastRead.hasFileChunk)
         }
         if hasMore || read.hasGrown { entries.append(entry) }
         return messages
