@@ -25,7 +25,6 @@ package struct DialPlan: Sendable {
         package var seedBackoffMax: Duration = .seconds(15)
         /// The backoff limit for an advertised address that has never worked.
         package var advertisedBackoffMax = Duration.seconds(600)
-        /// The maximum number of advertised addresses per node.
         package var advertisedMax = 4
         /// The sustained rate limit for addresses other than seeds.
         package var dialsPerSecond: Int64 = 4
@@ -49,7 +48,6 @@ package struct DialPlan: Sendable {
         case seed, beacon, remembered, told
     }
 
-    /// The dialling state of one address.
     package struct Target: Sendable {
         package let address: Address
         package var source: Source
@@ -72,7 +70,6 @@ package struct DialPlan: Sendable {
         var isForced = false
         /// Whether a dial has ever led to a link.
         var hasWorked = false
-        /// Whether the address leads to this node itself.
         package var isSelf = false
     }
 
@@ -108,8 +105,6 @@ package struct DialPlan: Sendable {
         }
     }
 
-    /// Replaces the seeds.
-    ///
     /// - Parameters:
     ///   - untested: seeds to dial now, even if the server last met there is linked or unwanted.
     ///   - isKept: whether a former seed stays known as the address of the server met there.
@@ -298,7 +293,6 @@ package struct DialPlan: Sendable {
         targets[address]?.node = node
     }
 
-    /// A dial led to a link.
     package mutating func linked(_ address: Address, to node: NodeID, now: Instant) {
         guard var target = targets[address] else { return }
         target.isDialling = false

@@ -21,7 +21,6 @@ package struct SeedSelection: Equatable, Sendable {
         self.proven = Set(proven)
     }
 
-    /// The seeds to dial.
     package var active: Set<Address> {
         isOnlyCentre ? configured : configured.union(proven).union(candidates)
     }

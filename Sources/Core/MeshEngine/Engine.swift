@@ -661,7 +661,6 @@ package struct Engine {
 
 extension Engine {
     package var counters: EngineCounters { out.counters }
-    /// The logs that cannot be stored further at present.
     package var pausedLogs: PausedLogs { replicator.receiver.pausedLogs }
     package var reports: ReportTable { reportGossip.table }
     /// Every address that was ever scheduled for dialling.
@@ -674,12 +673,10 @@ extension Engine {
     package var reusedTickets: [TicketReuse] { roster.reusedTickets }
     /// How many servers hold this server's encryption key; nil if its records are not encrypted.
     package var keyHolders: (count: Int, isWithCentre: Bool)? { escrow.holders }
-    /// User records that neighbours or the centre report and this server lacks, by scope.
     package var missing: [Scope: PendingRecords] { selfCheck.missing }
     /// How far the right time is ahead of this host's clock; nil unless that clock is wrong.
     package var clockError: Duration? { clock.host.verdict.error }
 
-    /// The linked peers, ordered by node.
     package var peers: [PeerStatus] {
         links.unordered.sorted { $0.node < $1.node }
             .map { PeerStatus($0, liveness: keepAlive[$0.id], replicator: replicator) }

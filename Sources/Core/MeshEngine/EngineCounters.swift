@@ -28,11 +28,9 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case escrowRefused = "deposit_refused"
     /// A peer confirmed the escrow of a key that this server does not use.
     case escrowReceiptUnsolicited = "deposit_unasked"
-    /// A replica's acknowledgement had an invalid signature.
     case ackForged = "holding_forged"
     /// An acknowledgement named a different commit than this server has.
     case ackCommitMismatch = "holding_other"
-    /// An acknowledgement arrived that nobody was waiting for.
     case ackUnsolicited = "holding_unasked"
     /// An acknowledgement was signed by an unknown or revoked server.
     case ackSignerUnknown = "holding_unknown"
@@ -55,7 +53,6 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case logPaused = "log_waits"
     /// The table of each log's highest seen sequence number was full.
     case seenLogsOverLimit = "logs_heard_over_limit"
-    /// The table of paused logs was full.
     case pausedLogsOverLimit = "logs_held_over_limit"
     /// One author had too many commits that lost a fork, so one was not forwarded.
     case losingCommitsOverLimit = "losers_over_limit"
@@ -95,9 +92,7 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case syncRefused = "sync_refused"
     case syncUnanswered = "sync_unanswered"
     case ticketUsedTwice = "ticket_used_twice"
-    /// Too many servers were waiting for an operator's approval.
     case approvalsOverLimit = "waiting_over_limit"
-    /// A peer had too many open requests for acknowledgements.
     case ackRequestsOverLimit = "want_over_limit"
     /// A request for an acknowledgement was not permitted, or could not be relayed.
     case ackRequestRefused = "want_refused"
@@ -111,7 +106,6 @@ package struct EngineCounters: Sendable, Equatable {
 
     package subscript(event: EngineEvent) -> UInt64 { events[event] }
 
-    /// The number of commit messages that were refused for this reason.
     package subscript(refused refusal: Refusal) -> UInt64 { refusals[refusal] }
 
     /// Every metric name, with a count of zero.

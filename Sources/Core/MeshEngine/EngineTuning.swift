@@ -6,7 +6,6 @@ package struct EngineLimits: Sendable {
     /// In a fork, an author signs two commits for one sequence number, and one of them loses. This
     /// many losing commits per author are forwarded to peers.
     package var losingCommitsForwarded = 4096
-    /// The logs whose replication can be paused at one time.
     package var logsPaused = 10_000
     /// The flow-control window of one link, while there are few links.
     package var bytesInFlight = 4 << 20

@@ -136,7 +136,6 @@ package struct KnownNode: Sendable {
     package let address: Address?
     /// The signed announcement that it has left the mesh; nil if it has not left.
     package let departure: [UInt8]?
-    /// Its latest health report, if one is stored.
     package let report: (bytes: [UInt8], age: Duration)?
     /// Its certificates from earlier enrolment tickets.
     package let earlier: [Certificate]
@@ -201,10 +200,8 @@ package struct IngestRequest: Sendable {
     package var message: CommitsMessage { received.message }
 }
 
-/// The store's result for one step of an anti-entropy round.
 package enum SyncStepResult: Sendable {
     case outcome(SyncSession.Outcome)
-    /// The peer broke the protocol.
     case refused(SyncViolation)
     /// The index could not be read, so the round ends.
     case failed

@@ -30,7 +30,6 @@ package struct KeySearch: Sendable {
 
     /// Explains to the operator why the search has not succeeded.
     package enum Notice: Sendable, Equatable {
-        /// The named peer has refused to return the key.
         case refused(LinkMessage.KeyRefusal, by: String)
         /// This server was revoked, so no peer will return the key.
         case revoked(reason: String)
@@ -43,7 +42,6 @@ package struct KeySearch: Sendable {
         Duration.seconds(10), Duration.seconds(30)
     )
     package static let fastPeriod = Duration.seconds(60)
-    /// How long a peer may take to respond.
     package static let timeout = Duration.seconds(8)
 
     private struct Connection {

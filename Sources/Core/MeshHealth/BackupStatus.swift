@@ -15,7 +15,6 @@ package struct BackupStatus: Hashable, Sendable {
     ///   - expectedSince: when the server first ran with a limit.
     ///   - limit: the configured maximum age; 0 expects no backups. If it is nil, only a central
     ///     server that has had a backup expects another.
-    ///   - isCentral: whether the server belongs to the centre.
     ///   - now: the current time, after any correction of the clock.
     package init(
         completed: UInt64?, expectedSince: UInt64?, limit: UInt64?, isCentral: Bool, now: UInt64

@@ -43,8 +43,6 @@ package struct ContentWatch: Sendable {
 
     package init() {}
 
-    /// Takes the current state of every channel.
-    ///
     /// - Parameter localTime: this host's clock, in the format of activation times.
     package mutating func observe(_ current: [Channel], localTime: String, now: Instant) {
         let before = self

@@ -11,7 +11,6 @@ package struct ServerFacts: Sendable {
     package enum Path: Hashable, Sendable {
         /// There is no path, or the described server is the local one.
         case absent
-        /// Over a link with this remote address.
         case link(address: String, isLocal: Bool)
         /// Through the named server, or through neighbours if there is no name.
         case relay(String?)
@@ -116,7 +115,6 @@ package struct HealthFacts: Sendable {
     package var reusedTickets: [(name: String, first: NodeID, second: NodeID)] = []
     /// Whether a server with a newer ticket has taken this one's place.
     package var isReplaced = false
-    /// Whether another process runs with this server's key.
     package var hasRunningClone = false
     /// Servers that signed two different commits for one position.
     package var forkedServers: [String] = []

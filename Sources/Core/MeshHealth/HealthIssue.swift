@@ -119,7 +119,6 @@ package struct HealthIssue: Hashable, Sendable {
     package let subject: String
     package var parameters: [Parameter: Value]
 
-    /// Creates an issue; parameters that are nil are left out.
     package init(_ code: Code, _ subject: String, with parameters: [Parameter: Value?] = [:]) {
         (self.code, self.subject) = (code, subject)
         self.parameters = parameters.compactMapValues { $0 }

@@ -27,7 +27,6 @@ package struct ServerHealth: Sendable {
     package let channels: [ChannelHealth]
     let checksWithoutEvidence: Set<HealthCheck>
 
-    /// The worst state of its checks.
     package var state: HealthState { HealthState(issues) }
 
     /// Whether the state is `unknown` only because the server has just appeared, which is normal.

@@ -58,7 +58,6 @@ package struct SiteHealth: Sendable {
 
     package var aliveCount: Int { servers.count { $0.state == .alive } }
 
-    /// The versions that its servers report, each once.
     package var versions: [String] {
         Set(servers.compactMap(\.report?.softwareVersion)).filter { !$0.isEmpty }.sorted()
     }
@@ -73,7 +72,6 @@ package struct SiteHealth: Sendable {
         return all.compactMap(\.self).max { $0.count < $1.count }
     }
 
-    /// The largest count and the greatest age of unsent records that its servers report.
     package var unsent: PendingRecords? {
         let all = servers.compactMap(\.unsent)
         guard let count = all.map(\.count).max(), let age = all.map(\.age).max() else { return nil }

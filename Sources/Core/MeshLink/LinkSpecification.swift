@@ -8,7 +8,6 @@ package import MeshTrust
 package enum LinkSpecification {
     /// The first four bytes of a connection.
     package static let magic: [UInt8] = Array("MSH1".utf8)
-    /// The lowest and highest protocol version of this program.
     package static let versions: ClosedRange<UInt8> = 1...4
     /// The first version whose servers apply signed changes of groups and seeds.
     package static let fleetChangesVersion: UInt8 = 3
@@ -25,29 +24,22 @@ package enum LinkSpecification {
     package static let messageBytesMax = 1 << 20
     /// The type of the handshake extension that describes the sender's root document.
     package static let rootTag: UInt8 = 1
-    /// Each direction rekeys after this many frames.
     package static let framesPerKey: UInt64 = 1 << 16
 }
 
-/// Why a link was closed.
+/// Why a link was closed. `description` explains the cases that have no comment.
 package enum LinkError: Error, Hashable {
-    /// The peer does not speak this protocol.
     case notAPeer
-    /// The dialled address belongs to a web server, such as a captive portal.
     case webServer
     case noCommonVersion(UInt8, UInt8)
-    /// This node lacks the peer's version of the mesh secret.
     case unknownEpoch(UInt32)
-    /// The handshake failed: another mesh, or another secret.
     case handshake(NoiseError)
     /// The dialled address closed the connection before it had sent a preamble.
     case closedEarly
     /// The dialled server sent its preamble, and closed instead of answering the handshake.
     case turnedAway
     case certificate(String)
-    /// The peer's certificate does not name the key that it used in the handshake.
     case keyMismatch
-    /// The dial reached this node itself.
     case selfConnect
     /// The dial reached a server that it was to avoid.
     case alreadyLinked(NodeID)
@@ -60,12 +52,9 @@ package enum LinkError: Error, Hashable {
     /// The peer's program is too old for the length of this server's allowlist.
     case rootTooLarge(peer: String, program: String)
     case badLength(Int)
-    /// A frame was corrupt, replayed or out of order.
     case badFrame
-    /// A compressed message is corrupt, or is of a type that must not be compressed.
     case badPacking
     case badMessage(WireError)
-    /// A message is not allowed in the current state.
     case unexpected(String)
 }
 
@@ -105,7 +94,6 @@ extension LinkError: CustomStringConvertible {
         }
     }
 
-    /// Whether the connection ended only because a newer root document was transferred.
     package var isRootUpdate: Bool {
         switch self {
         case .rootIsOlder, .rootWasTaken: true

@@ -21,8 +21,6 @@ struct MemberTable: Sendable {
         overlay = Overlay(own: own, site: site)
     }
 
-    // MARK: Queries
-
     subscript(node: NodeID) -> Member? { members[node] }
 
     subscript(short id: ShortID) -> Member? { byShortID[id].flatMap { members[$0] } }
@@ -54,7 +52,6 @@ struct MemberTable: Sendable {
         return digits - 1 + (rest - 1) / 9
     }
 
-    /// The members of this site that satisfy a condition, sorted.
     func siteMembers(where isIncluded: (Member) -> Bool) -> [NodeID] {
         members.values.filter { isSameSite($0) && isIncluded($0) }.map(\.node).sorted()
     }
@@ -86,8 +83,6 @@ struct MemberTable: Sendable {
         case .alive: isNew && (isSameSite(member) || member.state == .left) ? .alive : nil
         }
     }
-
-    // MARK: Changes
 
     /// - Returns: false, without inserting, if another node has the same short ID.
     mutating func insert(_ member: Member) -> Bool {

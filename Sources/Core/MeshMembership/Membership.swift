@@ -16,7 +16,6 @@ package import MeshCrypto
 /// This type routes each input to its components and applies their decisions. Every change of a
 /// member's state goes through `transition`.
 package struct Membership: Sendable {
-    /// This node's signing key and its position in the mesh.
     package struct Identity: Sendable {
         package let key: SigningKey
         package let mesh: MeshID
@@ -72,7 +71,6 @@ package struct Membership: Sendable {
 
     // MARK: Queries
 
-    /// This node's newest signed statement about itself.
     package var presence: Presence { own.presence }
 
     /// All members except this node, sorted by node ID.
@@ -188,7 +186,6 @@ package struct Membership: Sendable {
     /// Stops sending and accepting datagrams, because this node was revoked.
     package mutating func stopDatagrams() { keys = DatagramKeys() }
 
-    /// Announces a change of this node's status or uplink.
     package mutating func declare(status: Presence.Status? = nil, wan: Presence.WAN? = nil) {
         if own.update(status: status, wan: wan) { announcePresence() }
     }
@@ -290,8 +287,6 @@ package struct Membership: Sendable {
         perform(detector.sendDue(retrying: inDoubt, peers: peers, now: now), now: now)
     }
 
-    /// Handles a datagram.
-    ///
     /// - Parameter host: its source address, without the port.
     package mutating func receive(_ datagram: [UInt8], from host: String, now: Instant) {
         let sender: NodeID
@@ -356,7 +351,6 @@ package struct Membership: Sendable {
 
     // MARK: Gossip
 
-    /// Handles a rumour from a datagram or a link.
     package mutating func receiveRumour(_ rumour: Rumour, from sender: NodeID, _ now: Instant) {
         switch rumour {
         case .presence(let presence, let address):

@@ -36,7 +36,6 @@ struct Overlay: Sendable {
     /// The number of members, including this node.
     var count: Int { positions.count }
 
-    /// Whether the site has too many members for a full mesh of links.
     var isLargeSite: Bool { count > MembershipSpecification.fullMeshMax }
 
     private func hashes(of node: NodeID) -> [UInt64] {

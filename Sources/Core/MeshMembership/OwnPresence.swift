@@ -31,7 +31,6 @@ struct OwnPresence: Sendable {
         return true
     }
 
-    /// Signs the same fields under the version after `version`.
     mutating func advance(past version: Presence.Version) {
         sign(version.next, status: presence.status, wan: presence.wan)
     }

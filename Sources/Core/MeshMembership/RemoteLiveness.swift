@@ -52,13 +52,10 @@ struct RemoteLiveness: Sendable {
         (self.key, self.mesh, signersMax) = (key, mesh, tuning.vouchers)
     }
 
-    /// Forgets the evidence about a member that was removed from the table.
     mutating func remove(_ node: NodeID) {
         (reportersBySubject[node], received[node], issued[node]) = (nil, nil, nil)
         silent.remove(node)
     }
-
-    // MARK: First-hand evidence
 
     /// Makes `sender` a reporter if it is linked and forwards the alive presence of a third node,
     /// and neither is of this site. The presence need not be new.
@@ -111,8 +108,6 @@ struct RemoteLiveness: Sendable {
         if reporters.isEmpty { return .unreachable }
         return reporters.isSubset(of: silent) ? .silent : .reachable
     }
-
-    // MARK: Vouches
 
     /// - Parameter incarnation: the incarnation number of this node.
     mutating func receive(
@@ -187,8 +182,6 @@ struct RemoteLiveness: Sendable {
         return table.isSameSite(signer) && signer.isActive
             && vouch.version.incarnation >= signer.version.incarnation
     }
-
-    // MARK: The verdict
 
     /// Weighs the evidence for a member of another site.
     ///

@@ -140,7 +140,6 @@ package enum DNSResponse {
     /// The size limit of a unicast response.
     package static let byteCountMax = 512
 
-    /// Encodes a multicast response.
     package static func encode(_ answers: [DNSRecord], additional: [DNSRecord] = []) -> [UInt8] {
         encode(id: 0, questions: [], answers, additional)
     }

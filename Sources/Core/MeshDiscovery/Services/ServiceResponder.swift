@@ -36,7 +36,6 @@ package struct ServiceResponder: Sendable {
     package enum Effect: Hashable, Sendable {
         /// Multicast after a delay, which avoids collisions with other responders.
         case multicast([UInt8], after: Duration)
-        /// Send to the querier immediately.
         case reply([UInt8])
     }
 

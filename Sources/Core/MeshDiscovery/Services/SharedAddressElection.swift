@@ -20,7 +20,6 @@ package struct SharedAddressElection: Sendable {
         package let holder: NodeID?
         /// The participating servers that are reachable, including this one.
         package let reachable: Set<NodeID>
-        /// Whether this server is ready to serve clients.
         package let isReady: Bool
         /// Whether this server cannot take the address now, or has just started and may be stale.
         package let isIneligible: Bool

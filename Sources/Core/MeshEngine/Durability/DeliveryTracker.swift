@@ -98,7 +98,6 @@ struct DeliveryTracker {
         return positions
     }
 
-    /// Records that a log of this site has grown here.
     mutating func extend(
         _ log: LogName, to frontier: UInt64, isFromCentre: Bool = false, own: Certificate,
         now: Instant
@@ -121,8 +120,6 @@ struct DeliveryTracker {
         }
         if outcome.isFork, outcome.refusal == nil { ledger.truncate(log, to: outcome.frontier) }
     }
-
-    // MARK: Polling
 
     /// Asks the neighbours and the centre about the unconfirmed logs, and requests an anti-entropy
     /// round with the centre if a confirmation is overdue. Revoked authors' logs are ignored.
@@ -164,8 +161,6 @@ struct DeliveryTracker {
             .sorted { $0.key < $1.key }
             .map { LogTail(log: $0.key, after: ledger.confirmed[$0.key] ?? 0, through: $0.value) }
     }
-
-    // MARK: Confirmations
 
     /// Adopts the peer's positions where they are ahead, and replies where they are behind.
     ///

@@ -21,7 +21,6 @@ struct PendingAckRequests<Requester: Hashable & Comparable & Sendable>: Sendable
 
     var isEmpty: Bool { ranges.isEmpty }
 
-    /// Whether an open request of this requester covers a sequence number.
     func contains(_ log: LogName, through: UInt64, by requester: Requester) -> Bool {
         ranges[log]?[requester].map { through <= $0.high } ?? false
     }

@@ -76,7 +76,6 @@ package struct DiskWatch: Sendable {
         stalledSince != nil ? .stalled : refusal == .refused ? .readOnly : .working
     }
 
-    /// How long the disk has been stalled; zero if it is not.
     package var stallDuration: Duration { clock - (stalledSince ?? clock) }
 
     /// How long a sync takes, if several in a row were slow.
@@ -84,7 +83,6 @@ package struct DiskWatch: Sendable {
         slowSyncs.count == Self.slowSyncsNeeded ? slowSyncs.min() : nil
     }
 
-    /// Whether the disk was full within the hold time.
     package var isFull: Bool { lastFull.map { clock - $0 < Self.fullHoldTime } ?? false }
 
     /// Advances the time. Call it several times a second.

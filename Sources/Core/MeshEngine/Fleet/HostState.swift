@@ -7,13 +7,11 @@ package enum DiskCondition: Hashable, Sendable {
     case working
     /// An operation has exceeded its deadline and has not returned.
     case stalled
-    /// The file system refuses every write.
     case readOnly
 }
 
 /// The state of the machine, which the runtime measures and the engine reports to peers.
 package struct HostState: Sendable {
-    /// The program's version, for display.
     package var softwareVersion: String = ""
     /// The disk that holds the database; nil if its size is unknown.
     package var disk: ServerReport.Disk?

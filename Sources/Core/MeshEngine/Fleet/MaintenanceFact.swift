@@ -8,7 +8,6 @@ package enum MaintenanceFact: Hashable, Sendable {
     case certificateExpiry(UInt64)
     /// Whether the next backup is overdue; nil if none is expected.
     case backupOverdue(Bool?)
-    /// Whether the server fails to expire records.
     case expiryFailing(Bool)
     /// Whether a file is listed whose content was deleted.
     case fileContentMissing(Bool)

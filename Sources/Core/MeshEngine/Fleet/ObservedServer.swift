@@ -30,7 +30,6 @@ package struct ObservedServer: Sendable {
     /// Its latest report, however old.
     package var report: ServerReport.Content?
     package let reportAge: Duration?
-    /// Whether the report is recent enough to describe the server now.
     package let isReportFresh: Bool
 
     /// - Parameters:

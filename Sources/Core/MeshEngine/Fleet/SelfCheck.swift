@@ -26,7 +26,6 @@ struct SelfCheck {
     private var isFileContentMissing: Bool = false
     /// The detailed results of the health assessment. Health codes, in contrast, are bare flags.
     private var issues: [ReportedIssue] = []
-    /// The first report waits for `issues`, so that a restart does not briefly clear them.
     private var awaitsIssues: Bool = false
     /// Whether the server's health has changed since the last report.
     var isReportDue: Bool = false

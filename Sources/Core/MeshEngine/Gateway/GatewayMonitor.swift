@@ -23,7 +23,6 @@ struct GatewayMonitor {
         var hasOtherCentre: Bool = false
     }
 
-    /// What is known of a neighbour that is bypassed.
     enum NeighbourState {
         /// It has left the site or stopped, so the election ignores it anyway.
         case absent

@@ -10,9 +10,8 @@ internal import MeshTrust
 /// is the server that carries the site's WAN traffic.
 ///
 /// `Membership` elects the gateway. This type feeds the election with the state of this server's
-/// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway. The
-/// monitor finds that out in a *trial*: this server dials the centre itself, and sees whether the
-/// data then moves.
+/// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway. In a
+/// *trial*, the monitor tests that with a link of this server's own.
 struct GatewayRole {
     /// The normal time for a write to be confirmed; only after it does the stall timer start. A
     /// gateway with a longer round trip counts as unresponsive.
@@ -29,7 +28,6 @@ struct GatewayRole {
 
     func isCheckDue(now: Instant) -> Bool { monitor.isDue(now: now) }
 
-    /// Whether this server can do without links to other sites.
     func reliesOnGateway(
         links: LinkTable, keepAlive: KeepAlive, membership: Membership, plan: DialPlan, now: Instant
     ) -> Bool {

@@ -33,7 +33,6 @@ struct AddressExchange {
         retry = (now.advanced(by: pause), pause)
     }
 
-    /// Announces this server's addresses if they have changed.
     mutating func update(hosts: [String], port: UInt16, links: LinkTable, _ out: inout Output) {
         let current: [Address] = hosts.compactMap { Address(host: $0, port: port) }
         guard current != own else { return }

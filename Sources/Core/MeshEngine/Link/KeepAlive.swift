@@ -93,7 +93,6 @@ struct KeepAlive {
         expedite(id, now: now)
     }
 
-    /// Makes the next ping due at once.
     mutating func expedite(_ id: LinkID, now: Instant) { states[id]?.liveness.expedite(now: now) }
 
     func isDue(_ id: LinkID, now: Instant) -> Bool {

@@ -105,7 +105,6 @@ struct Liveness {
         return now.since(unanswered.at) > max(tuning.pongTimeout, (roundTrip ?? estimate) * 4)
     }
 
-    /// Whether a ping is due or the link has timed out.
     func isDue(isSameSite: Bool, _ tuning: EngineTuning, now: Instant) -> Bool {
         nextPing <= now || needsConfirmation(now: now)
             || closeReason(isSameSite: isSameSite, tuning, now: now) != nil

@@ -14,7 +14,6 @@ extension LinkMachine.Peer {
     /// Whether the peer receives purge lists and erasures, which both name records to remove.
     var canPurge: Bool { wireVersion >= 3 }
 
-    /// Whether a scope's records may be exchanged with this peer.
     func replicates(_ scope: Scope) -> Bool {
         certificate.allows(.read, scope)
             && (canPurge || !scope.isBuiltIn

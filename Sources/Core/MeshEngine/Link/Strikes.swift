@@ -6,7 +6,6 @@ internal import MeshCore
 struct Strikes {
     private var times: [Instant] = []
 
-    /// Records one such message, and returns the count within the window.
     mutating func add(now: Instant) -> Int {
         times = times.filter { now.since($0) < .seconds(60) } + [now]
         return times.count

@@ -17,7 +17,6 @@ package struct PeerStatus: Sendable {
     package let clockOffset: Duration?
     /// The results of anti-entropy on this link and earlier ones.
     package let syncState: PeerSyncState
-    /// How fast the peer stores the current backlog.
     package let transferRate: TransferRate
     /// The user records sent to the peer since this server last heard from the peer.
     package let recordsSinceHeard: UInt64

@@ -24,7 +24,6 @@ package struct PeerSyncState: Sendable, Equatable {
     private var hasResetForRound: Bool = false
     /// Whether later messages of the round may add to the count.
     var isPartial: Bool = false
-    /// The version of the peer's program.
     package internal(set) var version: String
 
     init(_ peer: LinkMachine.Peer) {

@@ -40,7 +40,6 @@ struct Replicator {
         losingCommits = LosingCommitSender(limits: limits, tuning: tuning)
     }
 
-    /// Whether an anti-entropy round or a stream is in progress.
     func isSyncing(_ id: LinkID) -> Bool { antiEntropy.isInRound(id) || !sender.isDrained(id) }
 
     func isIdleAfterRound(_ id: LinkID) -> Bool { antiEntropy.hasBegunRound(id) && !isSyncing(id) }

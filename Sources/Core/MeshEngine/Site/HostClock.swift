@@ -70,8 +70,6 @@ struct HostClock {
         return sorted[sorted.count / 2]
     }
 
-    /// Computes the correction of record timestamps.
-    ///
     /// - Parameter offsets: how far each peer's clock is ahead of this host's.
     /// - Returns: the new correction, if it has changed by more than a second.
     mutating func updateCorrection(_ offsets: [Duration]) -> Duration? {

@@ -11,7 +11,6 @@ extension Member {
 }
 
 extension Membership {
-    /// Takes the gossip that a peer has sent over its link.
     mutating func receive(
         gossip bytes: [UInt8], from peer: NodeID, now: Instant
     ) throws(PeerFault) {

@@ -56,8 +56,6 @@ struct ShardTopology {
         return members.values.sorted { $0.node < $1.node }
     }
 
-    // MARK: Referrals
-
     /// Refuses a connection between a site and a central server that does not serve it, and
     /// returns whether it did.
     func referIfMisplaced(
@@ -91,8 +89,6 @@ struct ShardTopology {
         out.emit(.close(id, reason: .otherShard))
         for certificate in certificates { out.request(.saveCertificate(id, certificate)) }
     }
-
-    // MARK: Choosing links
 
     /// Keeps only the link to the oldest shard while several serve this site. A new shard then
     /// copies the site's data from the old one, and not over the site's WAN link.
@@ -131,7 +127,6 @@ struct ShardTopology {
         return policy
     }
 
-    /// Returns a test of whether shards allow a dial to a member of another site.
     private func dialFilter(
         links: LinkTable, plan: DialPlan, isDraining: Bool, triesOtherCentres: Bool, now: Instant
     ) -> (Member) -> Bool {

@@ -74,7 +74,6 @@ struct CredentialExchange {
         out.request(.findCertificates(id, node))
     }
 
-    /// Answers a peer's request with what the store has found.
     mutating func found(_ certificates: [[UInt8]], for id: LinkID, _ out: inout Output) {
         states[id]?.certificates.endLookup()
         for certificate in certificates { out.send(.certificate(certificate), to: id) }

@@ -70,7 +70,6 @@ package struct EscrowState {
         locked = locked.filter { $0.key.node != node }
     }
 
-    /// The servers that were refused within `timeout`.
     func locked(_ now: Instant) -> [LockedServer] {
         locked.values.filter { now.since($0.lastHeard) < Self.timeout }
             .sorted { ($0.certificate.node, $0.host) < ($1.certificate.node, $1.host) }

@@ -25,7 +25,6 @@ struct NameHolders {
         var name: Name?
     }
 
-    /// The side effects of a claim.
     struct Change: Equatable {
         /// The node that loses the name to a later ticket.
         var displaced: NodeID?
@@ -42,7 +41,6 @@ struct NameHolders {
     /// The serial of a node's newest ticket. Serials sort by the time of the ticket's creation.
     func serial(of node: NodeID) -> [UInt8]? { newest[node]?.serial }
 
-    /// Whether a node has the name that its newest ticket gives it.
     func hasName(_ node: NodeID) -> Bool {
         newest[node]?.name.map { holders[$0] == node } ?? false
     }
@@ -70,7 +68,6 @@ struct NameHolders {
         return change
     }
 
-    /// Whether a certificate's ticket is later than all that its node has presented.
     func isNewer(_ certificate: Certificate) -> Bool {
         newest[certificate.node].map {
             $0.serial.lexicographicallyPrecedes(certificate.ticket.serial)

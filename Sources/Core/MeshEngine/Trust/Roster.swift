@@ -46,8 +46,6 @@ struct Roster {
         revocations[certificate.node] ?? tickets.revocation(of: certificate.ticket)?.encoded
     }
 
-    // MARK: New connections
-
     /// Rejects a connection if either end is revoked, and returns whether it did.
     ///
     /// The peer is sent the revocation, or it would dial again and again.
@@ -84,9 +82,6 @@ struct Roster {
         }
     }
 
-    // MARK: Members
-
-    /// Records the tickets that a stored node used before its current one.
     mutating func restoreEarlierTickets(of stored: KnownNode, _ out: inout Output) {
         guard !isRevoked(stored.certificate.node) else { return }
         for certificate in stored.earlier { _ = recordTicketUse(certificate, &out) }
@@ -161,8 +156,6 @@ struct Roster {
         }
         return claim
     }
-
-    // MARK: Revocations
 
     /// Expels the nodes that a durable revocation names, directly or by their tickets.
     mutating func apply(

@@ -9,7 +9,6 @@ package import MeshTrust
 /// node that it saw first, and reports both. Only an operator can tell which one to revoke.
 struct TicketUses {
     enum Claim: Equatable {
-        /// No other node has presented the ticket here.
         case firstUse
         /// Another node presented the ticket first, in this certificate.
         case alreadyUsed(Certificate)

@@ -13,7 +13,6 @@ package enum CompressionFormat {
     static func decompressedSizeMax(frame byteCount: Int) -> Int {
         min(LinkSpecification.messageBytesMax, 64 * byteCount + 8192)
     }
-    /// Only commits and content responses may be compressed.
     static let compressible: Set<UInt8> = [commitsTag, contentTag]
     static let commitsTag = LinkMessage.Tag.commits.rawValue
     /// The message type of a content response; see `ContentProtocol`.

@@ -17,7 +17,6 @@ package struct AddressCache: Equatable, Sendable {
 
     /// At this limit, the name that changed longest ago is evicted.
     package static let namesMax = 64
-    /// The maximum number of addresses per name.
     package static let addressesMax = 8
     /// The longest text form, in bytes.
     package static let byteCountMax = namesMax * (addressesMax + 1) * (Address.byteCountMax + 1)
@@ -50,7 +49,6 @@ package struct AddressCache: Equatable, Sendable {
         }
     }
 
-    /// The last working addresses of a name.
     package subscript(name: Address) -> [Address] {
         entries.first { $0.name == name }?.addresses ?? []
     }

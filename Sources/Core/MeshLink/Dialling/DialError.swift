@@ -4,7 +4,6 @@ package import MeshCore
 
 /// Why a dial failed, with a description for operators.
 package struct DialError: Error, Hashable, CustomStringConvertible {
-    /// The step that failed.
     package enum Stage: Hashable, Sendable {
         /// The DNS lookup. A temporary failure is also what a WAN outage looks like.
         case lookup(isTemporary: Bool)
@@ -22,7 +21,6 @@ package struct DialError: Error, Hashable, CustomStringConvertible {
         self.stage = stage
     }
 
-    /// The error of the handshake, if the dial got that far.
     package var linkError: LinkError? {
         if case .handshake(let error) = stage { error } else { nil }
     }

@@ -44,8 +44,6 @@ package struct DialHistory: Sendable {
 
     package mutating func timedOut(_ address: Address) { update(address) { $0.timeouts += 1 } }
 
-    /// A connection attempt succeeded.
-    ///
     /// - Parameter target: the IP address that accepted it.
     package mutating func connected(_ address: Address, at target: Address, after time: Duration) {
         update(address) { path in

@@ -16,7 +16,6 @@ package import MeshTrust
 /// leaves the machine closed. The article `LinkProtocol` is the specification.
 package struct LinkMachine: ~Copyable {
     package enum Event: Sendable {
-        /// Bytes for the socket.
         case send([UInt8])
         /// The peer is authenticated.
         case established(Peer)

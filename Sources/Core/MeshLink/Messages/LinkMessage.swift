@@ -27,7 +27,6 @@ package enum LinkMessage: Hashable, Sendable {
     case credit(UInt32)
     /// The response to `wantCertificate`.
     case certificate([UInt8])
-    /// Requests the certificate of a node.
     case wantCertificate(NodeID)
     /// The key with which the receiver must encrypt its datagrams to the sender.
     case datagramKey(Bytes32)
@@ -113,7 +112,6 @@ package enum LinkMessage: Hashable, Sendable {
     package static let relayTag = Tag.relay.rawValue
 
     package enum KeyRefusal: UInt8, Sendable {
-        /// No key with that ID is in escrow for the requester.
         case notInEscrow = 1
         case needsApproval = 2
     }

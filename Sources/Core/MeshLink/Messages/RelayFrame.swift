@@ -11,7 +11,6 @@ package struct RelayFrame: Hashable, Sendable {
     package enum Body: Hashable, Sendable {
         /// Starts a call to the handler of `topic` at a server of `site`.
         case open(site: String, topic: String)
-        /// Part of a message.
         case data([UInt8], isLast: Bool)
         /// One `data` frame was consumed.
         case credit

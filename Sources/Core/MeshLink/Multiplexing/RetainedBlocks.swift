@@ -62,7 +62,6 @@ package struct RetainedBlocks: Sendable {
         }
     }
 
-    /// Hands the peer's blocks to its new link.
     package mutating func take(of peer: NodeID) -> [RetainedBlock] {
         let blocks = peers.removeValue(forKey: peer)?.blocks ?? []
         blockCount -= blocks.count

@@ -22,7 +22,6 @@ package struct CipherState: Sendable {
 
     init(key: Bytes32) { self.key = key }
 
-    /// The number of messages encrypted or decrypted so far.
     package var messages: UInt64 { counter }
 
     mutating func encrypt(_ plain: [UInt8], _ data: [UInt8] = []) throws(NoiseError) -> [UInt8] {

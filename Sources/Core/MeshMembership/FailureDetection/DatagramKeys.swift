@@ -76,7 +76,6 @@ package struct DatagramKeys: Sendable {
         return writer.bytes
     }
 
-    /// Authenticates and decrypts a datagram, and rejects replays.
     package mutating func decrypt(
         _ datagram: [UInt8]
     ) throws(Refusal) -> (sender: NodeID, payload: [UInt8]) {

@@ -10,7 +10,6 @@ internal import MeshCore
 /// The caller must apply the returned actions in order before it passes the next input, because
 /// they change the member table that the detector reads.
 struct FailureDetector: Sendable {
-    /// The detector's read-only input.
     struct Peers {
         let table: MemberTable
         let keys: DatagramKeys

@@ -18,7 +18,6 @@ package struct ProbeMessage: Hashable, Sendable {
     /// Matches a response to its request.
     package let sequence: UInt32
     package let target: ShortID
-    /// Piggybacked gossip.
     package var rumours: [Rumour]
 
     package init(_ kind: Kind, _ sequence: UInt32, target: ShortID, rumours: [Rumour] = []) {

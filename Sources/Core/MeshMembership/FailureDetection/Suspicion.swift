@@ -14,8 +14,6 @@ struct Suspicion: Sendable {
     private var started: Instant?
     private var dialled: Instant?
 
-    /// Adds an accuser.
-    ///
     /// - Returns: the value of `isNews` before the call.
     mutating func accuse(by accuser: ShortID, _ tuning: MembershipTuning) -> Bool {
         isNews(accuser, tuning) && accusers.insert(accuser).inserted

@@ -16,8 +16,6 @@ struct Gossip: Sendable {
         retransmitFactor = tuning.retransmitFactor
     }
 
-    // MARK: Datagrams
-
     /// Queues a rumour for piggybacking. A large site queues only accusations and rumours about
     /// this node, and relies on flooding for the rest.
     ///
@@ -52,8 +50,6 @@ struct Gossip: Sendable {
         }
         return rumours
     }
-
-    // MARK: Links
 
     /// Sends a presence or an accusation to every linked member that may know its subject.
     static func flood(

@@ -15,7 +15,6 @@ package struct Presence: Hashable, Sendable {
         case left = 2
     }
 
-    /// Orders a node's statements, by incarnation and then by counter.
     package struct Version: Hashable, Comparable, Sendable {
         /// Increases each time the node's process starts.
         package let incarnation: UInt64

@@ -37,7 +37,6 @@ package enum Rumour: Hashable, Sendable {
         }
     }
 
-    /// Writes the tag and the length-prefixed fields.
     package func encode(to writer: inout WireWriter) {
         var fields = WireWriter()
         let tag: Tag

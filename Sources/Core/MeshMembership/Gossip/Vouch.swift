@@ -19,7 +19,6 @@ package struct Vouch: Hashable, Sendable {
     package let node: NodeID
     /// A newer vouch replaces the signer's earlier one about the same subject.
     package let version: Presence.Version
-    /// The member of another site.
     package let subject: NodeID
     package let status: Status
     package let signature: Signature

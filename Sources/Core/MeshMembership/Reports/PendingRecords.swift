@@ -12,7 +12,6 @@ package struct PendingRecords: Hashable, Sendable {
 
     package init(count: UInt64, age: Duration) { (self.count, self.age) = (count, age) }
 
-    /// The total count and the greatest age of `parts`.
     package init(sum parts: some Sequence<PendingRecords>) {
         self = .zero
         for part in parts { add(part) }
@@ -20,7 +19,6 @@ package struct PendingRecords: Hashable, Sendable {
 
     package var isStalled: Bool { count > 0 && age >= Self.stallThreshold }
 
-    /// Adds the count, saturating, and keeps the greater age.
     package mutating func add(_ other: PendingRecords) {
         let (sum, overflow) = count.addingReportingOverflow(other.count)
         (count, age) = (overflow ? .max : sum, max(age, other.age))

@@ -43,14 +43,12 @@ package struct ReportTable: Sendable {
         /// Whether it crossed a metered link on its way here.
         package var isMetered = false
 
-        /// Whether the report is recent enough to describe the server's current state.
         package func isFresh(now: Instant) -> Bool {
             now.since(issuedAt)
                 <= (isMetered ? ReportTuning.meteredFreshness : ReportTuning.freshness)
         }
     }
 
-    /// The local record counts at one moment.
     private struct Sample {
         /// Grouped by audience, because an edge server has few of a central server's scopes.
         let counts: [Audience: [Scope: UInt64]]
@@ -94,7 +92,6 @@ package struct ReportTable: Sendable {
     /// The highest version that this server is known to have used, in any of its processes.
     private var version = Presence.Version(incarnation: 0, counter: 0)
 
-    /// The first sample is due immediately.
     package init(now: Instant) {
         nextSample = now
         nextSave = now.advanced(by: ReportTuning.saveInterval)
@@ -116,7 +113,6 @@ package struct ReportTable: Sendable {
         newest = Sample(counts, at: now)
     }
 
-    /// Signs and returns a new report if one is due.
     package mutating func issueIfDue(
         _ content: ServerReport.Content, as identity: Membership.Identity, incarnation: UInt64,
         isLargeSite: Bool, now: Instant

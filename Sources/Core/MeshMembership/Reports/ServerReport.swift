@@ -64,7 +64,6 @@ package struct ServerReport: Hashable, Sendable {
     }
 
     package struct Content: Hashable, Sendable {
-        /// The program's version string.
         package var softwareVersion = ""
         /// Nil if the disk could not be queried.
         package var disk: Disk?
@@ -104,7 +103,6 @@ package struct ServerReport: Hashable, Sendable {
             !hasSameHealth(as: other) || declinesRelay != other.declinesRelay
         }
 
-        /// Whether both show the same replication progress.
         package func hasSameCounts(as other: Content) -> Bool {
             recordCounts == other.recordCounts && unsent?.count == other.unsent?.count
         }

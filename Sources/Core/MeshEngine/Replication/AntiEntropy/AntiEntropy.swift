@@ -292,7 +292,6 @@ struct AntiEntropy {
 
     // MARK: Events during a round
 
-    /// Restarts the timeout of the round.
     mutating func peerIsActive(_ id: LinkID, now: Instant) {
         states[id]?.initiator?.progressed(now: now)
     }

@@ -14,7 +14,6 @@ struct DescentPauses {
     /// When each pause ends. There is at most one entry for each scope that the link shares.
     private var ends: [Scope: Instant] = [:]
 
-    /// Begins a pause, unless one is under way.
     mutating func pause(_ scope: Scope, now: Instant) {
         if ends[scope] ?? now <= now { ends[scope] = now.advanced(by: Self.length) }
     }

@@ -23,7 +23,6 @@ struct SyncInitiator {
         case ingesting
     }
 
-    /// What the caller has to do next.
     enum Next: Equatable {
         /// Wait for the peer, the store or this end's streams.
         case wait
@@ -123,7 +122,6 @@ struct SyncInitiator {
         return .idle
     }
 
-    /// Call this when everything that the peer lacks has been sent.
     mutating func sentAll() {
         precondition(isSending, "the round was not sending")
         phase = .awaitingEnd

@@ -14,7 +14,6 @@ struct SyncResponder {
         case awaitingMessage(SyncSession)
     }
 
-    /// How a received message relates to the current round.
     enum Arrival {
         case begins(SyncMessage)
         case continues(SyncSession, SyncMessage)

@@ -28,7 +28,6 @@ struct LosingCommitStream {
     var isSent: Bool { if case .sent = phase { true } else { false } }
     var isReading: Bool { if case .reading = phase { true } else { false } }
 
-    /// Starts a transfer from the first commit.
     mutating func begin() {
         precondition(isIdle, "a transfer is already in progress")
         (phase, last) = (.waiting, 0)

@@ -23,7 +23,6 @@ package struct PausedLogs: Sendable {
         package let due: Instant
     }
 
-    /// The initial and the longest back-off for each cause.
     struct Tuning {
         var first = Duration.seconds(1)
         var waitsMax = Duration.seconds(300)
