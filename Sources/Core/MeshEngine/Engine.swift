@@ -507,8 +507,7 @@ package struct Engine {
             ledger: receivesConfirmations ? delivery.ledger : nil)
         gateway.check(
             expected, links: links, keepAlive: keepAlive, membership: &membership,
-            plan: dialler.plan, reports: reports,
-            names: roster.names, now: now, &out)
+            plan: dialler.plan, reports: reports, names: roster.names, now: now, &out)
     }
 
     private mutating func dial(_ now: Instant) {
@@ -719,8 +718,7 @@ extension Engine {
     package func centreReach(now: Instant) -> CentreReach {
         CentreReach(
             centres: shards.centralServers.values, links: links, membership: membership,
-            reports: reports,
-            overdue: overdue(at: now), now: now)
+            reports: reports, overdue: overdue(at: now), now: now)
     }
 
     /// What this server knows of its clock and its peers, for deciding what to purge.

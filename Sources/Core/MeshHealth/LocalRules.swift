@@ -36,8 +36,7 @@ struct LocalRules: Sendable {
             ?? []
         let issues: [[HealthIssue]] = [
             rebuilds, faults, localStateIssues, identityIssues,
-            issuesIfReported(.certificateExpired), stalls(),
-            connectivityIssues,
+            issuesIfReported(.certificateExpired), stalls(), connectivityIssues,
             channels.compactMap { $0.issue(of: name) },
             availabilityIssues,
             issuesIfReported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),

@@ -225,8 +225,8 @@ struct DeliveryTracker {
     ) {
         guard link.peer.wireVersion >= 2 else { return }
         let wasShared = links.everShared(on: link)
-        var rest = logs.filter { link.peer.replicates($0.scope) || wasShared($0.scope) }.sorted()[
-            ...]
+        let shared = logs.filter { link.peer.replicates($0.scope) || wasShared($0.scope) }
+        var rest = shared.sorted()[...]
         while !rest.isEmpty {
             var positions: [LogName: UInt64] = [:]
             for log in rest.prefix(LinkMessage.deliveredMax) {

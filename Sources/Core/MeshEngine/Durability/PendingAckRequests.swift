@@ -17,8 +17,6 @@ struct PendingAckRequests<Requester: Hashable & Comparable & Sendable>: Sendable
     private var ranges: [LogName: [Requester: Range]] = [:]
     private var counts: [Requester: Int] = [:]
 
-    init() {}
-
     var isEmpty: Bool { ranges.isEmpty }
 
     func contains(_ log: LogName, through: UInt64, by requester: Requester) -> Bool {

@@ -141,8 +141,7 @@ struct Dialler {
 
     private mutating func failed(
         _ address: Address, with failure: DialFailure, links: LinkTable,
-        membership: inout Membership,
-        now: Instant, _ out: inout Output
+        membership: inout Membership, now: Instant, _ out: inout Output
     ) {
         if let node = plan.failed(address, failure, now: now) {
             membership.dialFailed(node, hostAnswered: !failure.cause.isNetworkFailure, now: now)

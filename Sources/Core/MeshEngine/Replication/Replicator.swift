@@ -283,8 +283,7 @@ struct Replicator {
         counterSync.begin(on: link, skipping: skipped)
         antiEntropy.begin(
             on: link, answering: opening, skipping: skipped,
-            comparesCounters: counterSync.isEnabled,
-            links: links, now: now, &out)
+            comparesCounters: counterSync.isEnabled, links: links, now: now, &out)
     }
 
     /// Records what the store found in one step, and returns whether both ends are proven in sync.

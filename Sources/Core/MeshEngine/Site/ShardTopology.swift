@@ -107,8 +107,7 @@ struct ShardTopology {
     /// to the centre has stalled.
     func dialPolicy(
         links: LinkTable, plan: DialPlan, reliesOnGateway: Bool, isDraining: Bool,
-        triesOtherCentres: Bool,
-        now: Instant
+        triesOtherCentres: Bool, now: Instant
     ) -> Dialler.WANPolicy {
         var policy = Dialler.WANPolicy(
             reliesOnGateway: reliesOnGateway, triesOtherCentres: triesOtherCentres)

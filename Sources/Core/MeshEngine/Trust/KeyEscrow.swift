@@ -31,14 +31,15 @@ struct KeyEscrow {
     }
 
     func sendOwnKey(with link: Link, own: Certificate, _ out: inout Output) {
-        guard let cipher = keys.own, Self.mayHold(link.certificate, keyOf: own) else { return }
+        guard let cipher = keys.own, link.certificate.ticket.escrowsKey(of: own.ticket)
+        else { return }
         out.send(.deposit(cipher.key), to: link.id)
     }
 
     mutating func receive(
         keyToEscrow key: Bytes32, on link: Link, own: Certificate, _ out: inout Output
     ) {
-        guard Self.mayHold(own, keyOf: link.certificate),
+        guard own.ticket.escrowsKey(of: link.certificate.ticket),
             usage[link.id]?.deposits ?? 0 < EscrowState.perLinkMax
         else { return out.count(.escrowRefused) }
         usage[link.id, default: (0, 0)].deposits += 1
@@ -81,9 +82,5 @@ struct KeyEscrow {
         out.count(.keyReturned)
         out.emit(.log(.keyReleased(link.certificate), link.id))
         out.send(.key(key), to: link.id)
-    }
-
-    private static func mayHold(_ holder: Certificate, keyOf owner: Certificate) -> Bool {
-        holder.ticket.escrowsKey(of: owner.ticket)
     }
 }

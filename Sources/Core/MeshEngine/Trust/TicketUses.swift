@@ -46,9 +46,7 @@ struct TicketUses {
             + reusedTickets.filter { named.contains($0.value.second.ticket.serial) }.map(\.key)
     }
 
-    func revocation(of ticket: Ticket) -> Revocation? { revocation(of: ticket.serial) }
-
-    func revocation(of serial: [UInt8]) -> Revocation? { revocations[serial] }
+    func revocation(of ticket: Ticket) -> Revocation? { revocations[ticket.serial] }
 
     /// Passes a revoked node's tickets to another node that has used them, if there is one.
     mutating func freeTickets(_ node: NodeID) {

@@ -133,8 +133,7 @@ struct AntiEntropy {
     ///   - comparesCounters: whether to also find out which counter scopes have caught up.
     mutating func begin(
         on link: Link, answering message: SyncMessage?, skipping logs: Set<LogName>,
-        comparesCounters: Bool, links: LinkTable,
-        now: Instant, _ out: inout Output
+        comparesCounters: Bool, links: LinkTable, now: Instant, _ out: inout Output
     ) {
         guard var state = states[link.id] else { return }
         (state.pushed, state.isRoundStale) = (PushedRanges(), false)

@@ -140,11 +140,8 @@ struct CommitReceiver {
     mutating func resume(after arrival: Arrival, _ out: inout Output) -> Bool {
         for id in parking.sorted() {
             retry(on: id, &out) { need in
-                if case .other(let dependency) = need {
-                    arrival.satisfies(dependency)
-                } else {
-                    false
-                }
+                guard case .other(let dependency) = need else { return false }
+                return arrival.satisfies(dependency)
             }
             if !hasParked(id) { parking.remove(id) }
         }

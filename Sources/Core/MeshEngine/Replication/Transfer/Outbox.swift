@@ -6,11 +6,7 @@ internal import MeshReplication
 /// Queues the streams for one peer. A stream describes commits to send, such as the tail of a log.
 /// The store reads one page of one stream at a time.
 struct Outbox {
-    private enum Phase {
-        case idle, reading
-    }
-
-    private var phase = Phase.idle
+    private(set) var isReading = false
     private let isFair: Bool
     /// One queue for each scope if the outbox is fair, otherwise a single one.
     private var queues: [Scope?: [StreamRequest]] = [:]
@@ -21,9 +17,7 @@ struct Outbox {
     /// - Parameter isFair: whether scopes take turns. Streams of one scope always stay in order.
     init(isFair: Bool = false) { self.isFair = isFair }
 
-    var isEmpty: Bool { phase == .idle && roundRobin.isEmpty }
-
-    var isReading: Bool { phase == .reading }
+    var isEmpty: Bool { !isReading && roundRobin.isEmpty }
 
     /// Appends streams, and returns how many were dropped at the limit. A later anti-entropy round
     /// finds those again.
@@ -54,14 +48,14 @@ struct Outbox {
     mutating func next(
         unless isRefused: (StreamRequest) -> Bool
     ) -> (stream: StreamRequest?, refused: Int) {
-        guard phase == .idle else { return (nil, 0) }
+        guard !isReading else { return (nil, 0) }
         var refused = 0
         while let key = roundRobin.first, let stream = queues[key]?.removeFirst() {
             count -= 1
             roundRobin.removeFirst()
             if queues[key]?.isEmpty == true { queues[key] = nil } else { schedule(key) }
             guard isRefused(stream) else {
-                phase = .reading
+                isReading = true
                 return (stream, refused)
             }
             refused += 1
@@ -71,8 +65,8 @@ struct Outbox {
 
     /// Ends a read, and puts the rest of its stream at the front of its queue.
     mutating func didRead(rest: StreamRequest?) {
-        precondition(phase == .reading, "no read was in progress")
-        phase = .idle
+        precondition(isReading, "no read was in progress")
+        isReading = false
         if let rest { insert(rest, isFirst: true) }
     }
 

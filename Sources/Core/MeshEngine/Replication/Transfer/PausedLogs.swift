@@ -32,12 +32,9 @@ package struct PausedLogs: Sendable {
 
     private var entries: [LogName: Entry] = [:]
     private let limit: Int
-    private let tuning: Tuning
+    private let tuning = Tuning()
 
-    init(limit: Int, tuning: Tuning = Tuning()) {
-        self.limit = limit
-        self.tuning = tuning
-    }
+    init(limit: Int) { self.limit = limit }
 
     package var all: [LogName: Entry] { entries }
 
