@@ -208,7 +208,7 @@ def write_purge_lists() -> None:
 
     kind, seven, other = "purge-list", generation(7, (1, 3), (10, 12)), generation(263, (200, 200), (202, 16_384))
     write(kind, "ok", "1 to 3 and 10 to 12 of generation 7, with 300 known records.", body(seven))
-    write(kind, "two-ok", "The same, and 200 and 202 to 16,384 of generation 263.", body(seven, other))
+    write(kind, "two-ok", "Two ranges of generation 7, and two of generation 263.", body(seven, other))
     write(kind, "order", "The generations descend.", body(other, seven), 'unordered("logs")')
     write(kind, "twice", "One generation twice.", body(seven, seven), 'unordered("logs")')
     write(kind, "range", "A range that ends above 2^62.", body(generation(7, (1, 2**62 + 1))), 'invalid("range")')

@@ -206,7 +206,7 @@ def write_malformed() -> None:
 
 def write_link_messages() -> None:
     link_message("metered-ok", "The link is metered.", "ok", "44")
-    link_message("metered-trailing", "The same with a trailing byte.", "refused trailing(1)", "44 00")
+    link_message("metered-trailing", "`metered` with a trailing byte.", "refused trailing(1)", "44 00")
     link_message("metered-report-ok", "A report that is 258 ms old.", "ok", "46 02010000 010203")
     link_message(
         "metered-report-truncated", "The age lacks a byte.", "refused truncated(wanted: 4, left: 3)", "46020100"

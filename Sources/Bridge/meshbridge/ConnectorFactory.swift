@@ -7,13 +7,13 @@ func makeSink(_ settings: SinkSettings, identity: BridgeIdentity) -> any Sink {
     let client = identity.clientName(of: settings.name)
     // This keys the sink's progress. It omits the bridge's name, so that a standby or a replacement
     // finds the same progress.
-    let owner = "\(identity.site)/\(settings.name)"
+    let sinkName = "\(identity.site)/\(settings.name)"
     return switch settings.target {
     case .postgres(let target):
-        PostgresSink(target, namespaces: settings.filter.namespaces, owner: owner)
+        PostgresSink(target, namespaces: settings.filter.namespaces, sinkName: sinkName)
     case .webhook(let target): WebhookSink(target, encoder: encoder)
     case .nats(let target, let subject):
-        NATSSink(target, subject: subject, sinkName: owner, encoder: encoder)
+        NATSSink(target, subject: subject, sinkName: sinkName, encoder: encoder)
     case .rabbitmq(let target, let key):
         RabbitMQSink(target, routingKey: key, client: client, encoder: encoder)
     case .mqtt(let target, let publishing):

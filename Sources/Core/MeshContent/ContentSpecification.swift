@@ -16,7 +16,6 @@ package enum ContentSpecification {
     package static let chunksMax = 4_000_000
     package static let manifestBytesMax = 160 << 20
     package static let pathBytesMax = 1024
-    /// The limit on one component of a file's path.
     package static let componentBytesMax = 255
     package static let releaseBytesMax: UInt64 = 1 << 44
     /// The limit on the publisher's description of a release.
@@ -24,7 +23,6 @@ package enum ContentSpecification {
     /// The maximum number of stages in a rollout, and of sites named in one stage.
     package static let stagesMax = 8
     package static let stageSitesMax = 64
-    /// The maximum number of keys that may publish to one channel.
     package static let publishersMax = 16
 
     /// Only the last chunk of a file may be shorter.

@@ -105,8 +105,7 @@ private struct Model {
             for rate in [1, 20, 500] {
                 var (model, backlog, last) = (Model(window: window), 0.0, Duration.zero)
                 model.load(0..<1000)
-                // The target buffers 20 events and consumes `rate` per second. Allow 10% extra
-                // time.
+                // The target buffers 20 events and consumes `rate` per second. Allow 10% more time.
                 model.run(seconds: 1100 / rate + 1) { _, now in
                     backlog = max(0, backlog - (now - last) / .seconds(1) * Double(rate))
                     last = now

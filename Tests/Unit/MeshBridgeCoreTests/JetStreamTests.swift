@@ -49,8 +49,7 @@ import Testing
         #expect(outcome != .confirmed)
         #expect(ordering.messageID(for: "a") == "a")
         _ = try ordering.outcome(of: full, after: nil, id: "a")
-        // The suffix keeps the server from dropping the retry as a duplicate of the refused
-        // message.
+        // The suffix keeps the server from dropping the retry as a duplicate.
         #expect(ordering.messageID(for: "a") == "a~1")
         #expect(StreamOrdering.deliveryID(of: "a~1") == "a")
     }

@@ -65,8 +65,7 @@ import Testing
     func `a diverged transaction history requires a snapshot`(commit: LSN) throws {
         var stored = start
         _ = try run(&stored, slot: 5, size: 1, crash: nil)
-        // A restored database sends another transaction just before, at or after the last known
-        // one.
+        // A restored database sends another transaction just before, at or after the last one.
         let resumed = try resume(stored, slot: 5)
         #expect(throws: SnapshotNeeded.otherHistory) {
             var cursor = resumed

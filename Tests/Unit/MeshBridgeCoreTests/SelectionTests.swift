@@ -43,8 +43,7 @@ import Testing
         #expect(write == MappedWrite(namespace: "prices", site: "s1", key: "7", effect: .delete))
     }
 
-    /// A CloudEvent in binary mode has its attributes in headers, whose prefix depends on the
-    /// broker.
+    /// A CloudEvent in binary mode has its attributes in headers, with a broker-specific prefix.
     @Test(arguments: ["", "ce-", "ce_", "cloudevents_", "cloudevents:"])
     func `a binary event is identified by source and id, and keeps its key`(prefix: String) throws {
         func write(from source: String, position: String) throws -> MappedWrite? {

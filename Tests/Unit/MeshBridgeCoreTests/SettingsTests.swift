@@ -27,8 +27,7 @@ func settings(_ connectors: String) throws -> BridgeSettings {
         #expect(all.mesh.tokenFile == "/etc/bridge/token")
         #expect(all.metrics?.host == "::1")
         #expect(all.grants == ["_mesh:r", "meshbridge:w", "orders:r", "prices:w"])
-        // To avoid a loop, a sink skips the writes of sources on its own broker, unless `echo` is
-        // set.
+        // To avoid a loop, a sink skips writes from its own broker, unless `echo` is set.
         #expect(all.sinks.map(all.sourcesEchoed) == [["in"], [], []])
     }
 

@@ -61,7 +61,7 @@ import Testing
 
     @Test
     func `returns to an earlier release if a resumed probe fails and no fallback was saved`() {
-        // The marker says that version 4 has not passed its probe. Older programs saved no
+        // The marker says that version 4 has not passed its probe. Older servers saved no
         // `fallback` marker beside it.
         var rollout = restarted(stored: [2, 4], markers: [.unproven: number(4)])
         var effects = rollout.step(.records([record(2), record(4)]), at: time)

@@ -38,8 +38,6 @@ enum AckVectors {
         let log = LogName(scope: scope, author: author)
         // An ack request ends with an 8-byte sequence number and a byte for who must store the log.
         let ackRequest = AckRequest(log, through: 9, .centre).encoded
-        // The valid request is followed by two invalid ones: the last byte has the undefined value
-        // 2, and the sequence number is 0 although logs start at 1.
         try write("want", "ok", "ok", ackRequest, "Requests a central ack through record 9.")
         try write(
             "want", "whose", "refused \(WireError.invalid("whose disk"))",
@@ -49,8 +47,7 @@ enum AckVectors {
             "want", "place-0", "refused \(WireError.invalid("sequence"))",
             ackRequest.dropLast(9) + [UInt8](repeating: 0, count: 8) + [1],
             "Sequence number 0; logs start at 1.")
-        // Rights are the amount that a server may subtract from a bounded counter. A request for 2
-        // is valid, and a request for 0 is not.
+        // Rights are the amount that a server may subtract from a bounded counter.
         let rights = RightsMessage(scope, try RecordKey("shirt"), amount: 2).encoded
         try write("rights", "ok", "ok", rights, "Asks a peer for the right to subtract 2.")
         try write(

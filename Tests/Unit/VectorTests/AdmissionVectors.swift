@@ -112,7 +112,7 @@ struct AdmissionVectors {
         try writeDocuments()
     }
 
-    /// Writes a document for the store to preload, with the helper of the suite `The vectors`.
+    /// Writes a document for the store to preload.
     private func writeGiven(_ format: String, _ name: String, _ bytes: [UInt8]) throws {
         try `The vectors`().writeValid(
             format, named: "given-\(name)", bytes, "Preloaded for the admission-* vectors.")

@@ -35,7 +35,7 @@ enum CheckpointVectors {
         let compact = try #require(checkpoint.compacting(logs, salt: 9).encoded)
         try `The vectors`().writeValid(
             "checkpoint", named: "parts", compact,
-            "Three listed logs, and 20 compacted into buckets.")
+            "Two listed logs, and 20 compacted into buckets.")
         func writeInvalid(
             _ fault: String, _ logs: [(UInt64, UInt64)], parts: [UInt8] = [0], _ text: String
         ) throws {

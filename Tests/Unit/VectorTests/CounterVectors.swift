@@ -6,7 +6,8 @@ import MeshReplication
 import MeshTesting
 
 /// Generates valid and invalid test vectors for counter cells. A cell is one node's contribution to
-/// a replicated counter. For each writer generation it has a total and lists recent increments.
+/// a replicated counter. For each writer generation ("life" in file names) it has a total and lists
+/// recent increments.
 ///
 /// Rights are the amount that a node may subtract from the counter, or transfer to other nodes.
 enum CounterVectors {

@@ -17,8 +17,8 @@ enum FeedVectors {
     static func reencodeProgress(_ bytes: [UInt8]) throws -> [UInt8] {
         let parts: [String] = String(decoding: bytes, as: UTF8.self).components(separatedBy: "=")
         try #require(parts.count == 2)
-        if parts[0] == ScopeStatus.name, let marker = ScopeStatus(parts[1]) {
-            return Array("\(ScopeStatus.name)=\(marker.text)".utf8)
+        if parts[0] == ScopeStatus.name, let status = ScopeStatus(parts[1]) {
+            return Array("\(ScopeStatus.name)=\(status.text)".utf8)
         }
         if parts[0] == ErasureProgress.name, let text = ErasureProgress(parts[1])?.text {
             return Array("\(ErasureProgress.name)=\(text)".utf8)
@@ -105,33 +105,34 @@ enum FeedVectors {
     }
 
     /// A late retry of an old request can overwrite a newer write. The server then repeats the
-    /// newer write as a *reassertion*, which names the original and the retry that it overrules. A
+    /// newer write as a *reassertion*, which names the original and the retry that it supersedes. A
     /// `Dot` identifies a write by its author and sequence number.
     @Test func `carry a reassertion in extension 131`() throws {
         let extensions: Extensions = try record("reassertion").extensions
         let original = Reassertion.Write(
             dot: Dot(author: author, sequence: 5), firstStamp: HybridTime(time << 16))
-        let overruled = Reassertion.Write(
+        let superseded = Reassertion.Write(
             dot: Dot(author: other, sequence: 6), firstStamp: HybridTime(time << 16 | 1))
-        let reassertion = Reassertion(of: original, depth: 1, superseding: [overruled])
+        let reassertion = Reassertion(of: original, depth: 1, superseding: [superseded])
         #expect(Reassertion(extensions) == reassertion)
         #expect(extensions.fields == [reassertion.field])
     }
 
     /// A cell is one node's contribution to a counter. If a client's retry makes two nodes apply
-    /// the same increment, one cancels its copy and names the other node as the witness.
+    /// the same increment, one cancels its copy and names the other node's copy as the one that is
+    /// kept.
     @Test func `carry a cell's cancellations in extension 132`() throws {
         let record: Record = try record("cancellations")
         let cell: CounterCell = try #require(CounterCell(record))
         var entry = CounterCell.Entry(generation: other.generation)
         entry.count = 300
-        let witness = Cancellation.KeptCopy(entry, of: other.node)
-        #expect(cell.cancellations == [Cancellation(keptCopy: witness, amount: -2)])
+        let keptCopy = Cancellation.KeptCopy(entry, of: other.node)
+        #expect(cell.cancellations == [Cancellation(keptCopy: keptCopy, amount: -2)])
         #expect(cell.record(record.key, stamp: record.stamp) == record)
     }
 
-    /// Each node may subtract only its own quota from a bounded counter. A claim records that a
-    /// node has taken over quota from another node, the source.
+    /// Each node may subtract from a bounded counter only as far as its rights allow. A claim
+    /// records that a node has taken over rights from another node, the source.
     @Test func `carry a cell's claims in extension 139`() throws {
         let claiming: Record = try record("claims")
         let cell: CounterCell = try #require(CounterCell(claiming))
@@ -213,8 +214,8 @@ enum FeedVectors {
     }
 
     /// The change-feed consumer has every record through 300 and, after a gap, some up to 305. 1000
-    /// identifies its key filter, and 40 is a revision counter used in event IDs. The flags say
-    /// that it has received merged values of keys, and everything up to its cursor.
+    /// identifies its key filter, and 40 is the salt of its event IDs. The flags say that it has
+    /// received merged values of keys, and everything up to its cursor.
     @Test func `restore a consumer's progress`() throws {
         var progress = ScopeProgress(filterHash: 0)
         for name in ["feed-progress-log-ok", "feed-progress-scope-ok"] {

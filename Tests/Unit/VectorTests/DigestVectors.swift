@@ -11,8 +11,7 @@ import Testing
 
 /// The test vectors for the anti-entropy Merkle trees. Each line is `name: preimage hash`. The
 /// example is leaf number 3 with records in the first and last of its 64 positions, a node with two
-/// such leaves among its 16 children, a log that ends at sequence number 300, and a scope with that
-/// log.
+/// such leaves among its 16 children, a log that ends at sequence number 300, and its scope.
 enum DigestVectors {
     private static let file = Vector.folder.appendingPathComponent("digests")
     private static let ids: [Digest] = [TestMesh.bytes(1, 1), TestMesh.bytes(1, 2)]

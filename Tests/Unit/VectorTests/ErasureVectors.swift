@@ -8,8 +8,7 @@ import MeshTrust
 import Testing
 
 /// Generates valid and invalid test vectors for erasures and their receipts. An erasure is an
-/// operator's signed order to remove all versions of some keys; a receipt reports a server's
-/// result.
+/// operator's signed order to remove all versions of some keys, and a receipt is a server's result.
 enum ErasureVectors {
     static func write(_ mesh: TestMesh, _ author: Author) throws {
         let (scope, id) = (try #require(Scope("orders@site/s1")), mesh.root.meshID)

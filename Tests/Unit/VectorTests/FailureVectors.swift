@@ -84,7 +84,7 @@ enum FailureVectors {
     }
 
     private static func writeBeacons(_ mesh: TestMesh) throws {
-        // Each number is the offset of a byte in that field. A beacon may have at most 256 bytes.
+        // Each number is the offset of a byte in that field.
         for (field, offset) in ["magic": 0, "version": 4, "mesh": 6, "epoch": 14, "tag": -1] {
             try writeFlipped("beacon", field, at: offset, "A flipped bit in '\(field)'.")
         }

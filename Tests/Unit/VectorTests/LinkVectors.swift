@@ -43,7 +43,6 @@ enum LinkVectors {
         try writeValid(
             "want-ok", .ackRequest([1, 2, 3]), "An ack request (placeholder payload).")
         try writeValid("holding-ok", .ack([1, 2, 3]), "An ack (placeholder payload).")
-        // A receiver skips an unknown message type if it is even, and refuses it if it is odd.
         try writeValid("unknown-even-ok", .unknown(200), "An unknown even type, which is skipped.")
         try write(
             "unknown-odd", "refused \(WireError.invalid("message type 201"))", [201],

@@ -6,7 +6,8 @@ import MeshReplication
 import MeshTesting
 
 /// Generates a test vector for each decoding error of records, commit headers and commit messages.
-/// `AdmissionVectors` covers the validation after decoding.
+/// `AdmissionVectors` covers the validation after decoding. In errors, a "life" is a writer
+/// generation.
 enum RecordVectors {
     private static let unknownExtensions = Extensions([
         .init(tag: 200, bytes: [1]), .init(tag: 201, bytes: [2]),

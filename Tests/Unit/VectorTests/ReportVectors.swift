@@ -45,7 +45,7 @@ enum ReportVectors {
         try write("backup", "ok", report { $0.isBackupOverdue = true }, "An overdue backup.")
         try write(
             "relay-ok", "ok", report { $0.declinesRelay = true },
-            "The same as report-ok, from a server that declines relayed reports.")
+            "A report from a server that declines relayed reports.")
         // The details are the name's length, the name, 0 for a number, and 60 as a zigzag varint.
         let issue = ReportedIssue(
             code: "not_ready", subject: "", details: [7] + "seconds".utf8 + [0, 120])

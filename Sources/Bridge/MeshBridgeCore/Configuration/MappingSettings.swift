@@ -69,8 +69,7 @@ extension Mapping {
         }
     }
 
-    /// Converts YAML to JSON. Scalars become strings, except unquoted nulls, Booleans and JSON
-    /// numbers.
+    /// YAML scalars become strings, except unquoted nulls, Booleans and JSON numbers.
     private static func json(_ node: YAMLNode) throws -> [UInt8] {
         func enclose(_ items: [[UInt8]], in brackets: String) -> [UInt8] {
             var bytes = Array(brackets.utf8)

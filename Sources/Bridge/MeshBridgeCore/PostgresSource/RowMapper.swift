@@ -11,7 +11,6 @@ package struct RowMapper: Sendable {
     private let topic: String
     private let isFiltered: Bool
     private let rowEncoder: RowEncoder
-    /// Encodes only the columns that decide whether a row is mirrored, and into which record.
     private let routingEncoder: RowEncoder
 
     package init(_ table: SourceTable, settings: PostgresSourceSettings, mapping: Mapping) {
@@ -40,7 +39,8 @@ package struct RowMapper: Sendable {
     ///
     /// The WAL omits unchanged TOASTed values, so `readCurrent` queries them from the table; it
     /// returns nil if the row is gone. Such a query can see values newer than the WAL position.
-    /// `columnsToRequery` names the columns affected, so that `change` cannot set them back.
+    /// `columnsToRequery` names the columns for which that has happened. They are queried again,
+    /// because their values in `change` may be older.
     package func add(
         _ change: RowChange, layout: RowLayout, to batch: inout RowBatch,
         columnsToRequery: Set<String>,

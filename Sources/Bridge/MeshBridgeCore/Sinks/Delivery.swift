@@ -67,8 +67,8 @@ package struct DeliveryPlanner: Sendable {
         return removals.isEmpty ? deliveries : Removals.applied(within: deliveries)
     }
 
-    /// Resends a dead letter (an event that could not be delivered). If its scope is being reset,
-    /// the event becomes part of the reset, or else the consumer would delete it at `complete`.
+    /// The delivery for a replayed dead letter. A value joins any reset of its scope that is in
+    /// progress, because the consumer would otherwise delete it at `complete`.
     package func delivery(replaying event: FeedEvent) -> Delivery {
         let isState = event.type == .change && !event.isLogEntry
         return Delivery(event, snapshot: isState ? resets[event.scope] : nil)

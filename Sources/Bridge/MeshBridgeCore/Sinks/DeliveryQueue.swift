@@ -44,7 +44,7 @@ package struct DeliveryQueue: Sendable {
     private var isHalted = false
     /// How many refusals end the next probe. It grows, to get past events that really are bad.
     private var probeLength = RefusalStreak.limit
-    /// After `resume`, the next `size` refusals become dead letters at once; `left` counts down.
+    /// The next `left` refusals become dead letters at once. `resume` refills `left` from `size`.
     private var refusalBudget = (size: 0, left: 0)
 
     package init() {}

@@ -12,7 +12,6 @@ package struct Route: Sendable {
         package var description: String { rawValue }
     }
 
-    /// A broker's rules for names.
     package enum Syntax: Sendable {
         /// NATS and AMQP: dots separate the levels.
         case dotted

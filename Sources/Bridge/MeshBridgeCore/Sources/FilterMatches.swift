@@ -11,11 +11,11 @@ package struct FilterMatches: Sendable {
 
     package init() {}
 
-    /// A tally for all rows of a table, which is conclusive at any size.
+    /// Counts all rows of a table, so the result is conclusive at any size.
     package static var wholeTable: FilterMatches {
-        var tally: FilterMatches = FilterMatches()
-        tally.coversTable = true
-        return tally
+        var matches: FilterMatches = FilterMatches()
+        matches.coversTable = true
+        return matches
     }
 
     package mutating func record(isMatch: Bool) {

@@ -18,7 +18,6 @@ struct DeadLetterStore: Sendable {
     /// The key prefix of the `ReplayHistory` of each record to which letters have been replayed.
     private var histories: String { "replay-" + keys.deadLetters }
 
-    /// Returns all letters, and the keys of any records that are not valid letters.
     func letters() async throws -> (letters: [DeadLetter], invalid: [String]) {
         var (letters, invalid) = ([DeadLetter](), [String]())
         for record in try await list(keys.deadLetters) {

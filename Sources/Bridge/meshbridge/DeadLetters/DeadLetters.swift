@@ -18,7 +18,6 @@ actor DeadLetters<Payload: Codable & Sendable> {
     typealias Replay = @Sendable (Payload, DeadLetterIndex.Entry) async throws -> String?
 
     private static var pollInterval: Duration { .seconds(2) }
-    /// How often `review` reloads the letters, applies erasures and drops unused replay histories.
     private static var reviewInterval: Duration { .seconds(15) }
     /// How long requests may keep the connector from its other work.
     private static var timeSlice: Duration { .seconds(1) }
@@ -59,12 +58,10 @@ actor DeadLetters<Payload: Codable & Sendable> {
     func load() async throws {
         try await refresh()
         (queue, nextReview) = ([], .now)
-        // A snapshot of this connector's status and of those published at its site.
         let reading = monitor.reading
         if reading.condition.role == .standby {
-            // An active process of the same name has the same letters, and looks after them. A
-            // `secondary` status is skipped, because its writer does not own the main status
-            // record.
+            // An active process of the same name has the same letters, and looks after them. Such a
+            // process writes the primary status record, so a secondary one does not count.
             let own: ConnectorStatus = reading.status
             let hasActivePeer: Bool = reading.site.contains {
                 $0.name == own.name && $0.instance != own.instance && $0.secondary != true
@@ -103,8 +100,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
         index.remove(id)
     }
 
-    /// Removes the letters whose records were erased, or retracted (voided because the server that
-    /// wrote them was revoked).
+    /// Removes the letters whose change was erased, or retracted (withdrawn from its author's log).
     func erase(_ event: FeedEvent) async throws {
         for letter in index.letters(voidedBy: event) {
             try await remove(letter.id)

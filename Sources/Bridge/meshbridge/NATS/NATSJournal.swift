@@ -37,8 +37,8 @@ struct NATSJournal {
         holder = try stream.connection.servePings()
     }
 
-    static func stream(beside events: NATSStream, owner: String) -> NATSStream {
-        let name = "meshbridge-progress-" + Fingerprint.of([events.name, owner]).prefix(16)
+    static func stream(beside events: NATSStream, sinkName: String) -> NATSStream {
+        let name = "meshbridge-progress-" + Fingerprint.of([events.name, sinkName]).prefix(16)
         return NATSStream(connection: events.connection, name: name)
     }
 

@@ -58,7 +58,7 @@ actor NATSSink: CheckpointingSink {
 
     func check() throws {
         let events = try connect()
-        let journal = NATSJournal.stream(beside: events, owner: sinkName)
+        let journal = NATSJournal.stream(beside: events, sinkName: sinkName)
         try events.probe("STREAM.INFO", "STREAM.MSG.GET")
         let replicas = try events.state()?.replicas ?? 1
         try NATSAccount.checkCreation(of: [
@@ -71,7 +71,7 @@ actor NATSSink: CheckpointingSink {
     func open() throws {
         let stream = try connect()
         let journal = try NATSJournal(
-            NATSJournal.stream(beside: stream, owner: sinkName),
+            NATSJournal.stream(beside: stream, sinkName: sinkName),
             replicas: stream.ensure(spec).replicas)
         // Read the state again, because the previous lock holder may have published until now.
         let state = try stream.requireState()
@@ -123,7 +123,7 @@ actor NATSSink: CheckpointingSink {
         // window. The batch was chosen for the old window, so it then goes one event at a time.
         let countMax = ordering.window == window ? ordering.countMax : 1
         // An erasure event demands that a record's earlier messages be deleted from the stream.
-        // Consecutive ones are published and then applied together; only that confirms them.
+        // Consecutive erasures are published, then applied together, and only then confirmed.
         var erasures: [Int: PublishedErasure] = [:]
         for run in deliveries.runsBetweenErasures(countMax: countMax) {
             let first = run[run.startIndex]

@@ -13,7 +13,6 @@ struct PostgresProgress {
 
     private let schema: PostgresSchema
     private let sinkName: String
-    /// A query whose result changes when a table, a column or the session is replaced.
     private let identityQuery: PostgresStatement
     private let expectedIdentity: String
     private var epoch = ""

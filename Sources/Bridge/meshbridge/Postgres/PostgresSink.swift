@@ -20,16 +20,16 @@ actor PostgresSink: CheckpointingSink {
 
     private let settings: PostgresSettings
     private let namespaces: [String]
-    private let owner: String
+    private let sinkName: String
     private var unseenFields: UnseenFields
     private var current: Session?
     private var reportedBackfillGaps: Set<String> = []
     private var isTruncationReported = false
 
-    init(_ settings: PostgresSettings, namespaces: [String], owner: String) {
+    init(_ settings: PostgresSettings, namespaces: [String], sinkName: String) {
         self.settings = settings
         self.namespaces = namespaces
-        self.owner = owner
+        self.sinkName = sinkName
         unseenFields = UnseenFields(of: settings.columns)
     }
 
@@ -56,7 +56,7 @@ actor PostgresSink: CheckpointingSink {
             """)
         let isElected = try schema.connection.query(
             "SELECT pg_try_advisory_lock(hashtextextended($1::text, 0))",
-            text: "\(schema.sinksTable) \(owner)")
+            text: "\(schema.sinksTable) \(sinkName)")
         guard isElected == [["t"]] else { throw Standby() }
         do { current = try prepare(schema) } catch let failure as PQError {
             // If the check finds the cause, its message includes the remedy.
@@ -74,7 +74,7 @@ actor PostgresSink: CheckpointingSink {
             SET LOCAL lock_timeout = '2s'
             """)
         let created = try schema.create()
-        let progress = try PostgresProgress(schema: schema, sinkName: owner)
+        let progress = try PostgresProgress(schema: schema, sinkName: sinkName)
         try progress.reconcile(createdTables: created)
         // A TRUNCATE is detected by a change of the table's file (its filenode). Commit the new
         // filenodes only after the loss is reported, so that no crash can hide the loss.

@@ -39,7 +39,6 @@ actor PostgresSource: RowSource {
     private var phase = Phase.disconnected
     private var checkpoint = ReplicationCheckpoint()
     private var etag: String?
-    /// Detects a row filter that excludes every row, which raises the warning `no_match`.
     private var filterMatches: FilterMatches = FilterMatches()
     /// The position after the batch that is being written to the mesh.
     private var unacknowledged: ReplicationCheckpoint.Position?

@@ -58,9 +58,8 @@ final class SourceDatabase {
         return try !connection.query(sql, text: "\(process)").isEmpty
     }
 
-    /// Whether queries see a streamed transaction yet. The stream can carry it earlier, notably
-    /// while its commit waits for a synchronous replica. It holds the lock on its id until it is
-    /// visible.
+    /// Whether queries see a streamed transaction yet. Until they do, it holds the lock on its id.
+    /// That happens notably while its commit waits for a synchronous replica.
     func isVisible(transaction: UInt32) throws -> Bool {
         let sql =
             "SELECT 1 FROM pg_locks WHERE transactionid = $1::text::xid AND mode = 'ExclusiveLock'"

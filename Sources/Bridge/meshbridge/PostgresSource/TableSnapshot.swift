@@ -8,7 +8,6 @@ final class TableSnapshot {
     let position: ReplicationCheckpoint.Position
     private let database: SourceDatabase
     private let mapper: RowMapper
-    /// The records that the source wrote earlier. Those that match no row are deleted.
     private let inventory: RecordInventory
     /// Nil after the last row.
     private var connection: ReplicationConnection?

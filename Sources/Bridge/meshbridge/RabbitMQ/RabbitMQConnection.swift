@@ -164,7 +164,7 @@ extension RabbitMQConnection {
         }
     }
 
-    /// The number of ready messages. The flag 1 is `passive`, so the queue is not created.
+    /// The number of ready messages. The argument 1 sets `passive`, so the queue is not created.
     func depth(of queue: String) throws -> UInt32 {
         let reply = try call {
             amqp_queue_declare(handle, channel, $0.amqp(queue), 1, 0, 0, 0, amqp_empty_table)

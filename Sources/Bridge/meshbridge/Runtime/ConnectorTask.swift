@@ -23,7 +23,7 @@ struct ConnectorTask: Sendable {
     func run() async throws {
         let reporter = StatusReporter(monitor: monitor, mesh: mesh)
         try await monitor.retrying { try await reporter.load() }
-        // The mesh is reachable now, so the first status must not show an error from the retries.
+        // Clear any error from waiting for the mesh, so that the first status describes the target.
         monitor.update { ($0.reported.state, $0.reported.error) = (.stopped, nil) }
         try await withThrowingTaskGroup { group in
             group.addTask { await reporter.run() }

@@ -17,7 +17,6 @@ actor StatusReporter {
     private let mesh: MeshSession
     private let started = ContinuousClock.now
     private var nextRead = ContinuousClock.now
-    /// Decides which of the two status records this process writes, and when.
     private var claim: StatusClaim
 
     init(monitor: Monitor, mesh: MeshSession) {

@@ -6,9 +6,7 @@ import MeshClient
 /// Performs the I/O for a `DeliveryQueue`: it sends events, stores dead letters, waits, and applies
 /// operators' requests. After a stall, it drops buffered events whose records were erased.
 ///
-/// An event that the target refuses becomes a dead letter. A long streak of refusals suggests a
-/// misconfiguration instead, so it pauses the sink and puts those events back in the queue. A
-/// *checkpointing* sink commits its feed position to the target together with the events.
+/// A *checkpointing* sink commits its feed position to the target together with the events.
 actor SinkDispatcher {
     private static let pollInterval = Duration.milliseconds(250)
     /// Shorter back-pressure is normal, and the status does not show it.

@@ -22,7 +22,6 @@ package struct Patch: Hashable, Sendable {
 
     package var newByteCount: Int { steps.reduce(0) { $0 + $1.literal.count } }
 
-    /// Computes the patch that turns `base` into `new`.
     package init(from base: [UInt8], to new: [UInt8]) {
         var blocks: [UInt64: Int] = [:]
         for start in stride(from: 0, through: base.count - Self.blockSize, by: Self.blockSize) {

@@ -3,15 +3,15 @@
 /// The failures that `ContentExchange` counts while it transfers files. The raw values are released
 /// metric names, in which "wrong" means a hash mismatch.
 package enum ContentEvent: String, CaseIterable, Sendable {
-    /// A peer could not supply the requested chunks.
+    /// A peer could not supply the requested chunks or manifest.
     case answerLacking = "content_answer_lacking"
     /// A request timed out, or its response was no longer needed.
     case answerLate = "content_answer_late"
     /// A response matched no pending request.
     case answerUnasked = "content_answer_unasked"
-    /// A delta could not be applied to the local data on which it is based.
+    /// A patch could not be applied to the local data on which it is based.
     case baseLacking = "content_base_lacking"
-    /// This server lacks a chunk that a peer requested.
+    /// This server lacks a requested chunk, or the chunks do not fit into one response.
     case chunkLacking = "content_chunk_lacking"
     case chunkUnwritable = "content_chunk_unwritable"
     case chunkWrong = "content_chunk_wrong"

@@ -56,10 +56,8 @@ package struct ContentExchange: Sendable {
         nextAnnouncement = now
     }
 
-    /// Returns the effects since the last call, in order.
     package mutating func takeEffects() -> [Effect] { exchange(&effects, with: []) }
 
-    /// Whether no release is being downloaded.
     package var isIdle: Bool { fetches.isEmpty }
 
     /// `chunksMissing` is `Int.max` until the manifest has arrived.

@@ -134,7 +134,6 @@ package enum ContentMessage: Hashable, Sendable {
         return ranges
     }
 
-    /// Decodes ranges, and enforces the limit on the chunks of one request.
     private static func requestRanges(_ reader: inout WireReader) throws(WireError) -> [Range<Int>]
     {
         let ranges = try ranges(&reader)

@@ -114,7 +114,6 @@ struct ReleaseDownload {
 }
 
 extension [Int] {
-    /// The numbers, sorted and merged into ranges.
     var ranges: [Range<Int>] {
         var ranges: [Range<Int>] = []
         for number in sorted() {

@@ -49,7 +49,6 @@ package struct Manifest: Hashable, Sendable {
 
     package static func id(ofManifest bytes: [UInt8]) -> Digest { Blake2b.hash(prefix: 1, bytes) }
 
-    /// The canonical encoding, which starts with a format version.
     package var encoded: [UInt8] {
         var writer = WireWriter(reserving: files.count * 128)
         writer.u8(1)

@@ -5,7 +5,7 @@ package import MeshCrypto
 package import MeshTrust
 
 /// A document in which the mesh's root keys authorise a set of keys to publish to one channel. File
-/// names, messages and the format specification call it a charter.
+/// names, messages and the signature label call it a charter.
 ///
 /// A delegation replaces those with lower epochs, and version numbers restart under it. New keys
 /// therefore outrank any version signed with a stolen key. Every release includes its delegation.

@@ -75,13 +75,10 @@ extension Stage: LosslessStringConvertible {
 package struct Release: Hashable, Sendable {
     package var channel: String
     package var number: ReleaseNumber
-    /// The sites that may receive it.
     package var audience: Audience
     /// The hash of the manifest's bytes.
     package var manifest: Digest
-    /// The size of the encoded manifest.
     package var manifestBytes: UInt32
-    /// The total size of the files.
     package var totalBytes: UInt64
     package var files: UInt32
     /// Milliseconds since 1970, by the publisher's clock. It does not affect the order of releases.
@@ -257,7 +254,6 @@ package struct SignedRelease: Hashable, Sendable {
         package let signatures: [IndexedSignature]
     }
 
-    /// Signs a release, and its rollback if there is one.
     package init(
         _ release: Release, delegation: PublisherDelegation, mesh: MeshID, signers: [SigningKey],
         presignedRollback: Release? = nil

@@ -7,7 +7,6 @@ package enum ReleaseError: Error, Hashable {
     /// The named kind of document could not be decoded.
     case malformed(String, WireError)
     case badSignature
-    /// There are fewer signatures than required.
     case belowThreshold(Int, of: Int)
     /// The release's channel or number conflicts with its delegation or its rollback.
     case wrongChannel

@@ -6,9 +6,7 @@ package import MeshCore
 package struct ChannelProgress: Hashable, Sendable {
     /// The server's progress towards the target release.
     package enum Phase: UInt8, Sendable {
-        /// The target is being served.
         case active = 0
-        /// The target is being downloaded.
         case fetching = 1
         /// Downloaded. The server awaits its peers, the activation time or the health check.
         case ready = 2
@@ -102,7 +100,6 @@ package struct ChannelProgress: Hashable, Sendable {
         try RecordKey("content/\(node)")
     }
 
-    /// The inverse of `key(of:)`.
     package static func node(of key: RecordKey) -> NodeID? {
         let parts = key.description.split(separator: "/")
         guard parts.count == 2, parts[0] == "content" else { return nil }

@@ -29,9 +29,9 @@ struct ChannelRetention {
         for release in catalog.releases where !server.isOutsideGroup(of: release) {
             let isUnreplaced = unreplaced.contains(release.number)
             let isUpcoming = release.number > active && release.number != serving.failedRelease
-            // Keep an upcoming release unless it is replaced, and even then while its staged
-            // rollout has not opened it to this server. The rollout's coordinator, a central
-            // server, also keeps every unreplaced release for the sites to download.
+            // Keep an upcoming release if no later one replaces it, or if its stage has not opened
+            // for this server. The rollout's coordinator, a central server, also keeps every
+            // unreplaced release for the sites to download.
             if isUpcoming, isUnreplaced || !catalog.isOpen(release, to: server) {
                 manifests.insert(release.manifest)
                 if let rollbackFiles = rollback(of: release.number) {

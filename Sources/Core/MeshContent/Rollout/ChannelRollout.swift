@@ -114,8 +114,6 @@ package struct ChannelRollout: Sendable {
 
     // MARK: Decisions
 
-    /// Returns whatever can be done now.
-    ///
     /// - Parameter peers: the status of each other live server of the site, if it has reported one.
     mutating func advance(at time: RolloutTime, peers: [ChannelProgress?]) -> [RolloutEffect] {
         guard !isSwitching else { return [] }
@@ -233,7 +231,6 @@ package struct ChannelRollout: Sendable {
         let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
         let due: Release? =
             timeline.current ?? earlyRelease.flatMap { dueRelease(before: $0, at: time) }
-        // Prefer the due release, then a scheduled one that lacks files, then the next scheduled.
         let next: Release? = due ?? missing ?? timeline.upcoming.first
         if next != target?.release {
             target = next.map { Target(release: $0, isDue: false) }

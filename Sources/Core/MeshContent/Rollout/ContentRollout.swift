@@ -50,7 +50,6 @@ package struct ContentRollout: Sendable {
         channels.keys.sorted().flatMap { self[$0].retention(at: time).evictable }
     }
 
-    /// Applies one input and returns the effects to perform, in order.
     package mutating func step(_ input: RolloutInput, at time: RolloutTime) -> [RolloutEffect] {
         var effects = apply(input, at: time)
         let names = channels.keys.sorted()

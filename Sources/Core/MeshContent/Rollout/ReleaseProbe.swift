@@ -4,7 +4,6 @@ internal import MeshCore
 
 /// The health check of a release that was just activated, with its retries.
 struct ReleaseProbe: Sendable {
-    /// The conclusion after one run.
     enum Verdict {
         case passed
         /// Every attempt ran and failed.

@@ -40,7 +40,6 @@ package enum RolloutEffect: Equatable, Sendable {
         package let keepsPartial: Bool
     }
 
-    /// An event that operators should be able to see.
     package enum Notice: Sendable {
         case activated
         /// The release was activated before its time by a wrong clock, and is being withdrawn.

@@ -71,7 +71,6 @@ package enum ProbeOutcome: Sendable {
 
 /// The two clocks that a rollout reads.
 package struct RolloutTime: Sendable {
-    /// For timeouts.
     package let monotonic: Instant
     /// The site's wall clock as `yyyy-MM-ddTHH:mm`, for activation times.
     package let local: String
@@ -111,7 +110,7 @@ package struct RolloutMember: Sendable {
         self.isCoordinator = isCoordinator
     }
 
-    /// Whether a release is for a group that this server does not belong to.
+    /// Whether a release is for a group that this server is not in. Never true of a coordinator.
     func isOutsideGroup(of release: Release) -> Bool {
         guard case .group(let name) = release.audience, !isCoordinator else { return false }
         return !groups.contains(name)

@@ -5,8 +5,9 @@ internal import MeshCore
 /// Tracks which release of a content channel is served, whether it has passed its probe (the health
 /// check after activation), and the fallback that replaces it if the probe fails.
 ///
-/// This state is persisted in marker files. Each is written before the change that it describes, so
-/// a crash between any two effects neither skips a probe nor loses the fallback.
+/// The probe's state and the fallback are persisted in marker files. Each is written before the
+/// change that it describes, so a crash between any two effects neither skips a probe nor loses the
+/// fallback.
 struct ServingState: Sendable {
     private let channel: String
     private let hasProbe: Bool
@@ -51,7 +52,6 @@ struct ServingState: Sendable {
     /// Supplies the fallback when `lacksFallbackMarker` is true.
     mutating func assume(fallback: ReleaseNumber?) { self.fallback = fallback }
 
-    /// Starts serving a newer release.
     mutating func activate(_ release: Release) -> [RolloutEffect] {
         if probe == nil, !servesFailedRelease { fallback = active }
         // A release cannot fall back to another with the same number, because it replaces that one.
@@ -70,7 +70,7 @@ struct ServingState: Sendable {
         return [.deactivate(channel: channel), .mark(channel: channel, .unproven, nil)]
     }
 
-    /// Starts serving the fallback again.
+    /// Returns to the fallback, or undoes an early activation. No probe follows.
     mutating func revert(to release: Release) -> [RolloutEffect] {
         switching = (release, true)
         return [.activate(release)]
@@ -86,7 +86,6 @@ struct ServingState: Sendable {
         return isRevert ? [.mark(channel: channel, .unproven, nil), notice] : [notice]
     }
 
-    /// Runs the probe if an attempt is due.
     mutating func runProbe(at now: Instant) -> [RolloutEffect] {
         guard let active, probe?.start(run: probeRuns, at: now) == true else { return [] }
         defer { probeRuns &+= 1 }
