@@ -101,8 +101,7 @@ struct Channel {
             channel.release(.max),
         ] {
             #expect(throws: ReleaseError.wrongChannel) {
-                try SignedRelease(
-                    decoding: channel.sign(release).encoded, root: channel.mesh.root)
+                try SignedRelease(decoding: channel.sign(release).encoded, root: channel.mesh.root)
             }
         }
         // The rollback must have exactly the next version number.

@@ -53,14 +53,12 @@ enum AckVectors {
         try write(
             "rights", "amount-0", "refused \(WireError.invalid("amount"))", rights.dropLast() + [0],
             "A request for an amount of 0.")
-        let name = RequestInfo(
-            id: RequestInfo.id(of: "till-4/17"), index: 0, count: 1, isNew: true)
+        let name = RequestInfo(id: RequestInfo.id(of: "till-4/17"), index: 0, count: 1, isNew: true)
         let record = Record(
             kind: .put, stamp: HybridTime(77), key: try RecordKey("soup/1"), context: .empty,
             contentType: "text/plain", body: Array("hot".utf8),
             extensions: Extensions([name.field]))
-        try write(
-            "record", "named", "ok", record.encoded, "A record with an idempotency key.")
+        try write("record", "named", "ok", record.encoded, "A record with an idempotency key.")
         let policy = PolicyDocument(
             of: "orders", .orders, ackLevel: .site(2), created: 1_700_000_000_000, key: enrol,
             mesh: mesh)
@@ -71,18 +69,12 @@ enum AckVectors {
             of: log, StoredRange(after: 3, through: 9, commit: Blake2b.hash([7])), key: key,
             mesh: mesh)
         let bytes = ack.encoded
-        try write("holding", "ok", "ok", bytes, "Acknowledges a log through record 9.")
+        try `The vectors`().writeValid("holding", bytes, "Acknowledges a log through record 9.")
         var tampered = bytes
         // This byte is in the commit's hash, which precedes the 64-byte signature.
         tampered[tampered.count - 70] ^= 1
         try write(
             "holding", "changed", "refused \(Refusal.badSignature)", tampered,
             "An ack whose commit hash was altered after signing.")
-        try write(
-            "holding", "truncated", "refused \(WireError.truncated(wanted: 64, left: 63))",
-            Array(bytes.dropLast()), "A valid encoding with one truncated byte.")
-        try write(
-            "holding", "trailing", "refused \(WireError.trailing(1))", bytes + [0],
-            "A valid encoding with one trailing byte.")
     }
 }

@@ -20,28 +20,19 @@ enum LinkVectors {
         func writeValid(_ name: String, _ message: LinkMessage, _ text: String) throws {
             try write(name, "ok", message.encoded, text)
         }
-        let ping = LinkMessage.ping(7).encoded
-        try writeValid("ok", .ping(7), "A ping.")
-        try write(
-            "trailing", "refused \(WireError.trailing(1))", ping + [0],
-            "A valid encoding with one trailing byte.")
-        try write(
-            "truncated", "refused \(WireError.truncated(wanted: 8, left: 7))",
-            Array(ping.dropLast()), "A valid encoding with one truncated byte.")
+        try `The vectors`().writeValid("link-message", LinkMessage.ping(7).encoded, "A ping.")
         try writeValid("root-ok", .root([1, 2, 3]), "A root document (placeholder payload).")
         try writeValid("secret-ok", .secret([1, 2, 3]), "A new mesh secret (placeholder payload).")
         try writeValid("leaving-ok", .leaving(true), "The sender is leaving permanently.")
         try write(
             "leaving-neither", "refused \(WireError.invalid("leaving"))", [46, 2],
             "A Boolean flag with the value 2.")
-        try writeValid(
-            "window-ok", .window(65_536), "A flow-control window of 65,536 bytes.")
+        try writeValid("window-ok", .window(65_536), "A flow-control window of 65,536 bytes.")
         try write(
             "window-truncated", "refused \(WireError.truncated(wanted: 4, left: 3))",
             [58, 0, 0, 1],
             "A valid encoding with one truncated byte.")
-        try writeValid(
-            "want-ok", .ackRequest([1, 2, 3]), "An ack request (placeholder payload).")
+        try writeValid("want-ok", .ackRequest([1, 2, 3]), "An ack request (placeholder payload).")
         try writeValid("holding-ok", .ack([1, 2, 3]), "An ack (placeholder payload).")
         try writeValid("unknown-even-ok", .unknown(200), "An unknown even type, which is skipped.")
         try write(

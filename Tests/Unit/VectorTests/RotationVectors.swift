@@ -24,8 +24,7 @@ enum RotationVectors {
         func vector(_ format: String, _ name: String, _ expect: String, _ bytes: [UInt8])
             -> Vector
         {
-            Vector(
-                name: "\(format)-\(name).txt", format: format, expect: expect, bytes: bytes)
+            Vector(name: "\(format)-\(name).txt", format: format, expect: expect, bytes: bytes)
         }
         func refused(_ error: TrustError) -> String { "refused \(error)" }
         try vector("root", "second-ok", "ok", second.encoded).write(

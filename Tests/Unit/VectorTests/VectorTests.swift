@@ -110,8 +110,7 @@ extension Vector {
             return try Beacon(decoding: bytes, mesh: id) { $0 == 1 ? key : nil }.encoded(
                 mesh: id, key: key)
         case "ticket":
-            return Array(
-                try TicketFile(text: String(decoding: bytes, as: UTF8.self)).text.utf8)
+            return Array(try TicketFile(text: String(decoding: bytes, as: UTF8.self)).text.utf8)
         case "ticket-body": return try Ticket(decodingBody: bytes).body
         case "revocation": return try Revocation(decoding: bytes, root: mesh.root).encoded
         case "manifest": return try Manifest(decoding: bytes).encoded
@@ -161,8 +160,7 @@ extension Vector {
         try CheckpointVectors.write(author)
         try SiteVectors.write()
         try ErasureVectors.write(mesh, author)
-        try AckVectors.write(
-            author, identity.nodeKey, enrol: mesh.enrol, in: mesh.root.meshID)
+        try AckVectors.write(author, identity.nodeKey, enrol: mesh.enrol, in: mesh.root.meshID)
         try ReportVectors.write(identity.nodeKey, in: mesh.root.meshID)
         try writeContent()
         try FailureVectors.write(mesh)
@@ -195,8 +193,7 @@ extension Vector {
         try writeValid(
             "release", signed.encoded, "A delegation, a two-stage release and its rollback.")
         let base = ContentMessage.Base(manifest: release.manifest, chunks: [4..<5])
-        let message = ContentMessage.get(
-            7, release.manifest, .chunks([0..<2, 5..<6], base: base))
+        let message = ContentMessage.get(7, release.manifest, .chunks([0..<2, 5..<6], base: base))
         try writeValid("content-message", message.encoded, "A delta request for three chunks.")
     }
 

@@ -41,12 +41,6 @@ struct Section {
         return nil
     }
 
-    private init(path: String, node: YAMLNode, directory: String) {
-        self.path = path
-        self.node = node
-        self.directory = directory
-    }
-
     /// Runs `body`, and then rejects any setting that it did not read.
     private func read<Value>(with body: (inout Section) throws -> Value) throws -> Value {
         guard node.mapping != nil else { throw failure(nil, "must be a mapping of settings") }

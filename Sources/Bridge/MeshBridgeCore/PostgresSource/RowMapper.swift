@@ -43,8 +43,7 @@ package struct RowMapper: Sendable {
     /// because their values in `change` may be older.
     package func add(
         _ change: RowChange, layout: RowLayout, to batch: inout RowBatch,
-        columnsToRequery: Set<String>,
-        readCurrent: (RowLookup) throws -> [ColumnValue]?
+        columnsToRequery: Set<String>, readCurrent: (RowLookup) throws -> [ColumnValue]?
     ) throws {
         let relation = layout.relation
         guard

@@ -56,9 +56,8 @@ package struct DeliveryQueue: Sendable {
     /// Replaces the batch. If the last one was not done, the feed must repeat its events.
     package mutating func load(_ deliveries: [Delivery]) {
         if !suspects.isEmpty, pauseReason == nil { endStreak() }
-        (batch, suspects, unstoredLetters, requeuedIDs, deliveredDeadLetters) = (
-            PendingBatch(deliveries), [], [], [], []
-        )
+        batch = PendingBatch(deliveries)
+        (suspects, unstoredLetters, requeuedIDs, deliveredDeadLetters) = ([], [], [], [])
     }
 
     /// Whether a paused queue wants later events. If the target confirms one, the pause ends.

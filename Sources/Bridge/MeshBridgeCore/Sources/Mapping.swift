@@ -117,7 +117,7 @@ package struct Mapping: Sendable {
             (try? ParsedMessage.unwrapping(message, ownSource: ownSource)) ?? ParsedMessage(message)
         if let id, let text = try? render(id, for: parsed) { parsed.setID(text) }
         guard let write = try? addressed(.delete, by: parsed) else { return nil }
-        return RecordAddress(namespace: write.namespace, site: write.site, key: write.key)
+        return RecordAddress(write)
     }
 
     /// Whether a row, which needs to contain only the `conditionFields`, should have a record.

@@ -20,7 +20,7 @@ struct DeadLetterStore: Sendable {
 
     func letters() async throws -> (letters: [DeadLetter], invalid: [String]) {
         var (letters, invalid) = ([DeadLetter](), [String]())
-        for record in try await list(keys.deadLetters) {
+        for record in try await mesh.records(under: keys.deadLetters) {
             if let letter = try? MeshJSON.decode(DeadLetter.self, from: record.body),
                 record.key == "\(keys.deadLetters)\(letter.id)",
                 (0...DeadLetterIndex.partsMax).contains(letter.parts)
@@ -86,8 +86,10 @@ struct DeadLetterStore: Sendable {
     /// `meshctl` writes them in arrival order, but they are listed by id. One pass over several
     /// pages could therefore see a later request and miss an earlier one.
     func requests() async throws -> [String: DeadLetter.Request?]? {
-        let records = try await list(keys.requests)
-        if !records.isEmpty, try await list(keys.requests).map(\.key) != records.map(\.key) {
+        let records = try await mesh.records(under: keys.requests)
+        if !records.isEmpty,
+            try await mesh.records(under: keys.requests).map(\.key) != records.map(\.key)
+        {
             return nil
         }
         let pairs: [(String, DeadLetter.Request?)] = records.map {
@@ -122,7 +124,7 @@ struct DeadLetterStore: Sendable {
     }
 
     func removeHistories(except records: [RecordAddress]) async throws {
-        let stored = Set(try await list(histories).map(\.key))
+        let stored = Set(try await mesh.records(under: histories).map(\.key))
         if stored.isEmpty { return }
         try await delete(Array(stored.subtracting(records.map { histories + $0.fingerprint })))
     }
@@ -138,14 +140,6 @@ struct DeadLetterStore: Sendable {
             let batch = BatchRequest(
                 namespace: mesh.namespace, writes: chunk.map(BatchWrite.delete))
             _ = try await mesh.site.ask { [options] in try await $0.batch(batch, options: options) }
-        }
-    }
-
-    private func list(_ prefix: String) async throws -> [RecordView] {
-        try await mesh.site.ask { client in
-            var records: [RecordView] = []
-            try await client.forEachPage(of: mesh.namespace, prefix: prefix) { records += $0 }
-            return records
         }
     }
 }

@@ -112,9 +112,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
     ///
     /// A replay also detects newer writes by comparing the record's timestamp with the letter's.
     /// That misses a write that stores nothing, such as deleting a missing key, hence this mark.
-    func supersede(_ records: [RecordAddress], before: DeadLetter? = nil)
-        async throws
-    {
+    func supersede(_ records: [RecordAddress], before: DeadLetter? = nil) async throws {
         if index.entries.isEmpty { return }
         let letters = Set(records).flatMap { index.letters(about: $0) }
         try await markSuperseded(

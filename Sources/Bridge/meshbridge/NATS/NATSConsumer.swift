@@ -55,9 +55,8 @@ struct NATSConsumer {
             (config.AckPolicy, config.AckWait) = (js_AckExplicit, Self.ackWaitNs)
             (config.DeliverPolicy, config.ReplayPolicy) = (js_DeliverAll, js_ReplayInstant)
             if position > 0 {
-                (config.DeliverPolicy, config.OptStartSeq) = (
-                    js_DeliverByStartSequence, position &+ 1
-                )
+                config.DeliverPolicy = js_DeliverByStartSequence
+                config.OptStartSeq = position &+ 1
             }
             try stream.connection.check(
                 js_AddConsumer(nil, stream.connection.jetStream, stream.name, &config, nil, nil))

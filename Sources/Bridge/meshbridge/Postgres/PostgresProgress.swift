@@ -27,11 +27,8 @@ struct PostgresProgress {
     }
 
     func requireSameTables() throws {
-        guard
-            try connection.query(identityQuery.sql, identityQuery.parameters) == [
-                [expectedIdentity]
-            ]
-        else {
+        let identity = try connection.query(identityQuery.sql, identityQuery.parameters)
+        guard identity == [[expectedIdentity]] else {
             throw BridgeError("PostgreSQL: a table or the session has changed")
         }
     }
@@ -44,9 +41,8 @@ struct PostgresProgress {
         for namespace in schema.namespaces {
             let table = schema.table(for: namespace)
             let current = try database + objectID(of: table)
-            let (lastSeenKey, creationKey) = (
-                [metadataSinkName, namespace, "table"], [Self.creationSinkName, table, "table"]
-            )
+            let lastSeenKey = [metadataSinkName, namespace, "table"]
+            let creationKey = [Self.creationSinkName, table, "table"]
             if createdTables.contains(table) { try setMetadata(creationKey, to: current) }
             let lastSeen = try metadata(lastSeenKey)
             if lastSeen == current { continue }
@@ -72,9 +68,8 @@ struct PostgresProgress {
     func detectTruncation() throws -> DataGap? {
         var emptied: Set<String> = []
         for namespace in schema.namespaces {
-            let (table, key) = (
-                schema.table(for: namespace), [metadataSinkName, namespace, "file"]
-            )
+            let table = schema.table(for: namespace)
+            let key = [metadataSinkName, namespace, "file"]
             let prefix = try objectID(of: table) + "/"
             let file = try connection.query("SELECT pg_relation_filenode($1::text)", text: table)
             let (lastSeen, current) = (try metadata(key), prefix + file.joined().joined())

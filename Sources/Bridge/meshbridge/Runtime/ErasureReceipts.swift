@@ -91,15 +91,10 @@ final class ErasureReceipts: Sendable {
 
     private func store(_ receipts: [String: String]) async throws {
         let prefix = ExportSelection.receiptPrefix(bridge: bridge, connector: monitor.name)
-        let stored: [String: String] = try await mesh.site.ask { [mesh] client in
-            var stored: [String: String] = [:]
-            try await client.forEachPage(of: mesh.namespace, prefix: prefix) { records in
-                for record in records {
-                    let scope = String(record.key.dropFirst(prefix.count))
-                    stored[scope] = String(decoding: record.body, as: UTF8.self)
-                }
-            }
-            return stored
+        var stored: [String: String] = [:]
+        for record in try await mesh.records(under: prefix) {
+            let scope = String(record.key.dropFirst(prefix.count))
+            stored[scope] = String(decoding: record.body, as: UTF8.self)
         }
         var writes: [BatchWrite] = []
         for scope in stored.keys where receipts[scope] == nil {

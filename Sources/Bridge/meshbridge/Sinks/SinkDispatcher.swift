@@ -181,9 +181,7 @@ actor SinkDispatcher {
         guard let failure else { return }
         guard hasProgress || wasLastSendRefused, !isRolledBack, !(failure is Standby),
             !Task.isCancelled
-        else {
-            throw failure
-        }
+        else { throw failure }
         // Some brokers disconnect after each refusal, so reconnect without a back-off. A
         // misconfigured sink must reach its pause quickly: only the pause requeues the refused
         // events, and a streak that ends earlier leaves them as dead letters.

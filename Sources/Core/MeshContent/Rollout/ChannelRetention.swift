@@ -48,9 +48,7 @@ struct ChannelRetention {
     /// `count` others, starting with the active one and its rollback.
     func retained(count: Int) -> Set<Digest> {
         var past: Set<Digest> = []
-        let preferred: [Digest] = [serving.manifest, rollback(of: active), fallback].compactMap {
-            $0
-        }
+        let preferred = [serving.manifest, rollback(of: active), fallback].compactMap { $0 }
         let earlier = catalog.releases.reversed().filter { $0.number < active }.map(\.manifest)
         for manifest in preferred + earlier where past.count < count && stored.contains(manifest) {
             past.insert(manifest)

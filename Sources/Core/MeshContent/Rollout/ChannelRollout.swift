@@ -132,8 +132,7 @@ package struct ChannelRollout: Sendable {
             return effects + serving.revert(to: due)
         }
         if serving.servesFailedRelease, serving.probe == nil,
-            let fallback = release(serving.fallback),
-            canActivate(fallback)
+            let fallback = release(serving.fallback), canActivate(fallback)
         {
             return effects + serving.revert(to: fallback)
         }

@@ -37,9 +37,7 @@ struct ServingState: Sendable {
         guard
             awaitingProbe == active
                 || (awaitingProbe > active && savedFallback != nil && savedFallback != active)
-        else {
-            return
-        }
+        else { return }
         fallback = savedFallback
         if hasProbe { probe = ReleaseProbe() }
     }
