@@ -7,6 +7,7 @@ The seed fixes the requests and the random choices of faults. Timing differs bet
 import argparse
 import json
 import os
+import re
 import shutil
 import signal
 import sys
@@ -55,6 +56,14 @@ def keep(run: Run, directory: Path) -> None:
     (directory / "history.ndjson").write_text("".join(json.dumps(asdict(w)) + "\n" for w in run.clients.history))
 
 
+def print_recoveries(cluster: Cluster) -> None:
+    """A failure depends on timing and may not recur, so its output must show what the servers lost and when."""
+    for log in sorted(cluster.sandbox.path.glob("*.log")):
+        events = re.findall(r"^\S+ \w+ (?:database|retry)_.*", log.read_text(errors="replace"), re.MULTILINE)
+        for event in events:
+            print(f"{log.stem}: {event}")
+
+
 def main() -> int:
     options = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -66,6 +75,8 @@ def main() -> int:
         violations = run.perform(upgrade_to=options.programs if options.upgrade_from else None)
         failures = [summarize(violations)] if violations else []
         failures += [f"{kind} never took effect" for kind in run.ineffective]
+        if violations:
+            print_recoveries(cluster)
         if failures and options.keep:
             keep(run, options.keep)
     shown = Counter[Kind]()
