@@ -94,7 +94,7 @@ package struct ConnectorStatus: Codable, Equatable, Sendable {
     package var reloadError: String?
     /// The WAL that a replication slot retains.
     package var retainedBytes: UInt64?
-    package var erasures: ExportSelection?
+    package var erasures: SinkSelection?
     /// The outcome of the latest request of each kind.
     package var answers: [ConnectorRequest.Answer]?
 

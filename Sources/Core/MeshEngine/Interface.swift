@@ -126,7 +126,7 @@ package enum Input: Sendable {
     /// Announces that this node has left the mesh.
     case leave
     /// Lets a server fetch its escrowed storage key, if it connects from this address.
-    case unlock(NodeID, hostState: String)
+    case unlock(NodeID, host: String)
 }
 
 /// What the store remembers about another node across restarts.

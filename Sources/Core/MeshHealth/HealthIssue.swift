@@ -44,7 +44,7 @@ package struct HealthIssue: Hashable, Sendable {
         case damaged
         case databaseRebuilt = "database_rebuilt"
         /// The file of local, unreplicated state is corrupt. `damaged` means corrupt records.
-        case notesCorrupt = "notes_corrupt"
+        case localStateCorrupt = "notes_corrupt"
         case expiryFailed = "expiry_failed"
         case fileMissing = "file_missing"
         case standbyMissing = "standby_missing"

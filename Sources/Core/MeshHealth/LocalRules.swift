@@ -31,7 +31,7 @@ struct LocalRules: Sendable {
         }
         let localStateIssues: [HealthIssue] =
             facts.localStateFailure.map {
-                [HealthIssue(.notesCorrupt, name, with: [.reason: .text($0)])]
+                [HealthIssue(.localStateCorrupt, name, with: [.reason: .text($0)])]
             }
             ?? []
         let issues: [[HealthIssue]] = [

@@ -87,7 +87,7 @@ extension HealthIssue.Code {
             .ticketReused:
             .identity
         case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .noDescriptors, .damaged,
-            .databaseRebuilt, .notesCorrupt, .expiryFailed, .fileMissing, .standbyMissing:
+            .databaseRebuilt, .localStateCorrupt, .expiryFailed, .fileMissing, .standbyMissing:
             .disk
         case .versionIncompatible, .unknownTrouble: .version
         case .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring,

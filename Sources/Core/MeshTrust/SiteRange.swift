@@ -77,7 +77,7 @@ package struct SiteRange: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// The additional fields in the enrolment ticket of a server that belongs to a shard.
-package struct PartitionRole: Hashable, Sendable {
+package struct ShardRole: Hashable, Sendable {
     package static let addressesMax = 4
 
     /// The centre's site name before it was sharded. All shards share its records and tokens.

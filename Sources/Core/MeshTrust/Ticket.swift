@@ -29,13 +29,13 @@ package struct Ticket: Hashable, Sendable {
     /// Whether the node is a member only once an operator has approved its certificate.
     package let needsApproval: Bool
     /// Present exactly if the node is a central server whose grants cover only a range of sites.
-    package let shard: PartitionRole?
+    package let shard: ShardRole?
 
     /// The caller has validated the names and counts.
     package init(
         key: Bytes32, serial: [UInt8], site: String, node: String, isCentral: Bool,
         groups: [String], grants: [Grant], needsApproval: Bool = false,
-        shard: PartitionRole? = nil
+        shard: ShardRole? = nil
     ) {
         self.shard = shard
         self.needsApproval = needsApproval
@@ -132,7 +132,7 @@ package struct Ticket: Hashable, Sendable {
         let flags = try reader.u8()
         guard flags <= 3 else { throw .invalid("extension") }
         needsApproval = flags & 1 != 0
-        shard = flags & 2 == 0 ? nil : try PartitionRole(from: &reader)
+        shard = flags & 2 == 0 ? nil : try ShardRole(from: &reader)
         let ranges = Set(grants.compactMap(\.range))
         guard shard == nil ? ranges.isEmpty : isCentral && ranges.count == 1 else {
             throw .invalid("partition")

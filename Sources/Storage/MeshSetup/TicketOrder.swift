@@ -13,7 +13,7 @@ package struct TicketOrder {
     package var seeds: [String]
     package var needsApproval: Bool
     /// Limits a central server to a range of sites.
-    package var partition: (range: SiteRange, role: PartitionRole)?
+    package var partition: (range: SiteRange, role: ShardRole)?
 
     /// Creates an order without validating it; see `problem`.
     package init(

@@ -44,7 +44,7 @@ package enum StorageEvent {
     case rebuildFinished(salvagedRecords: Int, repairs: RuleCounts)
     /// The file of the local state (unreplicated data, such as peer addresses) is corrupt. A new
     /// file is in use, unless `keptRows` is a failure.
-    case notesCorrupt(StoreError, keptRows: Result<Int, StoreError>)
+    case localStateCorrupt(StoreError, keptRows: Result<Int, StoreError>)
 }
 
 /// A reason to rebuild the database.

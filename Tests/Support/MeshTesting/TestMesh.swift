@@ -72,7 +72,7 @@ package final class TestMesh {
     package func identity(
         _ name: String, site: String = "s1", central: Bool = false, grants: [Grant]? = nil,
         key: SigningKey? = nil, serial: [UInt8]? = nil, needsApproval: Bool = false,
-        partition: PartitionRole? = nil
+        partition: ShardRole? = nil
     ) -> DataDirectory.Identity {
         let seed = nextSeed
         nextSeed += 1

@@ -148,7 +148,7 @@ private let localCases: [Case] = [
         ($0.hasRunningClone, $0.forkedServers) = (true, ["s1/a"])
     },
     // The "notes" are the file of local, unreplicated state.
-    Case("corrupt notes", issues: [.notesCorrupt], why: .inSync) {
+    Case("corrupt notes", issues: [.localStateCorrupt], why: .inSync) {
         $0.localStateFailure = "disk full"
     },
     Case("overdue backup", issues: [.backupOverdue], why: .inSync) {
@@ -395,9 +395,9 @@ extension ServerFacts {
     }
 
     @Test func `is one-way, so a site gets no details of the centre's issues`() throws {
-        let issue = HealthIssue(.notesCorrupt, "hq/centre", with: [.reason: .text("/secret")])
+        let issue = HealthIssue(.localStateCorrupt, "hq/centre", with: [.reason: .text("/secret")])
         let centre = try server("centre").reporting(own: [issue])
-        #expect(centre.status.selfReportedIssues == [HealthIssue(.notesCorrupt, "hq/centre")])
+        #expect(centre.status.selfReportedIssues == [HealthIssue(.localStateCorrupt, "hq/centre")])
         #expect(Assessment(replicationCases[0].facts).health(of: centre).issues == [])
     }
 }

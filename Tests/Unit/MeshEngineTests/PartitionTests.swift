@@ -20,7 +20,7 @@ extension TestMesh {
     }
 
     fileprivate func partition(_ site: String, _ range: SiteRange) -> Certificate {
-        let role = PartitionRole(
+        let role = ShardRole(
             centre: "hq", addresses: [Address("\(site):7374")].compactMap(\.self))
         return identity(
             "a", site: site, central: true,

@@ -33,7 +33,7 @@ private final class ReportNetwork {
                 : mesh.identity(
                     String(name.suffix(1)), site: site, central: true,
                     grants: Grant.partition(SiteRange(slot...slot), site: site, centre: "hq"),
-                    partition: PartitionRole(centre: "hq", addresses: ["centre:7374"]))
+                    partition: ShardRole(centre: "hq", addresses: ["centre:7374"]))
             (certificates[name], keys[name]) = (identity.certificate, identity.nodeKey)
             harnesses[name] = EngineHarness(identity.certificate, key: identity.nodeKey)
         }

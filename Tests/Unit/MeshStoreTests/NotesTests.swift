@@ -60,7 +60,7 @@ import Testing
         #expect(try notes.all(.deposit).map(\.value) == [[2]])
         #expect(events.count == 1 && notes.replacementFailure == nil)
         var keptRows: Result<Int, StoreError>?
-        if case .notesCorrupt(_, let result) = events.first { keptRows = result }
+        if case .localStateCorrupt(_, let result) = events.first { keptRows = result }
         #expect(keptRows == .success(names.count + 1))
     }
 

@@ -13,7 +13,7 @@ import Testing
         Ticket(
             key: .zero, serial: [UInt8](repeating: 0, count: 16), site: site, node: "a",
             isCentral: isCentral, groups: [], grants: [], needsApproval: false,
-            shard: centre.map { PartitionRole(centre: $0, addresses: []) })
+            shard: centre.map { ShardRole(centre: $0, addresses: []) })
     }
 
     @Test func `include the partitions of a centre, but no shop and no other centre`() {

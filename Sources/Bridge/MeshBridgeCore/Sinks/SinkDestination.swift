@@ -10,7 +10,7 @@ package struct SinkDestination: Codable, Equatable, Sendable {
     private let servers: [String]
     /// The table, stream or topic. It is nil for a target that only passes events on.
     private let storage: String?
-    private let selection: ExportSelection
+    private let selection: SinkSelection
     /// Changes whenever events may go to another place.
     package let fingerprint: String
 
@@ -41,7 +41,7 @@ package struct SinkDestination: Codable, Equatable, Sendable {
             route = [target.url]
         }
         type = sink.type
-        selection = ExportSelection(namespaces: sink.filter.namespaces, sites: sink.filter.sites)
+        selection = SinkSelection(namespaces: sink.filter.namespaces, sites: sink.filter.sites)
         fingerprint = Fingerprint.of([sink.type, storage ?? ""] + servers + route)
     }
 

@@ -20,14 +20,14 @@ final class ErasureReceipts: Sendable {
         var hasChanged = false
     }
 
-    private let selection: ExportSelection
+    private let selection: SinkSelection
     private let mesh: MeshSession
     private let monitor: Monitor
     private let bridge: String
     private let state = Mutex(State())
 
     init(filter: FeedFilter, mesh: MeshSession, monitor: Monitor) {
-        selection = ExportSelection(namespaces: filter.namespaces, sites: filter.sites)
+        selection = SinkSelection(namespaces: filter.namespaces, sites: filter.sites)
         (self.mesh, self.monitor, bridge) = (mesh, monitor, monitor.reading.status.bridge)
         monitor.setErasures(selection)
     }
@@ -39,7 +39,7 @@ final class ErasureReceipts: Sendable {
             let site: String? = if case .site(let name) = $0.audience { name } else { nil }
             return !selection.selects($0.namespace, site: site)
         }
-        var reported: ExportSelection = selection
+        var reported: SinkSelection = selection
         reported.former = Set(unselected.map(\.namespace)).sorted()
         monitor.setErasures(reported)
     }
@@ -68,7 +68,7 @@ final class ErasureReceipts: Sendable {
 
     private func refusalKey(of event: FeedEvent) -> String? {
         guard event.type == .erasure, event.key == nil else { return nil }
-        return ExportSelection.refusalPrefix(connector: monitor.name) + "\(event.id)/\(bridge)"
+        return SinkSelection.refusalPrefix(connector: monitor.name) + "\(event.id)/\(bridge)"
     }
 
     /// Stores changed receipts until the task is cancelled.
@@ -90,7 +90,7 @@ final class ErasureReceipts: Sendable {
     }
 
     private func store(_ receipts: [String: String]) async throws {
-        let prefix = ExportSelection.receiptPrefix(bridge: bridge, connector: monitor.name)
+        let prefix = SinkSelection.receiptPrefix(bridge: bridge, connector: monitor.name)
         var stored: [String: String] = [:]
         for record in try await mesh.records(under: prefix) {
             let scope = String(record.key.dropFirst(prefix.count))

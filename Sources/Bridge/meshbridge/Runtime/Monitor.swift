@@ -118,7 +118,7 @@ final class Monitor: Sendable {
     func setSite(_ statuses: [ConnectorStatus]) { state.withLock { $0.site = statuses } }
     func setDeadLetters(_ count: Int) { update { $0.reported.deadLetters = count } }
     func setRetainedBytes(_ bytes: UInt64) { update { $0.reported.retainedBytes = bytes } }
-    func setErasures(_ selection: ExportSelection) { update { $0.reported.erasures = selection } }
+    func setErasures(_ selection: SinkSelection) { update { $0.reported.erasures = selection } }
 
     /// Names the event that blocks the connector, which an operator can then skip.
     func setBlocking(_ id: String?, subject: String?) {

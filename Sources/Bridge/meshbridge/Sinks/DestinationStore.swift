@@ -64,10 +64,10 @@ struct DestinationStore: Sendable {
 
 extension ConnectorStatus {
     fileprivate var appliedErasurePrefix: String {
-        ExportSelection.receiptPrefix(bridge: bridge, connector: connector)
+        SinkSelection.receiptPrefix(bridge: bridge, connector: connector)
     }
 
     fileprivate var refusedErasurePrefix: String {
-        ExportSelection.refusalPrefix(connector: connector)
+        SinkSelection.refusalPrefix(connector: connector)
     }
 }

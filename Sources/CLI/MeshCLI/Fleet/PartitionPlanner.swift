@@ -103,9 +103,9 @@ struct PartitionPlanner {
     func order(_ server: NewServer, range: SiteRange, near source: PartitionView?) throws
         -> TicketOrder
     {
-        guard server.addresses.count <= PartitionRole.addressesMax else {
+        guard server.addresses.count <= ShardRole.addressesMax else {
             throw ValidationError(
-                "a server can have at most \(PartitionRole.addressesMax) addresses")
+                "a server can have at most \(ShardRole.addressesMax) addresses")
         }
         var seeds = seeds
         let known = (source?.addresses ?? []) + view.partitions.flatMap(\.addresses)
@@ -116,7 +116,7 @@ struct PartitionPlanner {
             throw ValidationError("give --seed with the HOST:PORT at which the centre is reached")
         }
         var order = TicketOrder(site: server.site, node: server.node, isCentral: true, seeds: seeds)
-        order.partition = (range, PartitionRole(centre: view.centre, addresses: server.addresses))
+        order.partition = (range, ShardRole(centre: view.centre, addresses: server.addresses))
         if let fault = order.problem { throw ValidationError(fault) }
         return order
     }

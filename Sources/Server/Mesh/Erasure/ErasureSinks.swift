@@ -88,13 +88,13 @@ final class ErasureSinks {
     private func receipt(of sink: ConnectorRecord, for scope: Scope, in stateScope: Scope) throws
         -> ErasureProgress?
     {
-        let prefix = ExportSelection.receiptPrefix(bridge: sink.bridge, connector: sink.connector)
+        let prefix = SinkSelection.receiptPrefix(bridge: sink.bridge, connector: sink.connector)
         return try store.get(RecordKey(prefix + scope.description), in: stateScope)?.versions.first
             .flatMap { ErasureProgress(String(decoding: $0.record.body, as: UTF8.self)) }
     }
 
     private func refusals(of sink: ConnectorRecord, in stateScope: Scope) throws -> Set<String> {
-        let prefix: String = ExportSelection.refusalPrefix(connector: sink.connector)
+        let prefix: String = SinkSelection.refusalPrefix(connector: sink.connector)
         let states = try store.list(stateScope, prefix: Array(prefix.utf8), after: nil, limit: .max)
         return Set(
             states.map { String($0.key.description.dropFirst(prefix.count).prefix { $0 != "/" }) })

@@ -85,7 +85,7 @@ struct HealthText {
         case .damaged:
             "\(subject) has \(counted("corrupt record") ?? "corrupt records") to fetch again from a peer"
         case .databaseRebuilt: "\(subject): \(issue.text(.reason) ?? "the database was rebuilt")"
-        case .notesCorrupt:
+        case .localStateCorrupt:
             "\(subject) cannot replace its corrupt file mesh.sqlite-notes\(text(.reason, ": "))"
         case .standbyMissing:
             "\(subject) has \(counted("running standby") ?? "too few standbys")"
@@ -186,7 +186,7 @@ struct HealthText {
         case .notObserved: "at the centre, run: meshctl why \(subject)"
         case .diskFull, .diskLow: "free some space\(text(.path, " in "))"
         case .damaged: "check the disk with smartctl, and keep a peer linked"
-        case .notesCorrupt: "check the disk and its free space, then restart the server"
+        case .localStateCorrupt: "check the disk and its free space, then restart the server"
         case .standbyMissing: "start meshd on the standby's host, or lower store.standbys"
         case .backupOverdue: "run 'meshctl backup' on it, or change backup.max.age"
         case .clockWrong: "run 'timedatectl' on it"

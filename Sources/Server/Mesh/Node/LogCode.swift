@@ -57,7 +57,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case databaseCorrupt = "database_corrupt"
     case databaseRebuilt = "database_rebuilt"
     /// The database of local, unreplicated metadata is corrupt.
-    case notesCorrupt = "notes_corrupt"
+    case localStateCorrupt = "notes_corrupt"
     case writesLost = "writes_lost"
     case retryUnverified = "retry_unverified"
     case housekeepingFailed = "housekeeping_failed"
@@ -119,7 +119,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .unlockCodeUsed, .keySlotNotKept:
             .trust
         case .retentionFailed, .expiryFailed, .diskFailed, .diskStalled, .diskReadOnly, .diskFull,
-            .diskRecovered, .databaseCorrupt, .databaseRebuilt, .notesCorrupt, .writesLost,
+            .diskRecovered, .databaseCorrupt, .databaseRebuilt, .localStateCorrupt, .writesLost,
             .retryUnverified, .housekeepingFailed, .storeOperationFailed, .writtenTwice,
             .folderUnused, .erasureDone, .erasureDelayed, .backupSent, .backupFailed,
             .databaseUnavailable, .databaseAvailable, .leaseLost, .standby, .storeMissing,
@@ -148,7 +148,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .operatorAction, .settingsRead:
             .notice
         case .peerOutdated, .addressCacheFailed, .gatewayBypassed, .ticketUsedTwice,
-            .retentionFailed, .expiryFailed, .databaseRebuilt, .notesCorrupt, .retryUnverified,
+            .retentionFailed, .expiryFailed, .databaseRebuilt, .localStateCorrupt, .retryUnverified,
             .housekeepingFailed, .storeOperationFailed, .writtenTwice, .folderUnused,
             .erasureDelayed, .contentLinkClosed, .releaseEarly, .certificateEnds, .renewalFailed:
             .warning

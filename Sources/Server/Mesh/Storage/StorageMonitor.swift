@@ -33,13 +33,13 @@ struct StorageMonitor {
                     "records.salvaged": "\(salvaged)",
                     "commits.resigned": "\(repairs.commitsRebuilt)",
                 ])
-        case .notesCorrupt(let cause, .success(let rows)):
+        case .localStateCorrupt(let cause, .success(let rows)):
             logger.log(
-                .notesCorrupt, "mesh.sqlite-notes was corrupt and has been replaced: \(cause)",
+                .localStateCorrupt, "mesh.sqlite-notes was corrupt and has been replaced: \(cause)",
                 metadata: ["rows.kept": "\(rows)"])
-        case .notesCorrupt(let cause, .failure(let failure)):
+        case .localStateCorrupt(let cause, .failure(let failure)):
             logger.log(
-                .notesCorrupt,
+                .localStateCorrupt,
                 "mesh.sqlite-notes is corrupt and cannot be replaced (\(failure)): \(cause)")
         }
     }

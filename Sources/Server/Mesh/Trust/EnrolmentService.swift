@@ -86,7 +86,7 @@ package struct EnrolmentService: Sendable {
                 "\(name) asks for its key from \(hosts.joined(separator: " and ")), so one of them is a copy; find out which is real and pass --from HOST"
             )
         }
-        engine.post(.unlock(server.node, hostState: chosen))
+        engine.post(.unlock(server.node, host: chosen))
         return UnlockView(
             node: name, site: server.ticket.site, id: server.node.description, host: chosen,
             holdsSeconds: EscrowState.timeout.seconds)

@@ -27,7 +27,7 @@ struct LocalStateFile {
         } catch  where isCorruption(error) {
             let keptRows: Result<Int, StoreError> = Result { try replace() }
                 .mapError(StoreError.init(translating:))
-            notify(.notesCorrupt(StoreError(translating: error), keptRows: keptRows))
+            notify(.localStateCorrupt(StoreError(translating: error), keptRows: keptRows))
             if case .failure(let failure) = keptRows { return (try unreplaced(), failure) }
             return (try Self.connect(to: path), nil)
         }

@@ -86,7 +86,7 @@ final class ServerMonitor {
             log.mark(.rebuilt)
             if repairs.corrupt > 0 { log.mark(.rotFound) }
             if repairs.commitsRebuilt > 0 { log.mark(.signedAgain) }
-        case .notesCorrupt(let cause, let keptRows):
+        case .localStateCorrupt(let cause, let keptRows):
             log.debug("\(node.name) finds corrupt notes: \(cause)")
             guard case .failure(let failure) = keptRows else { return }
             if !node.mayFailOperation(with: failure) { log.fail("\(node.name): \(failure)") }

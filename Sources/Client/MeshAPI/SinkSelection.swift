@@ -4,7 +4,7 @@
 ///
 /// The sink reports this selection in its status. It confirms erasures separately, in one receipt
 /// record per scope, because there can be thousands of scopes.
-package struct ExportSelection: Codable, Equatable, Sendable {
+package struct SinkSelection: Codable, Equatable, Sendable {
     package var namespaces: [String]
     /// An empty list selects all sites.
     package var sites: [String]
