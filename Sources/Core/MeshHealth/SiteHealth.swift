@@ -65,7 +65,6 @@ package struct SiteHealth: Sendable {
     /// When the first TLS certificate of its servers expires, in seconds since 1970.
     package var certificateExpiry: UInt64? { servers.compactMap(\.report?.certificateExpiry).min() }
 
-    /// The largest lag among its servers; nil if the lag of any is unknown.
     package var lag: RecordLag? {
         let all = servers.map(\.lag)
         guard !all.contains(nil) else { return nil }

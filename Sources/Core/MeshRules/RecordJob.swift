@@ -22,14 +22,13 @@ package enum RecordJob: Sendable {
     /// Deletes the oldest superseded records, if the space for retaining them is exceeded.
     case trim
     /// Writes records again as this node's own, because their signed commit is corrupt and no
-    /// connected peer can supply it. `exceptOf` names the sites with an unreachable server. Their
-    /// scopes and all shared ones are skipped, because that server may have the commit or a newer
-    /// version.
+    /// connected peer can supply it. An unreachable server may have the commit or a newer version,
+    /// so if `exceptOf` names its site, that site's scopes and all multi-site scopes are skipped.
     case rewriteUnsigned(exceptOf: Set<String>)
     /// Performs a step in deleting records that are past their retention period, or erased.
     case purge(PurgeJob)
-    /// Blocks a client's request for good. This node or another server of the same clients is
-    /// refusing the request, so a delayed duplicate must not be applied here later.
+    /// Promises never to apply a client's request, which this server or another is refusing.
+    /// Otherwise a delayed copy of the request could take effect here after the refusal.
     case fence(RequestFence)
 }
 
@@ -46,16 +45,17 @@ package enum RuleLimits {
     package static let batchWritesMax = 1000
     /// Several requests share one commit only while all their records fit in this many bytes.
     package static let sharedCommitBytesMax = 96 * 1024
-    /// The maximum length of a *lineage*. A node begins a new log with each writer generation, as
-    /// after a reboot. A lineage is a chain of such logs, in which each lists the earlier ones. A
-    /// higher limit makes those lists longer, and a lower limit makes version vectors longer.
+    /// How many earlier logs of its node a new log may list as predecessors (its *lineage*). A node
+    /// begins new logs with each writer generation, as after a reboot. A higher limit makes these
+    /// lists longer. A lower one makes more separate lineages, and so longer version vectors.
     package static let lineageLengthMax = CommitHeader.inheritsMax
     /// Retention ignores sequence numbers above this, even if an author claims a longer log.
     static let purgedSequenceMax: UInt64 = 1 << 30
     /// How many summaries one writer generation signs in a scope; a later one signs the rest. A
     /// summary lists where the logs of one old lineage end, so that they can be deleted.
     static let summariesPerGenerationMax = 16
-    /// How many commits that lost a fork are kept for each author. The oldest is evicted.
+    /// If an author signs two commits for one sequence number (a fork), one of them loses. This
+    /// many losing commits are kept for each author, and the oldest is evicted.
     package static let losingCommitsMax = 4096
     /// This node rewrites its records that lost a fork, and remembers this many of their hashes. If
     /// a forgotten one arrives again, it is rewritten again, as a concurrent version of its key.

@@ -59,7 +59,6 @@ package struct RevokedLogs: Sendable {
         entries.set(all, for: node)
     }
 
-    /// Whether no node is revoked or retired.
     package var isEmpty: Bool { entries.count == 0 }
 
     /// The revoked nodes whose first eight bytes are this big-endian number.

@@ -14,8 +14,7 @@ enum Schema {
     /// Each step raises the version by one. Append new steps; never change a released one.
     static let migrations: [[SQL]] = [initial]
 
-    /// The tables with rows of a store. `store` is last, because its row declares the store
-    /// present.
+    /// The tables with a server's data. `store` is copied last, as its row marks the data present.
     static let tables: [String] = [
         "epoch", "record", "batch", "log", "tally", "notice", "digest", "dirty", "hole", "evidence",
         "loser", "certificate", "revocation", "answer", "mark", "note", "store",
@@ -28,9 +27,9 @@ enum Schema {
         ]
 
     private static let initial: [SQL] = [
-        // Each store's lease. `term` counts takeovers and `beats` renewals. `seal` is the
-        // encryption key's ID, and `life` the writer generation. The exact values of `commits` and
-        // `arrival` are in `CommitCounter`.
+        // The lease that lets one process write to a store. `term` counts takeovers and `beats`
+        // renewals. `seal` is the encryption key's ID, and `life` the writer generation. `commits`
+        // (a transaction count) and `arrival` are approximate; `CommitCounter` has exact values.
         """
         CREATE TABLE holdfast.store(store bigint PRIMARY KEY, node bytea NOT NULL, seal bytea,
             holder bytea, lease_seconds bigint NOT NULL DEFAULT 0, term bigint NOT NULL DEFAULT 0,
@@ -43,8 +42,9 @@ enum Schema {
         CREATE TABLE holdfast.epoch(store bigint, name bytea, start bigint NOT NULL,
             term bigint NOT NULL, PRIMARY KEY(store, name))
         """,
-        // Records, with their hash in `id`. Only a superseded one has `gone` (the feed position of
-        // that event), `share` (the quota that retains it), and `by_…` (its successor).
+        // Records, with their hash in `id`. A superseded record is kept in case its successor
+        // (`by_…`) is revoked. Only such a record has `gone`, the feed position at which it was
+        // superseded, and `share`, the space quota that it counts against.
         """
         CREATE TABLE holdfast.record(store bigint, sequence bigint, arrival bigint NOT NULL,
             merge bigint NOT NULL, gone bigint, share bigint, by_sequence bigint, author bytea,

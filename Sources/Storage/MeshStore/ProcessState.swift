@@ -11,14 +11,14 @@ internal import Synchronization
 /// restored disk is behind the *watermark*, the write progress that is kept in RAM across restarts.
 /// A virtual machine that is restored with its RAM shows a clock jump, or the hypervisor says so.
 final class ProcessState: Sendable {
-    /// How many earlier writer generations of this process are remembered. A generation is a period
-    /// in which the node appends to the same logs. It ends if a clone writes to them.
+    /// The limit of `earlierGenerations`. A writer generation is a period in which the node appends
+    /// to the same logs. An unknown record in a log of this process reveals a clone of the machine.
     private static let generationsMax: Int = 64
 
     struct Values {
         var generation: WriterGeneration
         var recordsWritten: UInt64
-        /// The random ID of the current stretch of the change feed. Cursors include it.
+        /// The change feed's random ID, which each start replaces. Feed cursors include it.
         var epoch: [UInt8]
         /// Whether the disk or the machine was restored, and no transaction has committed since.
         var wasRolledBack: Bool
@@ -112,7 +112,8 @@ final class ProcessState: Sendable {
     func didCommit(_ outcome: TransactionResult) {
         values.withLock { values in
             if outcome.generation != values.generation {
-                // Remember the old generation, unless a clock jump ended it.
+                // A clock jump suggests a restore, after which unknown records are no sign of a
+                // clone. So in that case, the old generation is not remembered.
                 if !values.jumpDetector.acknowledgeJump() {
                     values.earlierGenerations = (values.earlierGenerations + [values.generation])
                         .suffix(Self.generationsMax)
@@ -145,7 +146,7 @@ final class ProcessState: Sendable {
         }
     }
 
-    /// Clears the watermark if a clock jump or the hypervisor suggests a pause or a restore.
+    /// On signs of a pause or a restore, clears the watermark so that a restart uses new logs.
     func heartbeat(at wall: UInt64) {
         values.withLock {
             if $0.jumpDetector.tick(at: wall) || $0.isVMRestorePending {

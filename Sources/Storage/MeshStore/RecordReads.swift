@@ -264,7 +264,6 @@ extension StoreReader {
     /// The size of the database, including its write-ahead log.
     package func diskBytes() throws -> Int { try read { try $0.byteCount() } }
 
-    /// The number of lost records that must be fetched again.
     package func lostRecordCount(in scope: Scope? = nil) throws -> Int {
         try read { try $0.lostRecordCount(in: scope) }
     }

@@ -15,13 +15,14 @@ private final class ReportNetwork {
     private var harnesses: [String: EngineHarness] = [:]
     private var certificates: [String: Certificate] = [:]
     private var keys: [String: SigningKey] = [:]
-    private var ends: [String: [LinkID: (name: String, id: LinkID)]] = [:]
+    private var farEnds: [String: [LinkID: (name: String, id: LinkID)]] = [:]
     /// The authors of the reports that each server has received, with repetitions.
     private(set) var received: [String: [String]] = [:]
-    /// The servers that never decline relayed reports, like those of release 0.2.0.
-    var old: Set<String> = []
+    /// The servers that act like release 0.2.0, whose reports lack `declinesRelay`. That flag asks
+    /// peers not to forward the reports of other shards.
+    var outdatedServers: Set<String> = []
 
-    /// A site `pN` is a shard, and `p0` serves the site `s1`.
+    /// The sites `p0`, `p1` and so on are shards (partitions) of the centre. `p0` serves `s1`.
     init(_ names: [String]) throws {
         let mesh = try TestMesh()
         for name in names {
@@ -46,12 +47,12 @@ private final class ReportNetwork {
         let first = harnesses[one]?.link(pair.1, dialled: true)
         let second = harnesses[other]?.link(pair.0, dialled: false)
         let (near, far) = (try #require(first), try #require(second))
-        ends[one, default: [:]][near.0] = (other, far.0)
-        ends[other, default: [:]][far.0] = (one, near.0)
+        farEnds[one, default: [:]][near.0] = (other, far.0)
+        farEnds[other, default: [:]][far.0] = (one, near.0)
         try deliver([(one, near.1), (other, far.1)])
     }
 
-    /// Lets every server issue its next periodic report, and counts from zero.
+    /// Clears `received`, and lets every server but `silent` issue its next periodic report.
     func round(except silent: String? = nil) throws {
         received = [:]
         for (name, harness) in harnesses {
@@ -67,21 +68,22 @@ private final class ReportNetwork {
         var queue = first[...]
         while let (sender, effects) = queue.popFirst() {
             for (id, sent) in effects.sent {
-                let end = try #require(ends[sender]?[id])
-                guard let message = try carried(sent, to: end.name) else { continue }
+                let end = try #require(farEnds[sender]?[id])
+                guard let message = try asReceived(sent, to: end.name) else { continue }
                 queue.append(
                     (end.name, harnesses[end.name]?.step(.message(end.id, message.encoded)) ?? []))
             }
         }
     }
 
-    private func carried(_ message: LinkMessage, to name: String) throws -> LinkMessage? {
+    /// Returns what arrives of a message, and records each report. Only gossip and reports pass.
+    private func asReceived(_ message: LinkMessage, to name: String) throws -> LinkMessage? {
         if case .rumours = message { return message }
         guard case .report(let age, let bytes) = message else { return nil }
         let report = try ServerReport(decoding: bytes)
         let author: String = try #require(certificates.first { $0.value.node == report.node }).key
         received[name, default: []].append(author)
-        guard old.contains(author), let key = keys[author] else { return message }
+        guard outdatedServers.contains(author), let key = keys[author] else { return message }
         var content: ServerReport.Content = report.content
         content.declinesRelay = false
         let signed = ServerReport(
@@ -95,7 +97,7 @@ private final class ReportNetwork {
 /// older release.
 @Suite struct `Health reports of a sharded centre` {
     @Test(arguments: [2, 6])
-    func `reach every other partition once, but not that partition's sites`(count: Int) throws {
+    func `reach every other shard once, but not that shard's sites`(count: Int) throws {
         let centres: [String] = (0..<count).map { "p\($0)/a" }
         let network = try ReportNetwork(centres + ["s1/a"])
         for one in centres {
@@ -107,7 +109,7 @@ private final class ReportNetwork {
         #expect(network.received["p1/a"] == centres.filter { $0 != "p1/a" })
     }
 
-    @Test func `reach every server once if only the partitions' gateways are linked`() throws {
+    @Test func `reach every server once if only the shards' gateways are linked`() throws {
         let names: [String] = ["p0/a", "p0/b", "p1/a", "p1/b", "p2/a"]
         let network = try ReportNetwork(names)
         // Each server `a` is its shard's gateway. A server `b` is linked only to its own `a`.
@@ -118,7 +120,7 @@ private final class ReportNetwork {
         for name in names { #expect(network.received[name] == names.filter { $0 != name }) }
     }
 
-    @Test func `are relayed while two partitions have no link`() throws {
+    @Test func `are relayed while two shards have no link`() throws {
         let network = try ReportNetwork(["p0/a", "p1/a", "p2/a"])
         for name in ["p0/a", "p2/a"] { try network.link(name, "p1/a") }
         try network.round()
@@ -132,7 +134,7 @@ private final class ReportNetwork {
     @Test(arguments: [true, false])
     func `reach an older server behind a gateway until it is upgraded or off`(isOff: Bool) throws {
         let network = try ReportNetwork(["p0/a", "p1/a", "s1/a", "s1/b"])
-        network.old = ["s1/b"]
+        network.outdatedServers = ["s1/b"]
         for (one, other) in [("p0/a", "p1/a"), ("s1/a", "p0/a"), ("s1/b", "s1/a")] {
             try network.link(one, other)
         }
@@ -140,7 +142,7 @@ private final class ReportNetwork {
             try network.round()
             #expect(network.received["s1/b"]?.sorted() == ["p0/a", "p1/a", "s1/a"])
         }
-        network.old = []
+        network.outdatedServers = []
         for _ in 0..<3 { try network.round(except: isOff ? "s1/b" : nil) }
         #expect(network.received["s1/a"]?.filter { $0 != "s1/b" } == ["p0/a"])
     }

@@ -27,7 +27,7 @@ actor NATSSink: CheckpointingSink {
     private var ordering = StreamOrdering()
     private var progress = FeedProgress()
     private var journal: NATSJournal?
-    private var sequence: UInt64 = 0
+    private var lastStreamSequence: UInt64 = 0
     /// The ids of the events already published beyond the saved feed position, oldest first.
     private var publishedAhead: [String] = []
     /// Whether the journal already has the current `publishedAhead`, so a checkpoint can omit it.
@@ -85,7 +85,7 @@ actor NATSSink: CheckpointingSink {
             }
         }
         (self.stream, self.journal, self.progress) = (stream, journal, progress)
-        (sequence, streamCreatedAt, uncommitted) = (state.last, state.created, ([], 0))
+        (lastStreamSequence, streamCreatedAt, uncommitted) = (state.last, state.created, ([], 0))
         publishedAhead = (savedIDs + unsavedIDs).suffix(Self.aheadMax)
         ordering.update(state)
         try save(nil)
@@ -96,7 +96,8 @@ actor NATSSink: CheckpointingSink {
 
     func keepAlive() throws {
         try stream.requireOpen().connection.requireConnected()
-        // A work queue deletes consumed messages, so a waiting sink saves their ids in its journal.
+        // Save the published ids while waiting. A stream with work-queue retention deletes consumed
+        // messages, so `open` might not find them there after an interruption.
         if uncommitted.ids.count > uncommitted.saved { try save(nil) }
         guard .now > checkedAt + Self.idleCheckInterval else { return }
         try journal?.requireLock()
@@ -105,7 +106,7 @@ actor NATSSink: CheckpointingSink {
 
     private func requireSameStream() throws {
         let state = try stream.requireOpen().requireState()
-        guard state.created == streamCreatedAt, state.last >= sequence else {
+        guard state.created == streamCreatedAt, state.last >= lastStreamSequence else {
             throw streamReplacedError
         }
         ordering.update(state)
@@ -186,8 +187,8 @@ actor NATSSink: CheckpointingSink {
         var previous: StreamResponse?
         for ((index, id), response) in zip(unsent, responses) {
             if case .stored(let position) = response {
-                guard position > sequence else { throw streamReplacedError }
-                sequence = position
+                guard position > lastStreamSequence else { throw streamReplacedError }
+                lastStreamSequence = position
             }
             let outcome = try ordering.outcome(of: response, after: previous, id: id)
             if case .confirmed = outcome { uncommitted.ids.append(id) }
@@ -204,7 +205,8 @@ actor NATSSink: CheckpointingSink {
     private func save(_ update: FeedProgressUpdate?) throws {
         let ids = uncommitted.ids
         let omitsIDList = try isIDListSaved && ids.isEmpty && !journal.requireOpen().needsSnapshot
-        let base = Checkpoint(sequence: sequence, ahead: omitsIDList ? nil : publishedAhead + ids)
+        let base = Checkpoint(
+            sequence: lastStreamSequence, ahead: omitsIDList ? nil : publishedAhead + ids)
         try journal?.append(update, of: progress, base: base)
         (isIDListSaved, uncommitted.saved) = (ids.isEmpty, ids.count)
     }

@@ -3,8 +3,12 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Performs the I/O for a `DeliveryQueue`: it sends events, stores dead letters, waits, and applies
-/// operators' requests. After a stall, it drops buffered events whose records were erased.
+/// Performs the I/O for a `DeliveryQueue`: it sends events to a target such as a broker, stores the
+/// refused ones as dead letters, waits, and applies operators' requests.
+///
+/// A long *streak* of consecutive refusals suggests that the target is at fault, so the queue then
+/// takes back those dead letters and *pauses*. While sending is stalled, an operator may erase
+/// records whose events are buffered here. Those events are dropped when sending resumes.
 ///
 /// A *checkpointing* sink commits its feed position to the target together with the events.
 actor SinkDispatcher {
@@ -12,8 +16,8 @@ actor SinkDispatcher {
     /// Shorter back-pressure is normal, and the status does not show it.
     private static let deferralGrace = Duration.seconds(1)
     private static let erasureCheckInterval = Duration.seconds(1)
-    /// How many batches to filter after a stall. It exceeds what the sink and sockets can buffer.
-    private static let filteredBatches = ReadAhead.batchesMax + 32
+    /// How many batches to check for erased records after a stall: more than can be buffered.
+    private static let erasureFilterBatches = ReadAhead.batchesMax + 32
 
     private let connection: SinkConnection
     private let deadLetters: SinkDeadLetters
@@ -36,7 +40,7 @@ actor SinkDispatcher {
     private var followsRefusal: Bool = false
     /// The start of the stall, or the last check for erasures during it.
     private var erasuresUncheckedSince: Duration?
-    private var erased = (removals: Removals(), batchesLeft: 0)
+    private var erasureFilter = (removals: Removals(), batchesLeft: 0)
 
     init(
         _ connection: SinkConnection, deadLetters: SinkDeadLetters, progress: ProgressStore,
@@ -55,8 +59,8 @@ actor SinkDispatcher {
         queue.load(
             deadLetterIDs.isEmpty
                 ? deliveries : deliveries.filter { !deadLetterIDs.contains($0.id) })
-        guard erased.batchesLeft > 0 else { return }
-        erased.batchesLeft -= 1
+        guard erasureFilter.batchesLeft > 0 else { return }
+        erasureFilter.batchesLeft -= 1
         dropErased()
     }
 
@@ -149,7 +153,9 @@ actor SinkDispatcher {
         }
         if let since = erasuresUncheckedSince, now - since >= Self.erasureCheckInterval {
             erasuresUncheckedSince = nil
-            if let removals = await erasures.latest() { erased = (removals, Self.filteredBatches) }
+            if let removals = await erasures.latest() {
+                erasureFilter = (removals, Self.erasureFilterBatches)
+            }
             dropErased()
             guard case .send = queue.step(at: now) else { return }
         }
@@ -169,7 +175,8 @@ actor SinkDispatcher {
         if hasProgress {
             erasuresUncheckedSince = nil
             clearStall()
-            // A checkpointing sink that failed earlier may fail again before its commit.
+            // Show the sink as running again. If a checkpointing sink had failed, that is
+            // premature, because it may fail again before it commits the batch.
             if exchange(&isWaitShown, with: false) || !connection.isCheckpointing,
                 queue.blocking != nil, queue.pauseReason == nil
             {
@@ -182,9 +189,9 @@ actor SinkDispatcher {
         guard hasProgress || wasLastSendRefused, !isRolledBack, !(failure is Standby),
             !Task.isCancelled
         else { throw failure }
-        // Some brokers disconnect after each refusal, so reconnect without a back-off. A
-        // misconfigured sink must reach its pause quickly: only the pause requeues the refused
-        // events, and a streak that ends earlier leaves them as dead letters.
+        // Some brokers disconnect after each refusal. Return, so as to reconnect without back-off.
+        // If the sink is misconfigured, the streak must quickly grow long enough to pause the
+        // queue. Should it end before that, its events would remain dead letters.
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 
@@ -217,7 +224,7 @@ actor SinkDispatcher {
     }
 
     private func dropErased() {
-        let removals = erased.removals
+        let removals = erasureFilter.removals
         if !removals.isEmpty { queue.drop(at: now) { removals.covers($0.event) } }
     }
 

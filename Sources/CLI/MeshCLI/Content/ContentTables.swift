@@ -135,7 +135,7 @@ struct ContentStatus: AsyncParsableCommand {
                     notes.append("! \(issue.message)")
                 }
             }
-            notes += Self.obstacles(in: channel)
+            notes += Self.blockedStageNotes(in: channel)
         }
         look.output.table(Self.header, rows, optional: ["REPORTED", "RATE", "TARGET", "ETA"])
         // Without headers the reader is a program, which expects only rows and warnings.
@@ -168,10 +168,11 @@ struct ContentStatus: AsyncParsableCommand {
     }
 
     /// Names the servers that keep the next stage of the newest release from opening.
-    private static func obstacles(in channel: ChannelView) -> [String] {
+    private static func blockedStageNotes(in channel: ChannelView) -> [String] {
         guard let release = channel.releases.last, !release.isHalted,
             let firstClosed = release.stages?.firstIndex(where: { !$0.isOpened })
         else { return [] }
+        // A server's `stage` counts from 1, so this selects the servers of the last open stage.
         return ([channel.own] + channel.servers)
             .filter { $0.stage == firstClosed && ($0.issue != nil || $0.state == .unknown) }
             .map {

@@ -120,7 +120,6 @@ package struct ObservedServer: Sendable {
         isReportFresh = report != nil
     }
 
-    /// Creates this server's view of itself, in which it is alive and has no lag.
     package init(own name: String, site: String, _ reports: ReportTable, unsent: PendingRecords?) {
         self.name = name
         self.site = site

@@ -5,11 +5,12 @@ internal import MeshLink
 internal import MeshReplication
 internal import MeshTrust
 
-/// Drives the handover by which a stopping server lends its rights to decrement bounded counters to
-/// another server of its site.
+/// Lets a stopping server lend its *rights*, the amounts that it may subtract from bounded
+/// counters, to another server of its site.
 ///
-/// The server announces `.stopping`, and each neighbour responds with `.acceptsRights`. From that
-/// and the state of the links, `RightsHandover` decides which offers and acceptances to store.
+/// The server announces `.stopping`, and each neighbour responds with `.acceptsRights`. The server
+/// then writes an offer, and the borrower an acceptance. These replicated *custody* records say who
+/// holds the rights. `RightsHandover` decides which to write, from the link states gathered here.
 struct HandoverBroker {
     private static let repeatInterval: Duration = .seconds(1)
     /// How long after a change of custody extra anti-entropy rounds are requested. The period is

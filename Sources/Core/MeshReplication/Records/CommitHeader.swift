@@ -166,7 +166,6 @@ package struct CommitHeader: Hashable, Sendable {
         return earlier.last + 1 == later.first && later.previous != earlier.id(in: mesh)
     }
 
-    /// Checks that the author's key is valid and has made the signature.
     package func isSigned(_ signature: Signature, in mesh: MeshID) -> Bool {
         VerifyingKey(author.node).isValid && isSignedByMember(signature, in: mesh)
     }

@@ -55,7 +55,6 @@ package struct PolicyDocument: Hashable, Sendable {
         try SignedDocument(decoding: bytes, name: "policy document", limit: byteCountMax)
     }
 
-    /// Decodes a document and verifies it against the root document.
     package init(decoding bytes: [UInt8], root: RootDocument) throws(TrustError) {
         let envelope: SignedDocument
         do throws(WireError) {

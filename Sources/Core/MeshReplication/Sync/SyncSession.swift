@@ -18,7 +18,6 @@ package struct SyncSession: Sendable {
         case initiator, responder
     }
 
-    /// The result of processing one message.
     package struct Outcome: Sendable {
         /// The responder always sends this. The initiator ends the round if it is empty.
         package var reply = SyncMessage()

@@ -8,7 +8,6 @@ package enum ProgressText {
         numbers.map { String($0, radix: 36) }.joined(separator: ".")
     }
 
-    /// Returns nil unless the text is `count` numbers.
     package static func decode(_ text: some StringProtocol, count: Int) -> [UInt64]? {
         let parts = text.split(separator: ".", maxSplits: count, omittingEmptySubsequences: false)
         let numbers = parts.compactMap { UInt64($0, radix: 36) }

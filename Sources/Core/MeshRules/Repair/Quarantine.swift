@@ -5,9 +5,9 @@ internal import MeshReplication
 
 /// Removes corrupt rows and marks them to be refetched from a peer, with their proofs.
 ///
-/// Corruption is handled row by row, so the other records of the same commit stay available. They
-/// need the lost record's hash for their Merkle proof, and the commit's XOR parity may recover it.
-/// If the commit or its proof is lost, its records stay readable here, but are marked *unsigned*:
+/// A commit signs the Merkle root of its records' hashes, so its intact records can be verified
+/// only with the corrupt one's hash. As in RAID, a stored XOR of the hashes may recover it. If that
+/// fails or the commit itself is lost, its records stay readable here, but are marked *unsigned*:
 /// peers would not accept them, so the commit has to be refetched.
 struct Quarantine {
     struct Outcome {
@@ -103,11 +103,11 @@ struct Quarantine {
         _ lost: Set<UInt64>, of commit: StoredCommit, in work: inout Workspace,
         outcome: inout Outcome
     ) {
-        let (log, ids) = (commit.header.log, commit.ids)
-        var (rows, dropped, isProofLost) = (commit.rows, [Int: Digest](), false)
+        let (log, hashes) = (commit.header.log, commit.verifiedHashes)
+        var (rows, removedHashes, isProofLost) = (commit.rows, [Int: Digest](), false)
         for sequence in lost.sorted() {
             let (row, offset) = (rows[sequence], commit.header.offset(of: sequence))
-            let id = ids?[offset] ?? row.flatMap { $0.isHashTrusted ? $0.id : nil }
+            let id = hashes?[offset] ?? row.flatMap { $0.isHashTrusted ? $0.id : nil }
             // The record's bytes are intact. Only the key or hash stored with them is corrupt.
             if let row, row.isIntact, row.id == id {
                 work.change(.repairHash(log, sequence, row.id))
@@ -122,16 +122,16 @@ struct Quarantine {
             if row?.isLive ?? true { work.change(.markMissing(log, sequence)) }
             rows[sequence] = nil
             guard commit.proof.present[offset] else { continue }
-            if let id { dropped[offset] = id } else { isProofLost = true }
+            if let id { removedHashes[offset] = id } else { isProofLost = true }
         }
         if isProofLost {
             // The other records stay readable until a peer sends their proof again.
             work.removeCommit(commit.header)
             work.change(.markUnsigned(log, commit.header.range))
-        } else if !dropped.isEmpty {
+        } else if !removedHashes.isEmpty {
             work.storeCommit(
-                commit.header, commit.signature, proof: commit.proof.dropping(dropped),
-                parity: commit.parity.dropping(dropped), rows: rows)
+                commit.header, commit.signature, proof: commit.proof.dropping(removedHashes),
+                parity: commit.parity.dropping(removedHashes), rows: rows)
         }
     }
 }
@@ -139,30 +139,30 @@ struct Quarantine {
 extension StoredCommit {
     /// Whether all rows that the proof lists are present, and their hashes give the signed root.
     fileprivate var matchesSignedRoot: Bool {
-        let hashes = ids { _ in true }
+        let hashes = rowHashes { _ in true }
         return hashes.count == proof.presentCount && leadsToRoot(hashes)
     }
 
     /// The hashes of the records that the proof lists, by offset, including those recovered from
     /// the parity. It is nil if too many are lost.
-    fileprivate var ids: [Int: Digest]? {
+    fileprivate var verifiedHashes: [Int: Digest]? {
         if header.count == 1 { return [0: header.root] }
         // A row whose stored hash is corrupt may have intact bytes, so try with and without those.
-        return [ids { _ in true }, ids(where: \.isHashTrusted)].lazy
+        return [rowHashes { _ in true }, rowHashes(where: \.isHashTrusted)].lazy
             .map { parity.ids(of: proof.presentOffsets, known: $0) }
             .first(where: leadsToRoot)
     }
 
-    private func ids(where isKnown: (Row) -> Bool) -> [Int: Digest] {
-        var ids: [Int: Digest] = [:]
+    private func rowHashes(where isKnown: (Row) -> Bool) -> [Int: Digest] {
+        var hashes: [Int: Digest] = [:]
         for offset in proof.presentOffsets {
             guard let row = rows[header.sequence(at: offset)], isKnown(row) else { continue }
-            ids[offset] = row.id
+            hashes[offset] = row.id
         }
-        return ids
+        return hashes
     }
 
-    private func leadsToRoot(_ ids: [Int: Digest]) -> Bool {
-        proof.root(present: proof.presentOffsets.compactMap { ids[$0] }) == header.root
+    private func leadsToRoot(_ hashes: [Int: Digest]) -> Bool {
+        proof.root(present: proof.presentOffsets.compactMap { hashes[$0] }) == header.root
     }
 }

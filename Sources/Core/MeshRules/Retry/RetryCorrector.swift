@@ -73,14 +73,14 @@ struct RetryCorrector {
             records: 1, bytes: record.encoded.count + 4, of: scope, under: policy, in: &work)
         let dot: Dot = writer.nextDot(
             of: scope, under: policy, merge: merge, in: &work, followUps: &followUps)
-        // A hostile peer can make the context name a dot (log position) that this node has not
-        // written yet. Peers would refuse such a record, and so every later one in this log.
+        // The record's version vector (`context`) may name a future position of this log, planted
+        // by a hostile peer. Peers would refuse such a record, and so every later one in this log.
         guard !record.context.dots.contains(where: { $0.author == dot.author && $0 >= dot }) else {
             return
         }
         // A record also supersedes the key's earlier versions in its own log. Write nothing if that
-        // would remove a concurrent value by accident. This node's other fields (`part`) may go,
-        // because later corrections write them again.
+        // would remove a concurrent value by accident. It is safe to supersede this node's values
+        // of other fields (`part` is the field name), because later corrections write them again.
         let version = Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge)
         let generations: ScopeGenerations = writer.generations(of: scope, in: work)
@@ -94,7 +94,7 @@ struct RetryCorrector {
         work.counts.retriesReconciled += correction.staleCount
     }
 
-    /// Cancels duplicates by adding the opposite amounts. Returns those that must await catch-up.
+    /// Subtracts the duplicates. Returns those that must wait until missing records have arrived.
     private func cancel(
         _ duplicates: [DuplicateIncrements.Duplicate], of counter: KeyName, under policy: PolicyID,
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps

@@ -10,9 +10,9 @@ internal import MeshReplication
 /// *attempts* are applied. When A's commit reaches B, its records carry a request ID for which B
 /// already has an idempotency entry.
 ///
-/// Counters work differently. Each node overwrites its own record of the counter, its *cell*, which
-/// has the node's total and lists its recent increments. An increment listed by a neighbour is a
-/// duplicate if this node has applied it too.
+/// For a counter, each node overwrites its own record, a *cell*, which has the node's total and
+/// lists the IDs of its recent increments. Readers count an ID once, even if two cells list it. But
+/// the lists are bounded, so one node must *cancel* a duplicate by subtracting its amount.
 struct RetryDetection {
     /// For each counter, the latest examined cells of the commit's author.
     typealias LastCells = [RecordKey: [RecordVersion]]
@@ -34,9 +34,10 @@ struct RetryDetection {
             let firstDot =
                 Reassertion(record.extensions)?.original.dot
                 ?? Dot(author: header.author, sequence: sequence)
-            // A write counts as later than the request if it has seen one of these dots. Fields
-            // have separate version vectors, so a write to a field that the request left alone
-            // never mentions `firstDot`. `nextLocalDot` puts this node's future writes after it.
+            // The repair must keep writes made after the request. It recognises them by their
+            // version vectors, which cover one of `startDots`. Each field has its own vector, so a
+            // write to another field would not cover `firstDot`. Adding this node's next log
+            // position makes its future writes to any field count as later.
             let startDots =
                 switch admitted.merge {
                 case .register: [firstDot]
@@ -116,8 +117,8 @@ struct RetryDetection {
             let localVersions = live.filter { $0.dot.author.node == nextLocalDot.author.node }
             guard commitNode != nextLocalDot.author.node, !localVersions.isEmpty else { continue }
             if isTooOldToCheck(version.record.stamp) { unverified += added.count }
-            // An increment counts once while both cells list it. If the neighbour has dropped it
-            // from its list and this node has not, it may now count twice.
+            // Find the increments that have left the neighbour's list but are still in this node's.
+            // Readers can no longer match their IDs, and may count them twice.
             let listedNow = Set(cell.entries.flatMap(\.listed))
             let dropped = previousCells.filter(cell.includes).flatMap { old in
                 RetryRepair.RemoteIncrement.all(of: old, by: commitNode) { increment in
@@ -144,9 +145,9 @@ struct RetryDetection {
 
     /// The increments that this node may have cancelled as duplicates after its backup was made.
     ///
-    /// After a restore, peers send back this node's own newer cells. If such a cell has different
-    /// cancellations, any increment that it no longer lists may be among them. The restored
-    /// idempotency entry does not show that, and would cause a second cancellation.
+    /// After a restore, peers send back this node's newer cells. If a cell's `cancellations` have
+    /// changed, any increment that left its list may have been cancelled. The idempotency entry
+    /// from the backup does not show that, and would make this node subtract the amount again.
     var possiblyCancelledIncrements: [(key: RecordKey, increment: Increment, dot: Dot)] {
         let node = nextLocalDot.author.node
         guard header.author.node == node else { return [] }

@@ -31,7 +31,6 @@ final class ActiveUploads: Sendable {
 
     func releaseSlot() { count.withLock { $0 -= 1 } }
 
-    /// Waits until no other upload has locked the key.
     func lock(_ key: KeyName) async throws {
         while !lockedKeys.withLock({ $0.insert(key).inserted }) {
             try await Task.sleep(for: Self.pollInterval)

@@ -89,7 +89,6 @@ struct LogQueries {
         }
     }
 
-    /// The logs of a node that have records, with their frontiers.
     func frontiers(of node: NodeID) -> Deferred<[LogName: UInt64]> {
         session.queue(
             """

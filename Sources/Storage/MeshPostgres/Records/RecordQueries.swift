@@ -92,7 +92,6 @@ struct RecordQueries {
         }
     }
 
-    /// Adds the state of their records to commits.
     func withRows(_ commits: [StoredCommit]) -> Deferred<[StoredCommit]> {
         rows(in: commits.map { Span(log: $0.header.log, range: $0.header.range) }).map { rows in
             var states: [LogSlot: StoredCommit.Row] = [:]
@@ -113,7 +112,6 @@ struct RecordQueries {
         }
     }
 
-    /// Returns the records that were superseded by the records in `range` of `log`.
     func superseded(by log: LogName, _ range: ClosedRange<UInt64>) -> Deferred<[RecordRow]> {
         verified(
             where: """

@@ -36,7 +36,6 @@ struct DigestRefresh {
 
     init() {}
 
-    /// Computes every changed node of the snapshot.
     init(_ db: Database) throws {
         var leaves: [LogKey: [UInt64]] = [:]
         try db.each("SELECT scope, author, leaf FROM dirty ORDER BY scope, author, leaf") { row in
@@ -47,7 +46,6 @@ struct DigestRefresh {
         for (log, indices) in leaves { try refresh(db, log, leaves: indices) }
     }
 
-    /// Stores the computed nodes and empties the table `dirty`.
     func persist(_ db: Database) throws {
         // Primary key order writes each page once, and makes the writes deterministic.
         for (node, hash) in hashes.sorted(by: { $0.key < $1.key }) {

@@ -24,7 +24,6 @@ struct RawRow {
     /// Whether every page that the row spans is intact.
     private(set) var isIntact: Bool
 
-    /// Visits every cell of a page that can be decoded.
     static func scan(
         _ page: DatabaseImage.Page, in image: DatabaseImage, visit: (RawRow) throws -> Void
     ) throws {

@@ -54,7 +54,6 @@ final class RecoveryJournal: RecoveryStatus {
         return lines + ["the report of an earlier database rebuild is unreadable \(dismiss)"]
     }
 
-    /// Forgets the reports if the operator has removed the journal.
     func dismissIfRemoved() {
         reports.withLock {
             guard !$0.isEmpty, !disk.exists(path) else { return }

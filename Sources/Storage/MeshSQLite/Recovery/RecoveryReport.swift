@@ -8,19 +8,20 @@ internal import MeshStore
 /// What one rebuild of a corrupt database saved and what it may have lost. The rebuild is followed
 /// by a refill, in which peers resend the records that are missing.
 struct RecoveryReport: Codable, Equatable, Sendable {
-    /// The sequence numbers without a record in one of this server's own logs.
+    /// The sequence numbers without a record in one of this server's own logs. Each was either
+    /// superseded, which is harmless, or lost. It counts as lost until a peer shows otherwise.
     struct LogGaps: Codable, Equatable {
-        /// The log's writer generation, under its name in the JSON file.
+        /// The log's writer generation. The JSON format calls it `life`.
         let life: UInt64
         var ranges: [ClosedRange<UInt64>]
-        /// Since the rebuild, peers were sent only records after this sequence number; nil if they
-        /// were sent none.
+        /// Where the shortest copy of this log at a peer ended, before this server sent the rest.
+        /// Nil if no peer has lacked any of it since the rebuild.
         var sentAfter: UInt64?
 
         /// Drops the gaps up to `sentAfter`. Call it when a peer's log equals this one.
         ///
-        /// Suppose that the gaps are 3...4 and 8...9, and the peer needed only records after 6. It
-        /// already had the log up to 6, so it would have returned 3 and 4 if they were live.
+        /// Suppose that the gaps are 3...4 and 8...9, and `sentAfter` is 6. The peer had the log up
+        /// to 6 but has no records 3 and 4 either, so they were superseded. 8 and 9 may be lost.
         mutating func dropReplicated() {
             let replicated = sentAfter ?? .max
             ranges = ranges.filter { $0.upperBound > replicated }
@@ -55,7 +56,6 @@ struct RecoveryReport: Codable, Equatable, Sendable {
     /// Whether records are missing that peers may still supply.
     var awaitsRefill: Bool { !isRefilled && (isExtentUnknown || !shortfalls.isEmpty) }
 
-    /// The possible loss in words; nil if there is none.
     var loss: String? {
         if isExtentUnknown { return "any writes that had not reached another server are lost" }
         if lostWrites.isEmpty { return nil }
@@ -91,7 +91,6 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         }
     }
 
-    /// Changes the gaps in this server's logs of the selected scopes.
     mutating func updateGaps(
         in isSelected: (Scope) throws -> Bool, _ change: (inout LogGaps) -> Void
     ) rethrows {

@@ -17,10 +17,11 @@ struct PermanentSet {
         var copy: RecordCopy { RecordCopy(record, endorsement: endorsement) }
     }
 
-    /// Limits each site's token revocations, the only kind that needs no operator's key. A stolen
-    /// central server could invent sites, so the total of endorsed entries has the same limit.
+    /// Limits each site's token revocations. No operator signs them, so a stolen central server
+    /// could flood the set. It could invent sites too, so this also limits the total of entries
+    /// with an `endorsement`.
     static let tokenRevocationsMax: Int = 65_536
-    /// A site's limit per endorsing server, so that a stolen server cannot crowd out the others.
+    /// How many entries a site server accepts per endorser, so that none can crowd out the others.
     static let perEndorserMax: Int = 4096
     /// One save deletes at most this many rows, because each takes a transaction.
     private static let deletionsPerSave: Int = 64

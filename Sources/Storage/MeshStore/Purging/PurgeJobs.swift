@@ -51,8 +51,8 @@ package struct PurgeJobs: Sendable {
         ScopePurgeLists(of: scope, try purgeListRecords(of: scope))
     }
 
-    /// Returns each log's last entry that expired while its timestamp was in the future. An erasure
-    /// covers records up to a time, so it has to name these dots to reach backups of the entries.
+    /// Returns each log's last expired entry that a wrong clock had dated in the future. An erasure
+    /// selects records by timestamp, so it misses surviving copies of these unless it names them.
     package func futureDatedDots(in scope: Scope) throws -> [Dot] {
         let futureDated: DotSet = try purgeLists(of: scope).futureDated
         if futureDated.isEmpty { return [] }

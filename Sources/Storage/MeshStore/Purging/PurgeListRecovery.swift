@@ -5,12 +5,13 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Repairs a scope's purge lists, which name the records that retention removes.
+/// Repairs a scope's purge lists, in which central servers name the records that everyone removes.
 ///
 /// Revoking a central server can void its lists, and a stale peer could then bring deleted values
-/// back. The `PurgeLedger`, this server's local history of the lists, shows which records have left
-/// them and are verified to be obsolete. A central server lists those again itself. A site server
-/// asks the centre to do so, in a `RelistRequest`. Meanwhile a local blocklist keeps them out.
+/// back. So each server keeps a `PurgeLedger` of what was listed. Its `unlistedVerified` are the
+/// records that are known to be obsolete, but are no longer on any list. A central server lists
+/// them again (*relists* them), and a site server asks the centre to do so. Until then, a local
+/// blocklist makes this server reject them.
 struct PurgeListRecovery {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -20,6 +21,7 @@ struct PurgeListRecovery {
 
     /// - Returns: the time until it has to run again.
     func run(_ ledger: inout PurgeLedger, revokedCentres: Int) throws -> Duration {
+        // `blocklists.set` does nothing if this count changes because more lists are voided.
         let lossCount: Int = blocklists.lossCount
         let lists: ScopePurgeLists = try writer.purges.purgeLists(of: scope)
         ledger.reconcile(with: lists, under: rule)
@@ -45,7 +47,7 @@ struct PurgeListRecovery {
         throws
     {
         let mayBeForged: Bool = ledger.detectPossibleForgery(revokedCentres: revokedCentres)
-        // Side lists name the log entries that expired with a future timestamp. Restore those too.
+        // The lists of expired entries whose timestamps were in the future may be void too.
         let hasLostFutureDated: Bool = !ledger.futureDated.subtracting(lists.futureDated).isEmpty
         guard mayBeForged || hasLostFutureDated || !ledger.unlistedVerified.isEmpty else { return }
         let scan = try ScopeScan(scope, in: store, pause: pause)
@@ -92,8 +94,8 @@ struct PurgeListRecovery {
         else { return }
         ledger.forgetUnlisted(outside: try ScopeScan(scope, in: store, pause: pause).writtenDots)
         guard !ledger.unlistedVerified.isEmpty else { return }
-        // Ask for this server's own records first. A centre that never saw the lists relists a
-        // member's records only at that member's request, so other requests may depend on this one.
+        // Ask for the records that this server wrote first. A centre that never saw the lists takes
+        // only a member's own word for its records, so other servers may be waiting for this.
         let ownDots = DotSet(ledger.unlistedVerified.logs.filter { $0.key.node == node })
         let request = RelistRequest(
             firstOf: ownDots.isEmpty ? ledger.unlistedVerified : ownDots, in: scope)

@@ -39,12 +39,12 @@ struct AntiEntropy {
         /// Exactly one of the two roles is set.
         var initiator: SyncInitiator?
         var responder: SyncResponder?
-        var earlyRound: RoundRequest = RoundRequest()
+        var roundRequest: RoundRequest = RoundRequest()
         var equalRounds: EqualRounds = EqualRounds()
         /// The scopes in which the Merkle trees are not compared for now, but only log lengths.
         var descentPauses: DescentPauses = DescentPauses()
         var pushed: PushedRanges = PushedRanges()
-        /// Whether the round predates this server's departure, and so may miss its last write.
+        /// Set by `invalidateRound`: the current round cannot prove that both ends are in sync.
         var isRoundStale: Bool = false
         var hasBegunRound: Bool = false
 
@@ -76,7 +76,7 @@ struct AntiEntropy {
     // MARK: Scheduling
 
     /// Asks for a round soon. Requests within `syncPause` of each other share one round.
-    mutating func requestRound(_ id: LinkID) { states[id]?.earlyRound.request() }
+    mutating func requestRound(_ id: LinkID) { states[id]?.roundRequest.request() }
 
     mutating func requestRoundsEverywhere() {
         for id in Array(states.keys) { requestRound(id) }
@@ -85,7 +85,7 @@ struct AntiEntropy {
     /// Whether `tick` may have something to do.
     func isDue(_ id: LinkID, now: Instant) -> Bool {
         guard let state = states[id] else { return false }
-        return state.earlyRound.isDue(pause: tuning.syncPause, now: now)
+        return state.roundRequest.isDue(pause: tuning.syncPause, now: now)
             || state.initiator.map { !$0.isIdle || $0.isDue(now: now) } == true
     }
 
@@ -104,13 +104,13 @@ struct AntiEntropy {
             return .idle
         }
         let isRequested: Bool =
-            states[id]?.earlyRound.isDue(pause: tuning.syncPause, now: now) == true
+            states[id]?.roundRequest.isDue(pause: tuning.syncPause, now: now) == true
         if let initiator = states[id]?.initiator {
             return initiator.isIdle && (isRequested || initiator.isDue(now: now))
                 ? .initiate : nil
         }
         if isRequested {
-            states[id]?.earlyRound.markServed(now: now)
+            states[id]?.roundRequest.markServed(now: now)
             out.send(.syncPlease, to: id)
         }
         return nil
@@ -130,7 +130,7 @@ struct AntiEntropy {
     /// - Parameters:
     ///   - message: the initiator's first message; nil if this end initiates.
     ///   - logs: those that cannot be stored at present, and that the peer should not send.
-    ///   - comparesCounters: whether to also find out which counter scopes have caught up.
+    ///   - comparesCounters: whether to also check that this server has the peer's counter data.
     mutating func begin(
         on link: Link, answering message: SyncMessage?, skipping logs: Set<LogName>,
         comparesCounters: Bool, links: LinkTable, now: Instant, _ out: inout Output
@@ -140,7 +140,7 @@ struct AntiEntropy {
         state.hasBegunRound = true
         if message == nil {
             state.initiator?.begin(now: now)
-            state.earlyRound.markServed(now: now)
+            state.roundRequest.markServed(now: now)
         }
         states[link.id] = state
         let (own, peer) = (links.own, link.peer)
@@ -311,6 +311,7 @@ struct AntiEntropy {
         states[id]?.descentPauses.pause(scope, now: now)
     }
 
+    /// Call this when the server begins to leave the mesh: earlier rounds may miss its last write.
     mutating func invalidateRound(on id: LinkID) {
         let isStale: Bool = isInRound(id)
         states[id]?.equalRounds.restart()
