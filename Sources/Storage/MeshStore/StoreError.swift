@@ -13,34 +13,25 @@ package enum StoreError: Error, Hashable {
     case diskFull
     /// The database server cannot be used for now, and why. A write's outcome may be unknown.
     case unavailable(String)
-    /// The files were written by a newer program.
     case newerSchema(found: Int, known: Int)
     /// The files were written in a format that cannot be migrated in place.
     case olderSchema(found: Int, known: Int)
-    /// The files belong to another node.
     case otherNode
-    /// Another writer has taken the database over.
     case leaseLost
-    /// Another process uses the data directory.
     case inUse(pid: String)
-    /// The data directory cannot be used, and why.
     case unusable(String)
-    /// No policy of that namespace is known here.
     case unknownNamespace(String)
     /// The policy does not let this node write there.
     case notGranted(Scope)
     case revoked
-    /// The key's version does not match the write's condition.
     case preconditionFailed(current: String?)
     /// A write-once key already exists.
     case exists(RecordKey)
-    /// The idempotency key was used for another request.
     case idempotencyMismatch
     /// The namespace's merge kind does not support such a write.
     case wrongMerge(String)
     /// A write to a `fields` namespace is not a JSON object with valid field names.
     case notFields(String)
-    /// An increment lacks an idempotency key.
     case missingIdempotencyKey(RecordKey)
     /// An increment is zero or out of range.
     case amount(String)
@@ -54,7 +45,6 @@ package enum StoreError: Error, Hashable {
     case outcomeUnknown(UnknownOutcome)
     /// A write violates the described size limit.
     case limit(String)
-    /// The values violate the namespace's schema.
     case schemaViolation(String)
     /// The write with this index in a client's batch was refused.
     indirect case inBatch(Int, StoreError)

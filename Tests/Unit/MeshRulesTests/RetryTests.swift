@@ -40,7 +40,7 @@ private struct Shop {
         try await heal()
     }
 
-    /// Writes under an idempotency key, a millisecond after the last write.
+    /// Writes to the record "t", a millisecond after the last write. `key` is the idempotency key.
     @discardableResult
     func send(
         _ effect: Write.Effect, to server: Int, key: String?, in scope: Scope = carts
@@ -61,6 +61,7 @@ private struct Shop {
         #expect(try await servers[one].reconcile(with: servers[other]) != nil)
     }
 
+    /// Syncs all servers and the centre, as when a network partition ends.
     func heal() async throws {
         for _ in 0..<2 {
             for (one, other) in [(0, 1), (1, 2), (0, 2)] { try await sync(one, other) }
@@ -144,6 +145,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.send(put("paid"), to: 1, key: "b")
         try await shop.send(put("paid"), to: 0, key: "b")
         try await shop.send(put("open"), to: 0, key: "a")
+        // A direct sync also carries superseded records (the history). Without `hasHistory`, the
+        // servers first exchange only their live records, through the centre.
         for server in hasHistory ? [] : [0, 1, 0, 1, 0] {
             #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
         }
@@ -193,6 +196,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect([#"{"new":2}"#], in: cards)
     }
 
+    /// The arguments count the further decrements at the servers with the lower and the higher ID.
     @Test(.enabled(if: runsSlowTests), arguments: [(0, 0), (70, 0), (0, 70), (150, 150)])
     func `counts once, however many increments follow`(lower: Int, higher: Int) async throws {
         let shop = try await Shop()
@@ -205,6 +209,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect(["{\"value\":\(-143 - lower - higher)}"], in: stock)
     }
 
+    /// Server 1 restarts as if restored from a backup. It counts as catching up with its peers from
+    /// `accessScopes.start` until `accessScopes.finish`.
     @Test func `counts once if a neighbour's cell drops it during a catch-up`() async throws {
         var shop = try await Shop()
         for server in 0..<2 { try await shop.sell(["both"], at: server) }
@@ -236,6 +242,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect([#"{"value":-150}"#], in: stock)
     }
 
+    /// Both servers apply the decrement "both". While `returning` is cut off, `busy` applies 70
+    /// more, so its last cell no longer lists "both". Only `busy` can then see the duplicate.
     @Test(arguments: [0, 1])
     func `counts once when only one server can notice`(returning: Int) async throws {
         let shop = try await Shop()
@@ -292,6 +300,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         #expect(shop.servers[1].reader.historyGaps.isEmpty)
     }
 
+    /// A server remembers a limited number of idempotency keys (the window). If a peer's write is
+    /// older than those, it cannot be checked for duplication, and `retriesUnverified` grows.
     @Test(arguments: [carts, stock])
     func `is counted as unverified if it arrives after the idempotency window`(scope: Scope)
         async throws

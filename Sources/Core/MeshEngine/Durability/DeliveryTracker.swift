@@ -6,7 +6,7 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Decides when to ask for delivery confirmations, and about which logs.
+/// Decides when to ask for confirmation that the centre has this site's records, and of which logs.
 struct DeliveryPolling {
     private static let promptInterval = Duration.seconds(1)
     private static let slowInterval = Duration.seconds(5)
@@ -18,7 +18,7 @@ struct DeliveryPolling {
     var lastWrite: Instant?
     private var lastPoll: Instant?
     private var polls = 0
-    private var syncedFor: Instant?
+    private var lastOverdueWrite: Instant?
 
     mutating func isDue(now: Instant) -> Bool {
         let isPrompt = lastWrite.map { now.since($0) < Self.promptPeriod } ?? false
@@ -40,8 +40,8 @@ struct DeliveryPolling {
     /// Whether the oldest unconfirmed record is overdue. This is true only once per record, so that
     /// a centre that refuses the record is not asked to sync in a loop.
     mutating func needsSync(oldest: Instant, now: Instant) -> Bool {
-        guard now.since(oldest) >= Self.syncDelay, syncedFor != oldest else { return false }
-        syncedFor = oldest
+        guard now.since(oldest) >= Self.syncDelay, lastOverdueWrite != oldest else { return false }
+        lastOverdueWrite = oldest
         return true
     }
 }
@@ -98,6 +98,7 @@ struct DeliveryTracker {
         return positions
     }
 
+    /// Notes that a log has grown to `frontier`, so that its new records await confirmation.
     mutating func extend(
         _ log: LogName, to frontier: UInt64, isFromCentre: Bool = false, own: Certificate,
         now: Instant
@@ -152,7 +153,8 @@ struct DeliveryTracker {
         }
     }
 
-    /// The unconfirmed records of groups that this site has left.
+    /// The unconfirmed records that this site wrote for a group of sites before it left the group.
+    /// Anti-entropy no longer covers that group's scopes, so they must be sent separately.
     private func formerGroupTails(for link: Link, links: LinkTable) -> [LogTail] {
         let wasShared = links.everShared(on: link)
         return ledger.frontiers

@@ -8,8 +8,9 @@ internal import MeshTrust
 
 /// Chooses the addresses to dial, from seeds, beacons, gossip and earlier links.
 ///
-/// A seed is a configured address, usually of the centre. An operator can announce new seeds to the
-/// whole fleet, and each server reports in a `FleetReceipt` that it has applied the change.
+/// A seed is an address, usually of the centre, from the settings or the server's enrolment ticket.
+/// An operator can announce new seeds to the whole fleet. They are `candidates` until one leads to
+/// the centre (`confirmSeed`), and then replace the old ones. A `FleetReceipt` reports the result.
 struct Dialler {
     /// Limits which servers of other sites are dialled.
     struct WANPolicy {
@@ -67,7 +68,8 @@ struct Dialler {
                 ? .wanted : .postpone
         }
         for address in due {
-            // A newly announced seed may replace an existing WAN link, whose address may go away.
+            // A dial that reaches an avoided server makes no link. A new seed may link to an
+            // already linked server of another site, because the old address may be retired.
             let avoided: Set<NodeID> =
                 seeds.candidates.contains(address)
                 ? linked.filter { membership.site(of: $0) == ownSite } : linked
@@ -177,7 +179,7 @@ struct Dialler {
         addressExchange.announce(to: link, as: own, &out)
     }
 
-    /// Schedules the peer's recent beacon addresses.
+    /// Plans to redial the peer at the addresses from which its beacons recently came.
     ///
     /// - Parameter isTicketShared: whether another server has used this server's ticket. A peer
     ///   that met that server first closes our links at once, so a short link is a failed dial.
@@ -328,7 +330,7 @@ struct Dialler {
 
     private mutating func scheduleSeeds(links: LinkTable, membership: Membership, now: Instant) {
         let linked: Set<Address> = Set(links.unordered.compactMap(\.origin.dialled))
-        // Without multicast, a ticket's seeds may be how a server finds its neighbours.
+        // Keep old seeds of non-central servers: without multicast, they may be the only way there.
         plan.setSeeds(seeds.active, testing: seeds.candidates.subtracting(linked), now: now) {
             membership.member($0)?.isCentral == false
         }

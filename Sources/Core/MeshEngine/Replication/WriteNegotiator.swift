@@ -11,8 +11,8 @@ internal import MeshTrust
 /// - `rights` asks peers for *rights*: what a server may subtract from a bounded counter.
 /// - `catchUp` keeps a restored server from using its rights until it has all earlier decrements.
 /// - `handover` lends a stopping server's rights to a neighbour.
-/// - `fences` collects the neighbours' promises never to apply a refused request. Without them, a
-///   client could be told that its request failed while another server applies an attempt of it.
+/// - `fences` collects the neighbours' promises never to apply a request that this server refuses.
+///   The client may have sent it to them too, and must not be told that it failed if it succeeds.
 struct WriteNegotiator {
     private var rights: RightsBroker
     private var catchUp: CounterCatchUp = CounterCatchUp()
@@ -96,8 +96,8 @@ struct WriteNegotiator {
 
     mutating func add(_ link: Link, _ out: inout Output) {
         let directory: RightsDirectory = rights.holders.directory
-        // When a neighbour is removed, this server waits for its last decrements. That tracking
-        // begins with a database's first link, and skips the neighbours that were removed before.
+        // A removed (former) neighbour's rights can be inherited only once its last decrements have
+        // arrived. On this database's first link, assume that they have for all earlier removals.
         if directory.caughtUpWithFormer == nil {
             rights.holders.publish(.caughtUpWithFormer(directory.formerNeighbours), &out)
         }

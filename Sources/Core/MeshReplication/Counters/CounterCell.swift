@@ -3,11 +3,10 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// One increment of a counter.
 package struct Increment: Hashable, Sendable {
     /// Derived from the idempotency key, so a retry at another server has the same ID.
     package let id: UInt64
-    /// Zero for a transfer of rights, which does not change the counter's value.
+    /// Zero if it only records a `CounterCell.Transfer`, which does not change the counter's value.
     package let amount: Int64
 
     package init(id: UInt64, amount: Int64) {
@@ -85,7 +84,6 @@ package struct CounterCell: Hashable, Sendable {
 
     package init(_ entries: [Entry]) { self.entries = entries }
 
-    /// Decodes the cell that a record holds; nil if it holds none.
     package init?(_ record: Record) {
         guard let cell = try? CounterCell(decoding: record.body) else { return nil }
         self = cell
@@ -144,7 +142,8 @@ package struct CounterCell: Hashable, Sendable {
                 throw .invalid("a life twice")
             }
             entry.count = try reader.varint()
-            // Only the last entry may be empty: `rewritten` appends such an entry after a fork.
+            // Only the last entry may be empty. After a fork, a cell is copied to a new generation
+            // that has no increments yet.
             let countMin: UInt64 = entries.count + 1 == count && count > 1 ? 0 : 1
             guard (countMin...Dot.sequenceMax).contains(entry.count) else {
                 throw .invalid("increments")
@@ -266,9 +265,9 @@ extension CounterCell.Entry {
 
     /// The increments that another version of the same entry lacks, or nil if it lacks none.
     ///
-    /// Normally one version is a prefix of the other. After a fork, they give the same numbers to
-    /// different increments. The IDs reveal that as far back as both versions list them. Older
-    /// increments are assumed to be common to both.
+    /// Increments are numbered from 1 to `count`, and `recent` lists the last ones. Normally one
+    /// version is a prefix of the other, but after a fork the same number can have different IDs.
+    /// Only numbers that both versions list can be compared. Older ones are assumed to be equal.
     package func subtracting(_ other: Self) -> Self? {
         var difference = Self(generation: generation)
         let unlisted = count - UInt64(recent.count)

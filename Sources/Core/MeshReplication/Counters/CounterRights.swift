@@ -62,7 +62,7 @@ package struct CounterRights: Sendable {
     ) -> [UInt64: Int128] {
         var byServer: [UInt64: Int128] = [:]
         var seen: Set<Increment> = []
-        // Credit each author with its total. Several cells may have versions of one author's entry.
+        // Credit each author (a server writing one log) with its total, which cells may repeat.
         for (author, versions) in CounterSum.entriesByAuthor(cells).sorted(by: { $0.key < $1.key })
         {
             var balance: Int128 = 0
@@ -80,7 +80,7 @@ package struct CounterRights: Sendable {
             }
             byServer[CounterCell.Transfer.shortID(of: author.node), default: 0] += balance
         }
-        // A server that undid a duplicate increment gets it back if the other copy is missing.
+        // A server may have undone its copy of a duplicate. Count it after all if no other is left.
         for (node, amount) in Cancellation.amountsToRestore(in: cells) {
             byServer[CounterCell.Transfer.shortID(of: node), default: 0] += amount
         }
@@ -105,14 +105,14 @@ package struct CounterRights: Sendable {
         }
     }
 
-    /// A server's rights. They are negative if it has overdrawn them by ignoring the bound.
+    /// A server's rights: negative if it is in debt, and zero while it is barred from using them.
     package func of(_ node: NodeID) -> Int64 {
         let shortID: UInt64 = CounterCell.Transfer.shortID(of: node)
         return shortID == succession.suspendedServer
             ? 0 : usableAmounts[shortID].map(CounterSum.clamped) ?? 0
     }
 
-    /// The balances after absent servers' rights pass to their stand-ins. They pass only one step.
+    /// The balances after each absent server's own rights (not borrowed ones) go to its stand-in.
     private var usableAmounts: [UInt64: Int128] {
         var usableAmounts: [UInt64: Int128] = balances
         for absent in succession.standIns.keys { usableAmounts[absent] = nil }
@@ -135,8 +135,8 @@ package struct CounterRights: Sendable {
     /// Whether a server has ever written the counter or received rights to it.
     func mentions(_ shortID: UInt64) -> Bool { recordedBalances[shortID] != nil }
 
-    /// The amount that a giver must add to a transfer, because `chargeDebts` would deduct it from
-    /// the receiver or it would pay off the receiver's own debt.
+    /// How much of a transfer would go to cover debts, so that the giver must send that much more.
+    /// A receiver with a lower ID is charged before the giver. Any other only pays its own debt.
     package func debtCompensation(from giver: NodeID, to receiver: NodeID) -> Int64 {
         let source: UInt64 = CounterCell.Transfer.shortID(of: giver)
         let target: UInt64 = CounterCell.Transfer.shortID(of: receiver)

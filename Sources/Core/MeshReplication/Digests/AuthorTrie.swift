@@ -14,7 +14,6 @@ package struct AuthorTrie: Sendable {
     /// In nibbles. Two authors share a whole path with a probability of 2^-64.
     package static let depthMax = 16
 
-    /// The path to a subtree: nibbles from the root.
     package struct Path: Hashable, Sendable {
         package let depth: Int
         /// The nibbles, starting at the most significant bit.

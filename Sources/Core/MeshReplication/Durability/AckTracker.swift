@@ -11,7 +11,6 @@ package struct AckTracker: Sendable {
     package static let waitingMax = 4096
     /// How many recent local commits are remembered for checking acks.
     package static let commitsMax = 4096
-    /// For how many logs acks are remembered.
     package static let logsMax = 256
     package static let retryInterval = Duration.milliseconds(500)
 
@@ -45,7 +44,6 @@ package struct AckTracker: Sendable {
         }
     }
 
-    /// Which servers store a write, and whether they satisfy its level.
     package struct Status: Hashable, Sendable {
         /// This server, followed by those that have acknowledged the write.
         package let holders: [NodeID]
@@ -218,7 +216,6 @@ package struct AckTracker: Sendable {
         logEnds[log] = (through, commit)
     }
 
-    /// Completes the writes of a log that have reached their level or their deadline.
     private mutating func completeWrites(in log: LogName, expiringAt now: Instant?) -> [Effect] {
         guard var writes = waiting.removeValue(forKey: log) else { return [] }
         let known: Holders = holders[log] ?? [:]

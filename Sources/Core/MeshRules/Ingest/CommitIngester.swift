@@ -12,8 +12,12 @@ internal import MeshTrust
 /// - A *run* (`advancesLog`) is a contiguous stretch, such as 11 to 20, that moves the frontier.
 /// - A *fill* has individual commits behind the frontier, such as one that was corrupt here.
 ///
-/// If the author has signed two commits with the same sequence numbers, the log has forked, and
-/// `ForkResolver` picks the winner.
+/// If the author has signed two commits with the same sequence numbers, they are *rivals* and the
+/// log has forked. `ForkResolver` picks the winner.
+///
+/// A client's retry can make this node and a neighbour both count one increment. Detecting that
+/// takes even the neighbour's superseded counter records, which a relaying server may omit.
+/// `counterGaps` tracks the omitted ranges until their author resends them.
 struct CommitIngester {
     private let ruleContext: RuleContext
     private let validator: CommitValidator
@@ -21,7 +25,6 @@ struct CommitIngester {
     private let forkResolver: ForkResolver
     private let incidentDetector: IncidentDetector
     private var merger: CommitMerger
-    /// Tracks counter records that relays have skipped, but that duplicate detection needs to see.
     private(set) var counterGaps: GapTracker
 
     init(_ ruleContext: RuleContext, input: RuleInput) {
@@ -42,7 +45,7 @@ struct CommitIngester {
     ) {
         let (scope, node) = (message.scope, message.author.node)
         reads.certificates.insert(node)
-        // If the author is revoked, the inventory lists its commits that remain valid.
+        // A revoked author has an *inventory*: a list of those of its commits that remain valid.
         reads.inventories.insert(message.log)
         reads.oldestIdempotencyEntry = true
         reads.logsByNode.insert(NodeLogsID(scope: scope, node: ruleContext.node))
@@ -62,10 +65,10 @@ struct CommitIngester {
             for record in commitRecords {
                 reads.keys.insert(KeyName(scope: scope, key: record.key))
                 // Idempotency entries reveal whether two servers have applied the same request.
-                if let name = RequestInfo(record.extensions) {
+                if let request = RequestInfo(record.extensions) {
                     reads.idempotencyEntries.insert(
-                        RequestIdentity.neighbourKey(name.id, in: scope))
-                    reads.idempotencyEntries.insert(RequestIdentity.localKey(name.id, in: scope))
+                        RequestIdentity.neighbourKey(request.id, in: scope))
+                    reads.idempotencyEntries.insert(RequestIdentity.localKey(request.id, in: scope))
                 }
                 for dot in record.context.dots {
                     reads.logsByNode.insert(NodeLogsID(scope: scope, node: dot.author.node))
@@ -141,9 +144,9 @@ struct CommitIngester {
         {
             // A fill of bare headers does not show that anything is missing here.
             outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.advancesLog
-            // The last header still proves the log's length, which unblocks records that depend on
-            // the log. Skip this for a run of an entirely unknown log: what those records supersede
-            // depends on the log's first commit, and that may never arrive.
+            // Records that refer to this log wait until its length is proven, which the last header
+            // does. But if a run's log is entirely unknown, they must go on waiting: what they
+            // supersede depends on the log's first commit, and that may never arrive.
             if !message.advancesLog || head.signedThrough > 0 {
                 storeProofOfLength(of: received, certificates, in: &work, outcome: &outcome)
             }
@@ -163,8 +166,6 @@ struct CommitIngester {
         guard message.advancesLog, let last, last.header.last > head.frontier else { return }
         outcome.hasAdvanced = true
         work.moveHead(to: last.header, last.signature, in: ruleContext.mesh, followUps: &followUps)
-        // A neighbour is a server that shares this node's clients, so both may have counted a
-        // retried increment. If the run skipped counter records, the neighbour must resend them.
         if message.author.node != ruleContext.node,
             ruleContext.isNeighbour(message.author.node, in: work)
         {
@@ -312,14 +313,15 @@ struct CommitIngester {
                 forkEvidence.checkAdjacentCommits(
                     of: admitted.commit, in: &work, followUps: &followUps, outcome: &outcome)
             }
+            // Report the fork to the operator, unless a revocation has voided every rival.
             if rivals.contains(where: {
                 !work.isMissingFromInventory($0.header, in: ruleContext.mesh)
             }) {
                 incidentDetector.inspect(forking: admitted, in: &work)
             }
             for rival in rivals where header.author.node == ruleContext.node {
-                // If the rival loses, its superseded records are deleted too. Save them for the
-                // check for records that another node overwrote without having seen them.
+                // Another node may have superseded these records after seeing only the other
+                // branch. Save them for that check, as they are deleted if the rival loses.
                 followUps.forkLosses.possiblyLost[header.log, default: []] +=
                     work.records(of: header.log, in: rival.header.range).filter { !$0.isLive }.map(
                         \.version)
@@ -338,6 +340,7 @@ struct CommitIngester {
                 retries: &followUps.retries)
             let stored: StoredCommit? = overlapping.first { $0.header == header }
             if stored == nil, header.author.node == ruleContext.node {
+                // Records whose commit was corrupt may occupy these sequence numbers. Rewrite them.
                 RecordRescue.rescueUnsignedRecords(
                     displacedBy: admitted, localAuthor: &localAuthor, in: &work,
                     followUps: &followUps)

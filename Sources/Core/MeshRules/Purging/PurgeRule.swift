@@ -6,13 +6,14 @@ package import MeshTrust
 
 /// Decides whether and when this server removes a record that the centre has put on a purge list.
 ///
-/// A stolen central server could forge a list, so each server protects itself:
+/// Lists name expired entries of append-only (`log`) namespaces, and old tombstones with the values
+/// that they deleted. A stolen central server could forge a list, so each server protects itself:
 ///
-/// - It deletes an entry of an append-only namespace only after checking the entry's age itself.
-/// - It cannot check that a live value is obsolete. So it first hides the value, and deletes the
-///   row only after `undoPeriod`.
-/// - Revoking a list's author can void it: the list is *lost*. Its hidden values are restored
-///   after `lostListTimeout`, unless they are listed again.
+/// - It deletes a log entry only after checking the entry's age itself.
+/// - A listed value may still be current here, if its tombstone never arrived or the list is
+///   forged. So it first hides the value, and deletes the row only after `undoPeriod`.
+/// - Revoking a list's author can void the list, which is then *lost*. Its hidden values are
+///   restored after `lostListTimeout`, unless they are listed again.
 ///
 /// See the article `Purging`.
 package struct PurgeRule: Sendable {
@@ -33,8 +34,8 @@ package struct PurgeRule: Sendable {
     package let isEnabled: Bool
     /// Milliseconds since 1970 on this server's clock.
     package let now: UInt64
-    /// A row's feed position normally tells when it arrived. After the clock is set back, positions
-    /// can lie in the future. This then estimates their age; if nil, record timestamps are used.
+    /// Estimates a row's age if its feed position, which encodes its arrival time, is in the future
+    /// because the clock was set back. If nil, the record's own timestamp is used instead.
     package var timeline: FeedTimeline?
     /// Log entries stamped up to this time since 1970 had expired before their policy was replaced.
     /// They stay expired even if the new policy has a longer period.
@@ -80,8 +81,8 @@ package struct PurgeRule: Sendable {
         min(max(verificationDelay, .seconds(20)), .seconds(60))
     }
 
-    /// How long the centre adds no tombstones to the lists after a list is lost. Restored values
-    /// must reach it first, or it would take them for superseded.
+    /// How long the centre lists no tombstones after a list is lost. It takes a record that it
+    /// lacks for superseded, so the values that other servers restore must reach it first.
     package var pauseAfterListLoss: Duration { lostListTimeout + min(undoPeriod, .seconds(3600)) }
 
     /// Whether the policy lets a listed record be purged. This checks the age of a log entry, so a

@@ -6,13 +6,12 @@ internal import MeshReplication
 /// Writes this node's *cell* of a counter: the record with its own total and recent increments.
 ///
 /// A counter's value is the sum of all cells. A node never changes the cell of another. A decrement
-/// *with a floor* may subtract only the node's *rights*, which are its part of the value.
+/// *with a floor* must keep it at or above zero, so may use only the node's share (its *rights*).
 struct CellWriter {
     let missingRecords: MissingRecords
     let erasures: [Scope: ErasureSet]
 
-    /// Returns the author's cell with one more increment. A decrement or a transfer (amount 0) may
-    /// spend rights inherited from absent servers, so the cell then records taking those over.
+    /// Returns the author's cell with one more increment. Amount 0 stands for a transfer of rights.
     func nextCell(
         of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
         by author: Author, in work: Workspace
@@ -21,6 +20,7 @@ struct CellWriter {
         var cell: CounterCell = .incremented(
             by: increment, of: author, liveCells: view.active.cellsWithAuthors,
             hasAllCells: !missingRecords.mayAffect(counter.scope))
+        // `succession` says who inherits absent servers' rights. Record the takeover when spending.
         if increment.amount <= 0, succession.count > 0 {
             let rights = CounterRights(view.cells, succession: succession)
             cell.claim(rights.inherited(by: author.node), in: author.generation)
@@ -37,8 +37,8 @@ struct CellWriter {
         with writer: inout LogWriter,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
-        // A retry can make two nodes apply one increment. A cell *pins* the ID of such a duplicate
-        // when it ages out of the recent list. One of the copies may then have to be cancelled.
+        // If a retry made two nodes apply one increment, its ID is kept (*pinned*) after it leaves
+        // the recent list. A new pin schedules a check of whether one node must undo its copy.
         if pinsNewIncrements(cell, of: dot.author.node, comparedTo: work.liveVersions(counter)) {
             followUps.retries.counters.insert(counter)
         }

@@ -3,13 +3,14 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The cells (per-node subtotals) of a counter, reduced to what one increment needs.
+/// Gives a write the value of a counter without adding up all of its *cells* (per-node subtotals).
 ///
-/// Each live record version of a counter holds one cell. A cell gains an entry when its node writes
-/// in a new writer generation, and is full at 64, so old cells pile up. A full cell is *settled* if
-/// no other cell mentions its entries or its increment IDs. The sum of the settled cells is cached.
+/// Each live record version holds one cell. A cell gains an entry whenever its node writes in a new
+/// log (a writer generation), as after a reboot. At 64 entries the node starts another cell, so
+/// full cells pile up. A full cell is *settled* if no other cell refers to the same generations or
+/// increment IDs. Its contribution is then constant, so the sum of the settled cells is cached.
 struct CounterView {
-    /// The versions outside the cached sum. Only these can be updated, or have the increment's ID.
+    /// The versions that are not in the cached sum. The write needs to examine only these.
     let active: [RecordVersion]
     /// The active cells and the cached sums. They yield the same value as all live cells, and the
     /// same rights (the amount that each node may subtract).
@@ -54,7 +55,7 @@ final class CounterSummary: Sendable {
         live.count == versionCount && unsettled(of: live) != nil
     }
 
-    /// The versions that are not settled; nil if a settled cell is gone or another now mentions it.
+    /// The versions that are not settled; nil if a cached cell is gone or is no longer settled.
     func unsettled(of live: [RecordVersion]) -> [RecordVersion]? {
         let remaining: [RecordVersion] = live.filter { settledHashes[$0.dot] != $0.id }
         let isValid: Bool =

@@ -16,7 +16,8 @@ struct StrandedRightsScan: Sendable {
     private static let sampleSize: Int = 500
 
     private(set) var isStranded: Bool = false
-    /// Maps each owner of unusable rights to the server that blocks them, both by short node ID.
+    /// Maps each owner of stranded rights to the server that they wait for: the owner itself, or
+    /// one that borrows or inherits them. Both are short node IDs.
     private var lastBlockers: [UInt64: UInt64] = [:]
     private var nextScan: Instant = Instant(nanoseconds: 0)
     private var waitingSince: Instant?
@@ -27,8 +28,8 @@ struct StrandedRightsScan: Sendable {
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
         var blockerByOwner: [UInt64: UInt64] =
             reporter == store.author.node && !directory.isStarting ? directory.blockerByOwner : [:]
-        // While this server waits, it is itself the blocker: of its own rights, and of those that
-        // it will take over from former servers.
+        // If this server has waited a minute for decrements or for permission to use its rights, it
+        // is the blocker: of its own rights, and of those that it inherits from removed servers.
         waitingSince =
             directory.mayLackDecrements || directory.areRightsSuspended ? waitingSince ?? now : nil
         if let waitingSince, now.since(waitingSince) >= Self.interval {

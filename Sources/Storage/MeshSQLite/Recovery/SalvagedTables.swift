@@ -8,8 +8,9 @@ internal import MeshStore
 
 /// Restores the invariants between tables after `RowSalvage` has copied rows one by one.
 ///
-/// In the SQL, `batch` holds the signed commits, `frontier` is a log's last sequence number, and
-/// `gone` is set once a record is superseded. A record that no commit covers is *unsigned*.
+/// In the SQL, `batch` holds the signed commits. `log` holds each log's head, whose `frontier` is
+/// its last sequence number. `gone` is set once a record is superseded, and `undo` then names the
+/// quota that it counts towards. A record that no commit covers is *unsigned*.
 struct SalvagedTables {
     private let snapshot: SQLiteSnapshot
     private let changes: SQLiteChanges
@@ -21,7 +22,6 @@ struct SalvagedTables {
         snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, cipher: cipher)
     }
 
-    /// Every log that has a head or a commit.
     func logs() throws -> [(key: LogKey, name: LogName)] {
         try db.rows("SELECT scope, author FROM log UNION SELECT scope, author FROM batch") {
             LogKey(scope: $0.int(0), author: $0.int(1))
@@ -94,12 +94,12 @@ struct SalvagedTables {
                 try markUnsigned(through: commit.header.first - 1)
                 covered = commit.header.last
                 let stored = Set(try sequences(of: key, in: commit.header.range))
-                let proven = Set(commit.proof.presentOffsets.map(commit.header.sequence(at:)))
-                for sequence in proven.subtracting(stored).sorted() {
+                let expected = Set(commit.proof.presentOffsets.map(commit.header.sequence(at:)))
+                for sequence in expected.subtracting(stored).sorted() {
                     try changes.apply([.markMissing(log, sequence)], db)
                     corruptItems.append(.record(log, sequence))
                 }
-                for sequence in stored.subtracting(proven) {
+                for sequence in stored.subtracting(expected) {
                     try SQLiteRepair.markUnsigned(key, sequence...sequence, db: db)
                 }
                 return true
@@ -110,7 +110,7 @@ struct SalvagedTables {
         return corruptItems
     }
 
-    /// Drops superseded records whose commit could not be restored. No peer would resend it.
+    /// Drops superseded records that are still unsigned, since no peer would resend their commit.
     func dropSupersededWithoutCommit() throws {
         try db.run(
             """
@@ -120,7 +120,7 @@ struct SalvagedTables {
             """)
     }
 
-    /// Recomputes counts and digests, and makes the next start begin a new log and feed epoch.
+    /// Recomputes counts and digests. The next start will use new logs and void all feed cursors.
     func resetDerivedState() throws {
         changes.counters.undo = [:]
         try db.each("SELECT undo, length(bytes) FROM record WHERE gone IS NOT NULL") { row in

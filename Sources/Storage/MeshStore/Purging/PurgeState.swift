@@ -7,8 +7,8 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// The in-memory state of retention and erasure: the erasures and policies in force, the work that
-/// awaits the `Purger`, and the horizon, before which the change feed has forgotten deletions.
+/// The in-memory state for removing records that have expired or that an operator has erased. It
+/// has the rules in force, the background `Purger`'s pending work, and the change feed's `horizon`.
 package final class PurgeState: Sendable {
     /// Why a central server cannot extend the purge lists, which name the records to remove.
     package enum Obstacle: Hashable, Sendable {
@@ -24,9 +24,9 @@ package final class PurgeState: Sendable {
     struct PendingChanges {
         /// A policy or a revocation, which may concern any scope.
         var affectsAll = true
-        /// The audiences that have new purge lists or erasures.
+        /// The audiences (such as one site, or all) whose scopes have new purge lists or erasures.
         var audiences: Set<Audience> = []
-        /// The `_status` scopes in which a `RelistRequest` may have been written or answered.
+        /// The `_status` scopes with possibly new or answered requests to replace lost purge lists.
         var relistScopes: Set<Scope> = []
 
         var isEmpty: Bool { !affectsAll && audiences.isEmpty && relistScopes.isEmpty }
@@ -44,7 +44,8 @@ package final class PurgeState: Sendable {
     /// Revoking an author restores the records that it had superseded. Some of those may be on a
     /// purge list, so the lists of these scopes must be applied again.
     let scopesToResweep: Mutex<Set<Scope>> = Mutex([])
-    /// Keeps purged records out while a revocation has removed their purge lists.
+    /// Revoking a central server can void its purge lists. These blocklists then take their place,
+    /// so that purged records are not accepted from peers again.
     let blocklists: PurgeBlocklists
     /// This grows whenever `erasures` changes.
     let erasuresVersion: Atomic<Int> = Atomic(0)
@@ -71,7 +72,6 @@ package final class PurgeState: Sendable {
 
     package var erasures: [Scope: ErasureSet] { erasureSets.withLock { $0 } }
 
-    /// The dropped namespaces, each with the policy that dropped it.
     var droppedNamespaces: [String: PolicyDocument] { policies.withLock { $0.droppedNamespaces } }
 
     /// The newest policy that this server has ever stored, even if its record has since been lost.
@@ -101,6 +101,7 @@ package final class PurgeState: Sendable {
         horizonPosition.withLock { $0 = max($0, position) }
     }
 
+    /// Tells a transaction which records to refuse because they were erased, dropped or purged.
     func addRemovals(_ context: inout RuleContext) {
         context.erasures = erasures
         context.droppedNamespaces = droppedNamespaces
@@ -154,7 +155,6 @@ package final class PurgeState: Sendable {
 }
 
 extension RecordSnapshot {
-    /// All documents under a prefix of a built-in scope.
     func listAll(in scope: Scope, prefix: [UInt8]) throws -> [KeyState] {
         try list(scope, prefix: prefix, after: nil, limit: .max) { _ in false }
     }

@@ -9,8 +9,9 @@ internal import Synchronization
 /// Runs the steps of retention that are due for one scope.
 ///
 /// The centre names obsolete records in replicated *purge lists*, and every server removes them.
-/// Revoking a central server can void its lists, which may be forged. So each server keeps a
-/// *ledger* of what was listed, and of whether it could verify that those records were obsolete.
+/// A stolen central server could forge lists, so revoking it can void them: they are *lost*. A
+/// listed value is therefore first only hidden from readers, and can be restored. Each server keeps
+/// a *ledger* of what was listed, and marks as *doubted* what it could not verify to be obsolete.
 ///
 /// 1. `PurgeListRecovery` uses the ledger to replace lost lists.
 /// 2. On a central server, `PurgeListing` adds expired records to the lists.
@@ -26,6 +27,7 @@ struct ScopePurge {
     private let scope: Scope
     private let policyRecords: KeyState
     private let policies: [PolicyDocument]
+    /// Called between steps. It may wait, or throw to end the work.
     private let pause: () throws -> Void
     private var progress: PurgeProgress
     private var ledger: StoredLedger
@@ -80,7 +82,7 @@ struct ScopePurge {
         store.purging.obstacles.withLock { $0[scope] = obstacle }
     }
 
-    /// Step 2. It is postponed while the clock is untrusted or a replica's release cannot purge.
+    /// Step 2. It is postponed while the clock is untrusted or a replica's software is too old.
     private mutating func extendLists(_ conditions: PurgeConditions) throws -> Duration {
         let (rule, inputHash) = (rule(at: conditions.now), Array(policyRecords.etag.utf8))
         guard rule.retention != .forever, writer.purges.mayWriteLists(scope) else {
@@ -126,7 +128,7 @@ struct ScopePurge {
 
     /// Adds the records that are due to the lists. Returns false if it has to be repeated soon.
     private func run(_ listing: PurgeListing, mayAwaitAuthors: Bool) throws -> Bool {
-        // Without a period, the namespace is dropped, as of when its newest policy arrived here.
+        // No period means that the newest policy has dropped the namespace, so list all of it.
         guard let period = listing.rule.retention.period?.duration else {
             try listing.addAllRecords(
                 droppedAt: store.permanentRecords.arrival(of: policies.first, among: policyRecords))
@@ -135,8 +137,8 @@ struct ScopePurge {
         switch policies.first?.policy.merge {
         case .log: try listing.addLogEntries(olderThan: period)
         case .register, .fields:
-            let sinceLoss: Duration? = ledger.value.timeSinceUnlisting(at: listing.rule.now)
-            if let sinceLoss, sinceLoss < listing.rule.pauseAfterListLoss { return false }
+            let sinceListLoss: Duration? = ledger.value.timeSinceUnlisting(at: listing.rule.now)
+            if let sinceListLoss, sinceListLoss < listing.rule.pauseAfterListLoss { return false }
             if mayAwaitAuthors, !listing.isUpToDateWithAuthors { return false }
             return try !listing.addTombstones(olderThan: period)
         case .counter, nil: break
@@ -154,6 +156,7 @@ struct ScopePurge {
             try writer.purges.run(.metadata(progressKey, progress.encoded))
             store.purging.scopesToResweep.withLock { _ = $0.remove(scope) }
         }
+        // This is true for a short time after lists are lost, while the centre may replace them.
         let isAwaitingRelist: Bool = ledger.value.isAwaitingRelist(under: rule)
         let inputHash: [UInt8] =
             Blake2b.hash(Array("\(policyRecords.etag) \(etag) \(isAwaitingRelist)".utf8)).array
@@ -170,7 +173,7 @@ struct ScopePurge {
         if !store.revoked.isEmpty || ledger.value.timeSinceUnlisting(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.blocklist(under: rule))
         }
-        // If this server is behind, wait for the new values before hiding the old ones.
+        // A lagging server may lack the values that replace the listed ones, so it waits for them.
         if let newest = lists.newest, policies.first?.policy.merge != .log {
             if rule.mustWait(
                 for: newest.list, arrived: newest.position, frontierSum: scan.frontierSum)
@@ -188,7 +191,7 @@ struct ScopePurge {
             // This server cannot verify that a record is obsolete if it has not received it yet.
             ledger.value.markDoubted(lists.dots.subtracting(scan.writtenDots), at: rule.now)
         }
-        // Apply the lists. A live value is doubted too, and that is saved before it is hidden.
+        // Apply the lists. Before a value that is current here is hidden, save it as doubted.
         var removedRows = PurgeLedger.RemovedRows()
         let isComplete: Bool = try sweep.run(collecting: &removedRows) { live in
             ledger.value.markDoubted(live, at: rule.now)

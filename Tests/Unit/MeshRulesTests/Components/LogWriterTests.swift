@@ -10,10 +10,12 @@ import Testing
 
 private let scope: Scope = RulesFixture.registers
 
-/// A node has one log per scope in each *writer generation*. If it may have lost writes, it leaves
-/// the generation in which the transaction began, so that it reuses no sequence number. It normally
-/// also begins a new feed epoch, which invalidates the consumers' cursors. The fixture supplies the
-/// IDs for both in advance.
+/// A node numbers its records in one log per scope. If it may have lost writes, it starts a fresh
+/// set of logs, a new *writer generation*, so that it reuses no sequence number. It normally also
+/// begins a new epoch of the change feed, which invalidates the consumers' cursors.
+///
+/// The fixture is one open transaction. It starts in the *initial* generation, and has spare IDs
+/// ready for the next generation and epoch.
 @Suite struct `The local author` {
     @Test func `leaves its initial generation only once`() throws {
         var fixture = try RulesFixture()
@@ -112,8 +114,9 @@ private let scope: Scope = RulesFixture.registers
     /// is a commit that lists where a lineage's logs end, so that they can be removed. The current
     /// lineage is still being written to, so the finished one is summarised.
     @Test func `summarises another lineage when its own reaches the length limit`() throws {
-        // The limit is two generations, which `first` and `second` have reached. The current
-        // generation therefore inherits `earlier`, and its own lineage reaches the limit too.
+        // A lineage may have two generations here. The lineage `first`, `second` is full, so the
+        // current generation cannot extend it and extends `earlier` instead. That fills its own
+        // lineage too, which triggers the summary of `first` and `second`.
         let (first, second) = (WriterGeneration(4 << 32), WriterGeneration(5 << 32))
         var fixture = try RulesFixture(
             ownHeads: [
@@ -130,10 +133,10 @@ private let scope: Scope = RulesFixture.registers
     }
 
     @Test(arguments: [nil, 3] as [UInt64?])
-    func `leaves its generation only if a record of it is corrupt`(hole: UInt64?) throws {
-        let head = LogHead(frontier: 5, id: .zero, lineage: [], firstCorrupt: hole)
+    func `leaves its generation only if a record of it is corrupt`(firstCorrupt: UInt64?) throws {
+        let head = LogHead(frontier: 5, id: .zero, lineage: [], firstCorrupt: firstCorrupt)
         var fixture = try RulesFixture(ownHeads: [RulesFixture.generation: head])
         fixture.writer.avoidSupersedingLostRecords(of: scope, in: &fixture.work)
-        #expect(fixture.writer.author.isInInitialGeneration == (hole == nil))
+        #expect(fixture.writer.author.isInInitialGeneration == (firstCorrupt == nil))
     }
 }
