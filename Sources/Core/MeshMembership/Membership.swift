@@ -232,7 +232,6 @@ package struct Membership: Sendable {
         table.setSilentSince([node] + subjects, to: member.lastHeard)
     }
 
-    /// Installs the datagram keys that were exchanged on a link.
     package mutating func setKeys(_ node: NodeID, sends: Bytes32?, receives: Bytes32?) {
         guard table[node] != nil else { return }
         if let sends { keys.setSendKey(for: node, using: sends) }

@@ -29,12 +29,12 @@ package struct RecordTransaction: Sendable {
         case rebuildingCommits(CommitRebuilder)
         /// Removes the invalid records of revoked nodes.
         case revoking(RevocationCleanup)
-        /// Makes records live again if their successors were removed, and writes queued rewrites.
+        /// Revives records whose successors were removed, and rewrites those that lost a commit.
         case revivingSuperseded(Restoration)
         /// Corrects requests that a client's retry has caused two servers to apply.
         case reconcilingRetries
         case removingLogs(EmptyLogRemoval)
-        /// Archives this node's records that were overwritten unseen because its log had forked.
+        /// Archives our records that, because of a fork, a peer overwrote without having seen them.
         case archivingForkLosses
     }
 
@@ -90,7 +90,7 @@ package struct RecordTransaction: Sendable {
         writer = LogWriter(context, input: input)
         result = TransactionResult(generation: input.generation, lastTimestamp: input.lastTimestamp)
         // An increment that was counted twice cannot be cancelled while its scope may lack records.
-        // Take up those that earlier transactions deferred, if their scopes have caught up since.
+        // Cancel the duplicates that were deferred for that reason, if their scopes have caught up.
         result.deferredDuplicates = input.deferredDuplicates
         followUps = FollowUps(
             retries: result.deferredDuplicates.takeCancellable(given: input.missingRecords))
@@ -128,7 +128,7 @@ package struct RecordTransaction: Sendable {
         switch phase {
         case .runningJobs:
             changeGenerationIfUnsafe()
-            // Lost writes may have used serial numbers (as on receipts), so no series may continue.
+            // Restart the numbering of sales receipts, because lost writes may have used numbers.
             if input.wasRolledBack { SeriesAllocator.endAllSeries(in: &work) }
             runJobs()
             return beginRequestedMaintenance()
@@ -168,9 +168,9 @@ package struct RecordTransaction: Sendable {
         if Quarantine(work.corruption).includesLogHead(of: writer.author.initial) {
             writer.author.ensureNewGeneration(in: &work)
         }
-        // After a clock jump the machine may have been restored from a snapshot. Positions in the
-        // change feed derive from the clock, so none is reused unless the feed is ahead of the
-        // clock. Only then does the feed need a new epoch; otherwise consumers keep their cursors.
+        // After a clock jump the machine may have been restored from a snapshot. A new epoch
+        // invalidates the change feed's cursors, which is needed only if feed positions could
+        // repeat. They derive from the clock, so they can repeat only if the feed is ahead of it.
         if input.hasClockJumped {
             writer.author.ensureNewGeneration(keepingEpoch: !input.isFeedAhead, in: &work)
         }

@@ -84,7 +84,7 @@ final class CatchUpMonitor: Sendable {
         store.report(operation: "track the database's catch-up with peers", error: error)
     }
 
-    /// Returns the next blocking step, unless the database has caught up.
+    /// Returns a blocking job that checks and saves the progress, or nil if none is due.
     func nextPass(of engine: Engine) -> (@Sendable () -> Void)? {
         if store.rights.directory.isCatchingUp { isFinished.store(false, ordering: .relaxed) }
         if isFinished.load(ordering: .relaxed) { return nil }
@@ -123,7 +123,7 @@ final class CatchUpMonitor: Sendable {
             && (isCentral || scopes.unconfirmed.isEmpty || peers.includeCentre)
     }
 
-    /// Ends the wait for the scopes that no peer can store. Nil stands for all counter scopes.
+    /// Ends the wait for the scopes that no peer can store. `markCaughtUp(nil)` covers all scopes.
     private func confirmUnsharedScopes() throws {
         for scope in scopes.unconfirmed where try isOnlyReplica(of: scope) { scopes.confirm(scope) }
         let directory: RightsDirectory = store.rights.directory
@@ -149,7 +149,7 @@ final class CatchUpMonitor: Sendable {
             && store.peers.addresses().isEmpty
     }
 
-    /// On a first start the marker also waits for the counters, so that its removal means "ready".
+    /// On a first start the file stays until counters catch up too, so its removal means "ready".
     private var needsMarker: Bool {
         markerExists.load(ordering: .relaxed) && store.rights.directory.isFirstStart
             ? isBehind : scopes.isNewOrRestored

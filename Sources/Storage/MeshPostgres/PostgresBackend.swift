@@ -10,20 +10,20 @@ internal import Synchronization
 /// store, so a server gets its backend from `Standby`, which waits until the lease is free.
 package struct PostgresBackend: StorageBackend {
     private let settings: PostgresSettings
-    private let expected: ObservedLease
+    private let expectedLease: ObservedLease
     private let warn: @Sendable (String) -> Void
 
-    /// A backend for checks. It can open only a store that was never used.
+    /// For validating a configuration. Its `open` succeeds only if the lease was never taken.
     package init(_ settings: PostgresSettings) {
         self.init(settings, replacing: .unused, warn: { _ in })
     }
 
     init(
-        _ settings: PostgresSettings, replacing expected: ObservedLease,
+        _ settings: PostgresSettings, replacing expectedLease: ObservedLease,
         warn: @escaping @Sendable (String) -> Void
     ) {
         self.settings = settings
-        self.expected = expected
+        self.expectedLease = expectedLease
         self.warn = warn
     }
 
@@ -69,14 +69,14 @@ package struct PostgresBackend: StorageBackend {
         _ request: StorageRequest, notify: (StorageEvent) -> Void
     ) throws -> any NodeStorage {
         let cipher = LocalStateCipher(nodeKey: request.identity.nodeKey, warn: warn)
-        let shared = try PostgresFailure.translating {
+        let identityRows = try PostgresFailure.translating {
             try Transaction.run(.read, on: ConnectionPool(settings, size: 1)) {
                 try cipher.read(.identity, limit: StoreLimits.localRowsPerPrefix, in: $0)
             }
         }
-        let identity = try SharedIdentity.adopt(shared, into: request.directory)
+        let identity = try SharedIdentity.adopt(identityRows, into: request.directory)
         let records = PostgresRecords(
-            settings, identity: identity, cipher: request.cipher, replacing: expected)
+            settings, identity: identity, cipher: request.cipher, replacing: expectedLease)
         do {
             // Every start begins a new writer generation. Continuing the last one needs proof that
             // no write was lost, and state on this host cannot prove that of a remote database.
@@ -96,8 +96,8 @@ package struct PostgresBackend: StorageBackend {
         }
     }
 
-    /// Tells the store which database it is in, so that a restored copy reuses no serial numbers.
-    /// A failure only causes a warning, because a hosted database may deny the query.
+    /// Lets the store detect a restored database, so that it does not issue a sales receipt's
+    /// number twice. A failure only causes a warning, because a hosted database may deny the query.
     private func identifyCopy(of store: Store) {
         do {
             let description: String = try Transaction.run(
@@ -141,6 +141,7 @@ private final class PostgresStorage: NodeStorage {
         try records.adaptToSnapshots()
     }
 
+    /// Copies the node's identity files into the database, from which a standby adopts them.
     func identityChanged() {
         isIdentityUnsaved.withLock { isUnsaved in
             do {

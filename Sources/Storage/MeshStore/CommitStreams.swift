@@ -20,13 +20,12 @@ package struct StreamChunk: Sendable {
 package struct CommitStreams: Sendable {
     let store: StoreReader
 
-    /// Reads the next chunk, of about `SyncTuning.commitsBytes`.
-    ///
-    /// Records and commits are verified as they are read, and corrupt ones are not sent.
+    /// Reads about `SyncTuning.commitsBytes`. Corrupt records and commits are not sent.
     package func next(_ request: StreamRequest) throws -> StreamChunk {
         switch request {
         case .tail(let scope, let author, let after), .history(let scope, let author, let after):
-            // After a rebuild, this shows which of this server's lost writes the peer lacks too.
+            // Tell recovery how much of our own log the peer has. After a database rebuild, it uses
+            // that to work out which lost writes had not been replicated.
             guard author.node == store.identity.certificate.node else { break }
             let log = LogName(scope: scope, author: author)
             try store.recovery.withLock { $0 }?.peerLacks(log, after: after)
@@ -255,7 +254,7 @@ struct StreamReader {
     /// number 7 of another log, but that log is stored only up to 5. A signed header that reaches 7
     /// shows that the record exists, so the peer need not wait for a lost or delayed commit.
     ///
-    /// The first records' dependencies come first, so that the peer progresses despite the limit.
+    /// `evidencePerRead` limits the headers. Earlier records get theirs first, to ensure progress.
     func addingDependencyHeaders(_ chunk: StreamChunk) throws -> StreamChunk {
         var headers: [CommitsMessage] = []
         var addedLogs: Set<LogName> = []
@@ -270,8 +269,8 @@ struct StreamReader {
             }
             guard let authors = authorsWithEvidence[scope], !authors.isEmpty else { continue }
             let referenced = dependencies(of: message)
-            // The peer may be waiting for logs that a summary lists. If that summary has forked,
-            // its evidence ends the wait.
+            // The peer may wait for logs that a summary lists. Send any evidence that the summary
+            // has forked, because the peer then stops waiting for them.
             for summary in authors.filter(\.generation.isSummary).sorted()
             where referenced.contains(where: { $0.author.node == summary.node }) {
                 let log = LogName(scope: scope, author: summary)

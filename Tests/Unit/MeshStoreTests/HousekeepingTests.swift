@@ -12,8 +12,9 @@ import Testing
 /// Tests the database's periodic upkeep (`maintain`), which vacuums free pages and deletes unused
 /// author rows, and the invalidation of read caches.
 ///
-/// `mesh.corrupt` runs SQL without the store's knowledge. `server.remove` corrupts and quarantines
-/// records by sequence number. The table `batch` holds commits.
+/// `MenuServer` is a test store that writes numbered keys to the scope `menu@all`. Its `remove`
+/// corrupts and quarantines records by sequence number. `mesh.corrupt` runs SQL without the store's
+/// knowledge, and the table `batch` holds commits. `CacheOnly.attempt` returns nil on a cache miss.
 @Suite struct HousekeepingTests {
     private static let mebibyte = 1 << 20
 
@@ -46,6 +47,8 @@ import Testing
         #expect(try server.listed().count == 200 && server.storage.corruption == nil)
     }
 
+    /// A vacuum moves pages forward, but their old copies stay at the end of the file until the
+    /// next checkpoint. Rebuilding the database must not recover deleted records from those copies.
     @Test func `a rebuild ignores pages that a vacuum has left beyond the end`() async throws {
         let server = try await MenuServer()
         defer { server.store.close() }
@@ -140,11 +143,14 @@ import Testing
         #expect(try CacheOnly.attempt { try store.text(server.scope, MenuServer.key(0)) } == nil)
     }
 
+    /// A page of a key listing includes a change-feed cursor. A client whose cursor is refused
+    /// lists the keys again, and must not get the same cursor back from the cache.
     @Test func `an expired cursor evicts cached list pages, which may contain it`() async throws {
         let server = try await MenuServer()
         defer { server.store.close() }
         let (store, other) = (server.store, Scope("other@all")!)
         try await server.write(.put, [0])
+        // The cursor points at record 1, so removing that record makes it expire.
         let cursor = Bookmark(position: store.reader.lastPosition, checkpoint: nil)
         _ = store.reader.cachedPage("", in: other) { [1] }
         try server.remove([1])

@@ -11,8 +11,8 @@ package struct PublishedErasure: Sendable {
 
     /// Returns nil unless the delivery is an erasure that requires searching the broker.
     ///
-    /// The feed reports each erased `key`. If it supplies `erased` (hashes of keys) too, it also
-    /// sends one event without a `key` for the whole erasure. One search for that event is enough.
+    /// An erasure arrives as one event per `key`. If those events have `erased` (the hashed keys),
+    /// an event without a `key` covers them all, so only that one causes a search.
     package init?(_ delivery: Delivery, encoder: CloudEventEncoder) {
         let event = delivery.event
         guard event.type == .erasure, event.key == nil || event.erased == nil else { return nil }
@@ -40,12 +40,13 @@ package struct PublishedErasure: Sendable {
             let key = attributes.scalar("subject")
         else { return false }
         guard let matcher, let beforeMs = event.erased?.beforeMs else { return matches(key) }
-        // Fixed-width timestamps can be compared as text. If the limit cannot be formatted, "~"
-        // sorts after them all. The matcher only compares `writtenMs` with the limit, so `.max`
-        // stands for any later time. The attribute "life" is the writer generation.
-        let isLater = attributes.scalar("time") ?? "" > Timestamp.rfc3339(beforeMs) ?? "~"
+        // Versions written up to the cutoff `beforeMs` are erased. Compare the times as fixed-width
+        // text; "~" stands for a cutoff too late to format. The matcher only needs to know on which
+        // side of the cutoff the write lies. The attribute "life" is the writer generation.
+        let isAfterCutoff = attributes.scalar("time") ?? "" > Timestamp.rfc3339(beforeMs) ?? "~"
         return matcher.covers(
-            key: key, writtenMs: isLater ? .max : beforeMs, author: attributes.scalar("author"),
+            key: key, writtenMs: isAfterCutoff ? .max : beforeMs,
+            author: attributes.scalar("author"),
             generation: attributes.scalar("life"),
             sequence: attributes.scalar("logsequence").flatMap { UInt64($0) })
     }

@@ -83,7 +83,6 @@ package struct Release: Hashable, Sendable {
     package var files: UInt32
     /// Milliseconds since 1970, by the publisher's clock. It does not affect the order of releases.
     package var created: UInt64
-    /// The publisher's description.
     package var message: String
     /// When to activate it, as `yyyy-MM-ddTHH:mm` in each site's local time; empty for immediately.
     package var activateAt: String
@@ -242,7 +241,6 @@ package struct SignedRelease: Hashable, Sendable {
 
     package let delegation: PublisherDelegation
     package let release: Release
-    /// The encoded release, which the signatures cover.
     package let body: [UInt8]
     package let signatures: [IndexedSignature]
     /// A pre-signed release with the next version number and the previous release's files, so that

@@ -125,7 +125,6 @@ package struct ContentRollout: Sendable {
         return channels.keys.sorted().flatMap { self[$0].catalog.pendingStages(at: time.local) }
     }
 
-    /// A channel, created on first use.
     private subscript(name: String) -> ChannelRollout {
         get {
             channels[name]

@@ -20,7 +20,6 @@ struct AckResponder {
     private var storedRanges: BoundedCache<LogName, StoredRange> = BoundedCache(capacity: rangesMax)
     private var requests: PendingAckRequests<LinkID> = PendingAckRequests()
     private var relayedRequests: PendingAckRequests<LinkID> = PendingAckRequests()
-    /// The logs that the store is looking up.
     private var pendingLookups: Set<LogName> = []
     /// Several peers ask for the same acknowledgement, which is signed only once.
     private var lastSigned: ReplicaAck?

@@ -79,10 +79,10 @@ package struct RightsDirectory: Sendable {
     /// The scopes that have caught up so far; nil if no catch-up is in progress.
     package private(set) var confirmedScopes: Set<Scope>?
     package private(set) var isFirstStart: Bool = false
-    /// The former servers of this site. Central servers are never included.
+    /// The servers of this site (*neighbours*) that are gone for good, except central servers.
     package private(set) var formerNeighbours: Set<NodeID> = []
-    /// The former neighbours whose last decrements have arrived. Nil means that tracking has not
-    /// begun, so none is awaited: a new or 0.3.0 database begins it on its first link to a peer.
+    /// The former neighbours whose last decrements have arrived. In a database that is new or from
+    /// release 0.3.0, it is nil until the first link to a peer, and no server is awaited.
     package private(set) var caughtUpWithFormer: Set<NodeID>?
     package private(set) var custody: [NodeID: RightsCustody] = [:]
     private var givingAway: [NodeID: RightsCustody] = [:]
@@ -118,12 +118,12 @@ package struct RightsDirectory: Sendable {
 
     package func servers(of site: String) -> [Server] { sites[site] ?? [] }
 
-    /// The present servers of this site. A server that never had a neighbour is not listed.
+    /// This site's servers, except former ones. It is empty if this server never had a neighbour.
     package var members: [Server] { servers(of: site).filter { $0.state != .former } }
 
     package var memberCustodies: [RightsCustody] { members.map { custody(of: $0.node) } }
 
-    /// Without a record, a server has its rights itself.
+    /// Who holds a server's rights. If it has never lent them, that is the server itself.
     package func custody(of owner: NodeID) -> RightsCustody {
         custody[owner] ?? RightsCustody(of: owner, serial: 0, from: owner, to: owner)
     }
@@ -132,7 +132,7 @@ package struct RightsDirectory: Sendable {
         record.holder == own && record.isAccepted && givingAway[record.owner] != record
     }
 
-    /// The present servers of each non-central site that may store a scope, or any scope for nil.
+    /// The current servers of each non-central site that may store a scope, or any scope for nil.
     package func edgeSites(storing scope: Scope?) -> [String: [Server]] {
         var relevant: [String: [Server]] = sites
         if case .site(let owner)? = scope?.audience { relevant = [owner: servers(of: owner)] }
@@ -160,8 +160,9 @@ package struct RightsDirectory: Sendable {
     package var blockerByOwner: [UInt64: UInt64] {
         var blockerByOwner: [UInt64: UInt64] = [:]
         for record in memberCustodies {
-            // Both parties to a handover are needed. The heir replaces a former or released one,
-            // even if that is back, because a release cannot end while the heir is down.
+            // Rights are blocked if their holder or the server that handed them over is down. The
+            // heir acts for a former or released server. It does so even if the released server has
+            // returned, because a release cannot end while the heir is down.
             let needed: [Server] = [record.holder, record.giver].compactMap { node in
                 released.contains(node) ? heir : members.first { $0.node == node } ?? heir
             }
@@ -171,7 +172,7 @@ package struct RightsDirectory: Sendable {
         return blockerByOwner
     }
 
-    /// The servers whose rights the heir may use. It stops as soon as it sees one again.
+    /// The heir may use a released server's rights only while that server is unreachable.
     package var releasedAndUnreachable: [NodeID] {
         servers(of: site).filter { $0.isUnreachable && released.contains($0.node) }.map(\.node)
     }
@@ -188,6 +189,7 @@ package struct RightsDirectory: Sendable {
         if case .site(let scopeSite) = scope.audience {
             relevant.insert(scopeSite)
             shard = shardMap?.ownedRange(of: scopeSite).owner
+            // For a site's own counters, negative balances reduce the other servers' rights.
             succession.chargesDebts = true
         }
         for siteName in relevant {
@@ -209,8 +211,8 @@ package struct RightsDirectory: Sendable {
         return succession
     }
 
-    /// Makes each borrower the stand-in of its lender, even if the lender was also released. A loan
-    /// does not include a central server's rights to other sites' counters.
+    /// Lets each borrower use its lender's rights, even if those were also released to the heir. A
+    /// loan does not include a central server's rights to other sites' counters.
     private func addLoans(to succession: inout RightsSuccession, in scope: Scope) {
         if case .site(let scopeSite) = scope.audience, scopeSite != site { return }
         for record in memberCustodies where !record.isWithOwner {

@@ -47,9 +47,7 @@ package struct Checkpoint: Hashable, Sendable {
         logs[log.scope, default: [:]][Self.short(log.author)] = progress
     }
 
-    /// Replaces the entries of some completely delivered logs with checksums.
-    ///
-    /// - Parameter salt: A random number.
+    /// Replaces the entries of some completely delivered logs with checksums. `salt` is random.
     package func compacting(_ ended: some Sequence<LogName>, salt: UInt64) -> Checkpoint {
         var compact = self
         compact.salt = salt

@@ -8,7 +8,6 @@ package import MeshCrypto
 /// Superseded records may be dropped. A Merkle proof ties the remaining ones to the signed header.
 package struct Commit: Hashable, Sendable {
     package let header: CommitHeader
-    /// The author's signature over the header.
     package let signature: Signature
     /// Says which records are present, and has the hashes that replace the others.
     package let proof: CommitProof

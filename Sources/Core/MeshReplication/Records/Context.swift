@@ -6,11 +6,11 @@ package import MeshCore
 ///
 /// Each entry is a *dot*: an author and a sequence number. An author is a node in one *generation*;
 /// a node starts a new generation, with new logs, when it cannot safely continue its old ones. The
-/// entry (A2, 7) covers records 1 to 7 of node A's second generation. It also covers as much of A1
-/// as A2 declared to have seen (see `NodeGenerations`). The writer's own history is implied.
+/// entry (A2, 7) covers records 1 to 7 of node A's second generation. It also covers the records of
+/// A1 that A2 inherited at its start (see `NodeGenerations`). The writer's own history is implied.
 ///
-/// If a replaced version mentions A1, another node's write still keeps an entry for A1 beside that
-/// for A2. A revocation could invalidate A2's entry, and with it the coverage of A1.
+/// An entry for A1 is kept even if an entry for A2 makes it redundant. Otherwise a revocation that
+/// invalidates A2 would bring back the superseded versions of A1.
 package struct Context: Hashable, Sendable {
     package static let entriesMax = 4096
 

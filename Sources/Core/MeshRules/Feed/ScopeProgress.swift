@@ -77,7 +77,7 @@ package struct ScopeProgress: Sendable {
     }
 
     /// Returns the sequence numbers that delivery has jumped over since the last call, such as 4
-    /// and 5 if entry 6 followed entry 3. The caller reports those that have expired.
+    /// and 5 if entry 6 followed entry 3. The caller counts those that expired undelivered.
     package mutating func takeGaps() -> [Author: [ClosedRange<UInt64>]] {
         exchange(&gaps, with: [:])
     }
@@ -111,7 +111,8 @@ package struct ScopeProgress: Sendable {
         if isCurrentAtCursor { isPastInitialLoad = true }
         if cursor != .valid || filterHash == nil { markBehindCursor() }
         let filterHash = filterHash ?? status.filterHash
-        // Without a valid cursor, the sequence numbers must show which states the consumer has.
+        // Without a valid cursor, only `logs` shows what the consumer has. That is not enough if it
+        // may have values that are newer than those sequence numbers (`statesMayBeAhead`).
         let areStatesUnknown =
             switch cursor {
             case .valid: false
@@ -125,7 +126,7 @@ package struct ScopeProgress: Sendable {
     /// Treats a cursor that the server accepted as one from another server.
     mutating func discardCursor() { resume(with: .foreign, filterHash: status.filterHash) }
 
-    /// All scopes share one cursor. Call this if it may pass undelivered records of this scope.
+    /// Call this if the cursor, which all scopes share, may skip undelivered records of this one.
     package mutating func markBehindCursor() { status.flags.remove(.isCurrentAtCursor) }
 
     package mutating func requireReset() { status.flags.insert(.isResetting) }
@@ -206,7 +207,7 @@ package struct ScopeProgress: Sendable {
 
     /// Call this when a record was delivered, or needs no event of its own.
     package mutating func markDelivered(_ dot: Dot, isState: Bool) {
-        // A state is a key's current value, so it may include records that are not counted yet.
+        // A state is a key's current value, so it may include records later than those in `logs`.
         if isState { status.flags.formUnion([.hasStates, .statesMayBeAhead]) }
         recordGap(dot.author, through: max(dot.sequence, 1) - 1)
         let tag = LogTag(dot.author)

@@ -16,7 +16,7 @@ package struct RelistRequest: Sendable {
         package var written = DotSet()
         /// The records for which it has rows, live or not.
         package var stored = DotSet()
-        /// The requester and the nodes that left or are revoked. Other authors must ask themselves.
+        /// The authors for whom the requester may speak: itself, and departed or revoked nodes.
         package var eligibleAuthors: Set<NodeID> = []
         package var requestAge: Duration = .zero
         /// Whether a central server was revoked within `PurgeLedger.relistPeriod`.
@@ -27,7 +27,7 @@ package struct RelistRequest: Sendable {
 
     package static let keyPrefix: [UInt8] = Array("purged/".utf8)
     private static let contentType: String = "application/vnd.mesh.purge-claim"
-    /// This many fit in a record even if each belongs to another log.
+    /// The number of sequence ranges that fit in a request, even if each is in a different log.
     private static let rangesMax: Int = 1000
     /// How long the centre waits for missing logs, and for requests from their authors.
     private static let timeout: Duration = .seconds(86_400)
@@ -73,10 +73,10 @@ package struct RelistRequest: Sendable {
     /// - Returns: The records to list again. `isFinal` is false if waiting may confirm more.
     package func validate(_ centre: CentreKnowledge) -> (confirmed: DotSet, isFinal: Bool) {
         let listedBefore: DotSet = dots.intersection(centre.onceListed)
-        // The successor of a revoked central server may never have seen the lists. But peers send
-        // it a log without the purged records, so a record that is missing from a received range
-        // was presumably purged. A relay could also have lost it, so its author must be the
-        // requester or have left the mesh.
+        // A server that replaced a revoked central server may never have seen its purge lists. It
+        // presumes that a record was purged if peers sent the log without it. But a relay may have
+        // lost the record instead. So an author that is still a member must confirm the purge with
+        // a request of its own.
         let notStored: DotSet = dots.subtracting(listedBefore).subtracting(centre.stored)
         let writtenButNotStored: DotSet = notStored.intersection(centre.written)
         let presumedPurged = DotSet(

@@ -83,6 +83,7 @@ struct RequestWriter {
         do throws(WriteRefusal) {
             plans = try plan(parts, with: &writer, in: &work)
         } catch {
+            // Report "outcome unknown" instead if records in transit could contradict the refusal.
             throw replays.downgradeIfUncertain(error, of: parts, rights: rights, in: work)
         }
         if let author = first.requiredAuthor, author != writer.author.current {
@@ -109,10 +110,10 @@ struct RequestWriter {
     private func plan(
         _ parts: [RequestPart], with writer: inout LogWriter, in work: inout Workspace
     ) throws(WriteRefusal) -> [PartPlan] {
-        let remote: [[Receipt]?] = replays.neighbourReceipts(for: parts, in: work)
+        let receiptsByPart: [[Receipt]?] = replays.neighbourReceipts(for: parts, in: work)
         var plans: [PartPlan] = []
-        for (part, neighbours) in zip(parts, remote) {
-            if let receipts = try replays.ownReceipts(for: part, in: work) ?? neighbours {
+        for (part, neighbourReceipts) in zip(parts, receiptsByPart) {
+            if let receipts = try replays.ownReceipts(for: part, in: work) ?? neighbourReceipts {
                 plans.append(.replay(receipts))
                 continue
             }
@@ -120,7 +121,7 @@ struct RequestWriter {
             let policy = try admission.admit(part.writes, to: part.scope, in: &work)
             if let invalid = part.validationError { throw invalid }
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
-            // Cache the sum of each counter's unchanging records, to speed up its increments.
+            // A counter is a sum of records. Cache a subtotal, to avoid adding all up each time.
             for index in part.writes.indices {
                 guard let counter = part.increment(at: index)?.counter else { continue }
                 let live: [RecordVersion] = work.liveVersions(counter)
@@ -140,8 +141,8 @@ struct RequestWriter {
         return plans
     }
 
-    /// Gives the next serial number to each new record whose write names a series, as for sales
-    /// receipts. The numbers are used up only when the returned allocator is saved.
+    /// Numbers each new record whose write asks for a serial number, such as an invoice number. The
+    /// numbers are used up only when the returned allocator is saved.
     private func assignSerialNumbers(
         to plans: inout [PartPlan], of parts: [RequestPart], in work: Workspace
     ) throws(WriteRefusal) -> SeriesAllocator {
@@ -223,8 +224,8 @@ struct RequestWriter {
                 lastDot = append(
                     content, shared, to: target, with: &writer, in: &work, followUps: &followUps)
             }
-        case .increment(let keyed):
-            let (name, increment) = (keyed.counter, keyed.value)
+        case .increment(let planned):
+            let (name, increment) = (planned.counter, planned.value)
             let dot: Dot = writer.nextDot(
                 of: scope, under: target.policy, merge: target.merge, in: &work,
                 followUps: &followUps)

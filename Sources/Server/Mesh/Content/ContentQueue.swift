@@ -106,7 +106,6 @@ final class ContentQueue: Sendable {
 
     // MARK: The queue
 
-    /// Runs work on the queue, unless the node is shutting down.
     private func perform(_ body: @escaping @Sendable (inout ContentWorker) -> Void) {
         queue.async {
             if self.closed.isSet.load(ordering: .relaxed) { return }

@@ -45,7 +45,7 @@ struct ShardRequestRouter: Sendable {
                 return try await routed.response()
             }
         }
-        // Use `FleetFeed` even with one shard left, as a cursor may still have per-range parts.
+        // Merge feeds even with one shard left: an old cursor may hold several ranges' positions.
         if case .feed(let make) = route.placement {
             return .later { try await make(try FleetFeed(call, forwarder: forwarder)) }
         }
@@ -135,8 +135,9 @@ struct ShardRequestRouter: Sendable {
         }
     }
 
-    /// Routes by the site of the subject at the end of the path. A scope (`orders@site/s12`) or
-    /// `SITE/NAME` contains its site. A bare server name has to be looked up in all shards.
+    /// Forwards to the shard of the server or scope that the path names (`subject`). `SITE/NAME`
+    /// and `orders@site/s12` contain their site, but a bare name is looked up in all shards. A
+    /// request about a central server is handled here, unless the placement is `.serverOrCentral`.
     private func routeByServer(_ call: Call, _ placement: Placement) async throws -> Response {
         let isDiagnosis: Bool = if case .diagnosis = placement { true } else { false }
         let forwardsCentral: Bool = if case .serverOrCentral = placement { true } else { false }
@@ -171,8 +172,7 @@ struct ShardRequestRouter: Sendable {
         return try await ScatterGather.response(to: call, forwarder) { try await $0.diagnosis() }
     }
 
-    /// Sends a revocation to the revoked server's shard. A revocation refers to lists of that
-    /// server's commits, and those lists are stored there.
+    /// Sends a revocation to the revoked server's shard, which has the commit lists that it cites.
     private func revoke(_ call: Call) async throws -> Response {
         if let id = resources.revocations.revocations.subject(of: call.request.body),
             // A revocation must take effect even if that shard cannot be found or reached. This
@@ -194,7 +194,7 @@ struct ShardRequestRouter: Sendable {
     /// The namespaces that a request names, including the one that a query joins.
     private func namespaces(of call: Call, _ route: Route) throws -> [String] {
         guard route.path.variables.last == .namespace else {
-            // A parameter that the route does not declare is a filter, whatever its name.
+            // Unless the route declares `?namespace=`, that parameter is an ordinary filter.
             return route.queryNames.contains("namespace") ? call.namespaces : []
         }
         guard route.traits.contains(.siteInBody) else { return [call.name] }

@@ -6,8 +6,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Reads where logs end (their heads) in one snapshot. It does not read first commits, so each
-/// head's list of earlier logs stays empty. In SQL, `life` is the writer generation.
+/// Reads the head of each log in one snapshot: its last sequence number (`frontier`) and hash.
+/// `lineage` is left empty, because it is stored in the log's first commit, which is not read.
+///
+/// A node has a log per writer generation (`life` in SQL). A *summary* is a special log without
+/// records that lists where the node's old logs end, so that those can be deleted.
 final class LogHeadReader {
     private let db: Database
     private let caches: SQLiteCaches
@@ -32,7 +35,7 @@ final class LogHeadReader {
             firstCorrupt: try firstCorrupt(key))
     }
 
-    /// Omits summarised logs without live records, and the summaries, which never have records.
+    /// Omits the summaries, and the logs that a summary covers and that have no live records.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
         let corrupt = try db.rows(
@@ -97,8 +100,7 @@ final class LogHeadReader {
         }.compactMap(\.self)
     }
 
-    /// The last sequence number of each log that a summary lists. A summary is a special log that
-    /// records where a node's old logs end, so that those can be deleted.
+    /// The last sequence number of each log that a summary lists.
     func summarisedLogs(in scope: Scope) throws -> [Author: UInt64] {
         guard let id = try caches.scopeID(db, scope) else { return [:] }
         if let cached = cachedSummarisedLogs[id] { return cached }

@@ -50,7 +50,6 @@ extension SQLiteChanges {
         }
     }
 
-    /// - Returns: how many rows were written.
     private func write(_ sql: String, _ values: [SQLValue], db: Database) throws -> Int {
         try db.run(sql, list: values)
         return db.changesCount

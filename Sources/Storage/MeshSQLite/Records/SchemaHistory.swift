@@ -5,7 +5,6 @@ internal import MeshStore
 
 /// One step from a schema version to the next.
 package struct SchemaMigration: Sendable {
-    /// The transaction in which a step runs.
     package struct Transaction {
         let db: Database
 
@@ -14,7 +13,6 @@ package struct SchemaMigration: Sendable {
 
     let sql: String
     let convertRows: @Sendable (Transaction) throws -> Void
-    /// The statements that undo the step, if it can be undone.
     var undo: String?
     /// Whether the code also works without the step, as it must on a full or read-only disk.
     var isDeferrable: Bool = false

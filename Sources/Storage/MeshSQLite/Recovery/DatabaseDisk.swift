@@ -50,7 +50,6 @@ extension DatabaseDisk {
     }
 }
 
-/// The host's file system.
 struct LocalDisk: DatabaseDisk {
     func open(_ path: String) throws(StoreError) -> (any RawFile)? { try LocalFile(path) }
 

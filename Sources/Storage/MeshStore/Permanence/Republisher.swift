@@ -9,9 +9,11 @@ internal import Synchronization
 /// Rewrites the permanent records that the logs have lost, and copies them to other sites.
 ///
 /// Such records, like erasures and policies, must stay in force even if their log is revoked or
-/// rolled back, so each server remembers them in its `PermanentSet`. An entry there has no
-/// `originalPosition` if only a copy has arrived. The copy of a token revocation needs the
-/// signature of a central server, its *endorser*.
+/// rolled back, so each server remembers them in its `PermanentSet`.
+///
+/// A record for one site or group is on few servers, so the centre also stores *copies* of it in
+/// other sites' scopes. A server may thus know a record from a copy alone (`originalPosition` is
+/// nil). A copy that revokes an access token must be signed (*endorsed*) by a central server.
 package final class Republisher: Sendable {
     /// The writes of one pass, each with the scope of its permanent record.
     private struct Pass {
@@ -75,7 +77,7 @@ package final class Republisher: Sendable {
         for (source, request) in writes ?? [] {
             writer.write(request) { [self] result in
                 switch result {
-                // A server that has begun to leave tries again if it stays.
+                // Not an error: the server is leaving the mesh. It retries in case it stays.
                 case .failure(.leaving): break
                 default: store.reportUnlessExists(result, of: "republish a permanent record")
                 }
@@ -147,7 +149,7 @@ package final class Republisher: Sendable {
         let now: Instant = pass.now
         let isCatchingUp: Bool = store.accessScopes.missingRecords.mayAffect(scope)
         let isPostponed: Bool = isCatchingUp && schedule.withLock { $0.postpone(scope, now: now) }
-        // While peers resend the scope, check only what they cannot resend: records seen as copies.
+        // During catch-up, peers may yet resend originals, so check only those known from copies.
         let entries: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
             .filter { !isPostponed || $0.originalPosition == nil }
         let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) =
@@ -191,8 +193,8 @@ package final class Republisher: Sendable {
     /// Finds the records that are in no log, and the *orphans*: revocations of unknown tokens.
     ///
     /// A stolen server may invent tokens and revoke them. Orphans are not republished, so they
-    /// vanish with that server's logs. A record known only from a copy is exempt, because its token
-    /// may be at an offline site. At the centre, that exemption requires a trusted endorser.
+    /// vanish with that server's logs. A revocation known only from a copy is not an orphan, since
+    /// its token may be at an offline site, unless the centre finds that its endorser is revoked.
     private func findMissingAndOrphans(
         _ entries: [PermanentSet.Entry]
     ) throws -> (missing: [PermanentRecord], orphans: Set<PermanentRecord>) {
@@ -203,7 +205,7 @@ package final class Republisher: Sendable {
                 if !record.isAmong(try snapshot.versions(of: record.name).map(\.version)) {
                     missing.append(record)
                 }
-                // A central server keeps an endorsement only if the endorser was revoked.
+                // The centre strips trusted endorsements on arrival, so only revoked ones remain.
                 let hasRevokedEndorser: Bool =
                     entry.endorsement != nil && store.identity.certificate.ticket.isCentral
                 if entry.originalPosition != nil || hasRevokedEndorser,

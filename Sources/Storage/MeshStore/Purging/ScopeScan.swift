@@ -6,7 +6,7 @@ internal import MeshRules
 
 /// Reads the logs of a scope in short snapshots, so that neither memory nor the WAL grows with it.
 struct ScopeScan {
-    /// A row could not be read. It is being fetched again, and the scan has to be repeated.
+    /// A row is corrupt. Repeat the scan once the store has fetched it again from a peer.
     struct Incomplete: Error {}
 
     struct Page {
@@ -24,7 +24,7 @@ struct ScopeScan {
     private let pause: () throws -> Void
     /// The stored logs, in order. `head.frontier` is a log's last known sequence number.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
-    /// Where nodes' earlier logs end, by their signed summaries. Such a log may be deleted here.
+    /// The last sequence number of each log that its author declared finished, even if deleted.
     let endsOfOldLogs: [Author: UInt64]
     private(set) var generations = ScopeGenerations()
 
@@ -111,18 +111,18 @@ struct ScopeScan {
             rows += more
             readThrough = end
         }
-        var (last, unread, hasEmptyCommits) = (commitPage.next ?? .max, 0, false)
+        var (pageEnd, unreadRows, hasEmptyCommits) = (commitPage.next ?? .max, 0, false)
         for commit in commitPage.commits where commit.header.first <= rest.upperBound {
-            unread += commit.proof.presentCount
+            unreadRows += commit.proof.presentCount
             if commit.proof.isEmpty, commit.header.first > 1 { hasEmptyCommits = true }
-            guard unread >= rowsPerRead else { continue }
+            guard unreadRows >= rowsPerRead else { continue }
             try load(through: commit.header.last)
-            unread = 0
+            unreadRows = 0
             guard rows.count >= rowsPerPage || bytes >= StoreLimits.pageBytes else { continue }
-            last = commit.header.last
+            pageEnd = commit.header.last
             break
         }
-        try load(through: last)
+        try load(through: pageEnd)
         return Page(
             range: rest.lowerBound...readThrough, rows: rows, hasEmptyCommits: hasEmptyCommits)
     }
