@@ -39,7 +39,6 @@ package struct EngineLimits: Sendable {
     package init() {}
 }
 
-/// The engine's intervals and timeouts.
 package struct EngineTuning: Sendable {
     /// Up to this many links are checked on every tick, and more only every `linkScanInterval`.
     package var linksPerTickMax = 64

@@ -172,7 +172,6 @@ package struct KeySearch: Sendable {
         return note(.revoked(reason: revocation.reason))
     }
 
-    /// Reports each notice only once.
     private mutating func note(_ notice: Notice) -> [Effect] {
         if reported.contains(notice) || reported.count >= Self.candidatesMax { return [] }
         reported.append(notice)

@@ -157,7 +157,6 @@ package struct ContentWatch: Sendable {
     }
 }
 
-/// What the health checks need to know about content rollouts.
 package struct ContentFacts: Sendable {
     package var rollouts = ContentWatch()
     /// The servers whose content status reaches this one.

@@ -69,7 +69,6 @@ package struct Member: Sendable {
     /// The best estimate of when its state began. A failure precedes its detection.
     package var inStateSince: Instant { min(silentSince ?? since, since) }
 
-    /// Where datagrams and dials reach it.
     package var address: Address? {
         guard let host, let port = presence?.port else { return nil }
         return Address(host: host, port: port)
@@ -84,7 +83,6 @@ package struct Member: Sendable {
 
     var isActive: Bool { state == .alive || state == .suspect }
 
-    /// False if the member has announced that it stopped or left.
     var claimsAlive: Bool { presence?.status ?? .alive == .alive }
 
     /// Only a revocation changes the state of a retired member.

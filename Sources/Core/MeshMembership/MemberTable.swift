@@ -163,7 +163,6 @@ struct MemberTable: Sendable {
         return previous != nil && previous != host
     }
 
-    /// For each of `nodes` that is away, records that it has been silent since `lastTraffic`.
     mutating func setSilentSince(_ nodes: [NodeID], to lastTraffic: Instant?) {
         for node in nodes where members[node]?.state == .away {
             members[node]?.silentSince = lastTraffic

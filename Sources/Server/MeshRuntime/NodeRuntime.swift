@@ -18,7 +18,6 @@ internal import Synchronization
 /// times a second and passes each posted input to the driver. At the end it calls `prepareToStop`
 /// unless it has failed or restarts at once, and then `EngineDriver.stop` and `stop`.
 package final class NodeRuntime: Sendable {
-    /// What the engine needs from the host's settings.
     package struct Settings: Sendable {
         package var port: UInt16
         package var gatewayPriority: UInt8 = 0

@@ -129,7 +129,6 @@ final class LocalStateCipher: Sendable {
         cipher.encrypt(Self.label(kind, note.name) + note.value)
     }
 
-    /// The readable rows of a kind, by name.
     func read(
         _ kind: LocalStateKind, from first: [UInt8] = [], limit: Int, in transaction: Transaction
     ) throws -> [PostgresLocalState.Note] {

@@ -59,7 +59,6 @@ package struct Corruption: Codable, Sendable {
     }
 }
 
-/// A running node's store and the health of the database behind it.
 package protocol NodeStorage: StorageMaintenance {
     var store: Store { get }
 }

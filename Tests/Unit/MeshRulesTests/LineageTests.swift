@@ -179,7 +179,8 @@ extension Store {
         }
     }
 
-    /// The tombstone names only the second generation. The summary shows that it covers the first.
+    /// The tombstone refers only to log 2, and the absent server has the value in log 1. The
+    /// summary states that log 2 follows log 1, so the tombstone deletes that value too.
     @Test(.enabled(if: runsSlowTests), arguments: [false, true])
     func `keeps a value deleted when a long-absent server returns with it`(isRevoked: Bool)
         async throws
@@ -222,7 +223,7 @@ extension Store {
         try await boot { till throws in #expect(try till.values(prices, "soup") == ["first day"]) }
     }
 
-    @Test func `has a false summary left out of what its revocation keeps valid`()
+    @Test func `loses a false summary when it is revoked`()
         async throws
     {
         var generations: [WriterGeneration] = []
@@ -234,8 +235,7 @@ extension Store {
         }
         try await centre.delete(prices, "tea")
         let newcomer = try await join("late")
-        // This summary says that the second log follows nothing, but its first commit lists the
-        // first.
+        // This summary is false: it says that no log precedes log 2, although log 1 does.
         _ = try await newcomer.receive(summaryWriter.run([summary(generations[1])]))
         let cutoffs = try newcomer.writer.revocations.planCutoffs(
             of: identity.certificate.node, before: nil)
@@ -243,6 +243,9 @@ extension Store {
         #expect(cutoffs.map(\.cutoff.generation) == [generations[1]])
     }
 
+    /// A clone writes "soup" at the sequence number of the server's first write, and loses the
+    /// fork. The server then loses its database and does not refetch that log, which is summarised
+    /// by now. When it receives the losing commit, it must still write "soup" again in a new log.
     @Test func `rewrites a commit that lost a fork in a log that it no longer has`() async throws {
         var generation = WriterGeneration(0)
         try await boot { till in
@@ -252,6 +255,7 @@ extension Store {
         let clone = PeerWriter(identity, generation: generation.value)
         let log = LogName(scope: prices, author: clone.author)
         let winner = try #require(try centre.reader.logs.end(of: log)).commit
+        // Vary the timestamp to find a commit with a higher hash than the server's.
         let candidates = try (1...200).map {
             clone.commit(prices, [try clone.record("soup", "acknowledged", stamp: $0)])
         }
@@ -270,7 +274,7 @@ extension Store {
         #expect(try centre.values(prices, "tea") == ["8"])
     }
 
-    @Test func `has its empty logs kept by a revocation only without a time limit`() async throws {
+    @Test func `keeps its empty logs when revoked, unless a time limit is set`() async throws {
         try await rebootDaily(days: 3)
         let (newcomer, node) = (try await join("late"), identity.certificate.node)
         // The newcomer has only the live record, in log 3. Log 2 is empty, but is kept because it
@@ -285,7 +289,8 @@ extension Store {
         try centre.reader.certificates.add(identity.certificate)
         _ = try await centre.receive(
             generations[0].message(prices, [generations[0].record("tea", "old")]))
-        // The second generation inherited the first, but the commit that says so does not arrive.
+        // Log 2 follows log 1, but its first commit, which says so, does not arrive. A write in log
+        // 3 that has seen log 2 must therefore wait.
         _ = try await centre.receive(
             generations[1].message(prices, [generations[1].record("tea")], first: 2))
         let last = try generations[2].record("tea", "new", seen: [generations[1].dot(2)])
@@ -295,7 +300,9 @@ extension Store {
     /// Once a node has signed conflicting summaries, servers stop checking that references to its
     /// records exist. An attacker can then claim to have seen its record 1000, which is not written
     /// yet. If the node copied that claim into its next write, peers would reject its log.
-    @Test func `still replicates after an attacker refers to a future record of it`() async throws {
+    @Test func `still replicates after an attacker claims to have seen its future write`()
+        async throws
+    {
         let attacker = PeerWriter(mesh.identity("liar"))
         try await boot { till in
             try till.reader.certificates.add(attacker.identity.certificate)

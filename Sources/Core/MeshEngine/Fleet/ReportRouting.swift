@@ -21,11 +21,11 @@ struct ReportRouting {
         guard own.isCentral else { return true }
         return membership.byNode.values.allSatisfy { member in
             guard member.isCentral, member.state == .alive, !member.isLinked else { return true }
-            let reportingSites: [String] = member.reachableVia.compactMap(membership.site(of:))
-            // The member's reports arrive directly if a server of its own site connects us to it.
-            // If only our neighbours do, the one with the WAN link asks for a relay when necessary.
-            return reportingSites.contains(member.site)
-                || reportingSites.allSatisfy { $0 == own.site }
+            let viaSites: [String] = member.reachableVia.compactMap(membership.site(of:))
+            // This central server has no link to us. Its reports need no relay if we reach it
+            // through its own shard. If we reach it only through servers of our shard, we leave it
+            // to the one with the WAN link to ask for a relay. (Each shard is a site of its own.)
+            return viaSites.contains(member.site) || viaSites.allSatisfy { $0 == own.site }
         }
     }
 

@@ -14,7 +14,10 @@ internal import MeshTrust
 ///
 /// Any peer may have the only copy of a decrement, so each must *confirm* a scope: anti-entropy
 /// must show that none of the peer's records is missing locally. A server without a link to the
-/// centre relies on a neighbour to relay the centre's confirmations. This type plays both roles.
+/// centre asks a neighbour (a server of its site) to relay. This type implements both ends:
+/// 1. The server sends `catchingUp(true)`. The neighbour acknowledges with `centreConfirmed([])`.
+/// 2. The neighbour syncs with the centre, and sends the confirmed scopes in `centreConfirmed`.
+/// 3. The server syncs with the neighbour, and sends `catchingUp(false)` once it has caught up.
 ///
 /// Throughout, a nil scope stands for all scopes. The article `CounterFormat` has the rules.
 struct CounterCatchUp {
@@ -25,10 +28,10 @@ struct CounterCatchUp {
 
     /// Set after a restore from a snapshot, which invalidates all confirmations so far.
     var wasRestored: Bool = false
-    /// When another neighbour leaves the mesh, the catch-up restarts to collect its decrements too.
+    /// The site's former servers as of the last tick. If one is added, the catch-up restarts.
     private var formerNeighbours: Set<NodeID> = []
-    private var nextPass: Instant = Instant(nanoseconds: 0)
-    private var firstIdleAt: [LinkID: Instant] = [:]
+    private var nextLinkScan: Instant = Instant(nanoseconds: 0)
+    private var extraRoundsSince: [LinkID: Instant] = [:]
     private var announcedAt: [LinkID: Instant] = [:]
     /// The neighbours that are catching up, with the confirmations already relayed to each.
     private var peersCatchingUp: [LinkID: Set<Scope?>] = [:]
@@ -43,7 +46,7 @@ struct CounterCatchUp {
     }
 
     mutating func remove(_ id: LinkID) {
-        firstIdleAt[id] = nil
+        extraRoundsSince[id] = nil
         announcedAt[id] = nil
         peersCatchingUp[id] = nil
         confirmedByCentre[id] = nil
@@ -58,7 +61,7 @@ struct CounterCatchUp {
         case .catchingUp(true):
             peersCatchingUp[link.id] = []
             if link.isCentral { return }
-            // Only rounds with the centre from now on may be relayed. The empty list acknowledges.
+            // Earlier rounds with the centre may have missed decrements, so do not relay them.
             tracker.discardResults { membership.member($0)?.isCentral == true }
             out.send(.centreConfirmed([]), to: link.id)
         case .centreConfirmed([]?): confirmedByCentre[link.id] = []
@@ -76,7 +79,7 @@ struct CounterCatchUp {
                 tracker.discardResults { $0 == link.node }
             }
         }
-        firstIdleAt = [:]
+        extraRoundsSince = [:]
     }
 
     /// Requests anti-entropy rounds, relays their results, and publishes the scopes that caught up.
@@ -96,20 +99,20 @@ struct CounterCatchUp {
         if mustRestart || !directory.mayLackDecrements { announcedAt = [:] }
         if mustRestart || !(directory.mayLackDecrements || isRelaying) {
             replicator.counterSync = CounterSyncTracker()
-            firstIdleAt = [:]
+            extraRoundsSince = [:]
         }
         guard directory.mayLackDecrements || isRelaying else { return }
         replicator.counterSync.isEnabled = true
         // The loop below visits every link, and a centre has hundreds, so it is rate-limited.
-        guard nextPass <= now else { return }
-        nextPass = now.advanced(by: .milliseconds(5 * routes.links.count))
+        guard nextLinkScan <= now else { return }
+        nextLinkScan = now.advanced(by: .milliseconds(5 * routes.links.count))
         let results: [NodeID: CounterComparison] = replicator.counterSync.results
         for link in routes.links.sorted(where: { directory.mayLackDecrements || $0.isCentral }) {
             if directory.mayLackDecrements { announceCatchUp(link, now: now, &out) }
             if isRelaying, link.isCentral, let result = results[link.node] { relay(result, &out) }
             guard replicator.isIdleAfterRound(link.id) else { continue }
-            let since: Instant = firstIdleAt[link.id] ?? now
-            firstIdleAt[link.id] = since
+            let since: Instant = extraRoundsSince[link.id] ?? now
+            extraRoundsSince[link.id] = since
             if results[link.node]?.confirms(nil) != true, now.since(since) < Self.extraRoundsPeriod
             {
                 replicator.requestRound(link.id)
@@ -152,9 +155,9 @@ struct CounterCatchUp {
         now: Instant, confirms: (NodeID) -> Bool
     ) -> Bool {
         let own: Certificate = routes.links.own
-        // Every linked neighbour must confirm. So must unlinked ones, unless an operator has
-        // declared them switched off. They are not needed if this server has no past decrements to
-        // recover, or in a large site, where not all servers link.
+        // Every linked neighbour must confirm. Unlinked ones must too, with three exceptions: this
+        // server has no past decrements to recover, the site is too large for all its servers to
+        // link, or an operator has declared the neighbour switched off.
         let needsUnlinked: Bool = !directory.hasNoHistory && !routes.membership.isLargeSite
         let exempt: [NodeID] = directory.releasedAndUnreachable + [own.node]
         guard peers.allSatisfy({ confirms($0.node) || (scope != nil && !$0.isSameSite) }),
@@ -163,8 +166,8 @@ struct CounterCatchUp {
         else { return false }
         let confirmers: [Link] = peers.filter { confirms($0.node) }
         if own.ticket.isCentral {
-            // For each site served here, one of its servers must confirm, or another central server
-            // that serves it. If that one is catching up too, it counts only for online sites.
+            // Each site served here must confirm through one of its servers. Another central server
+            // of that site's shard may confirm instead, if it has caught up or the site is online.
             return directory.hasNoHistory
                 || directory.edgeSites(storing: scope).allSatisfy { site, servers in
                     let isOnline: Bool = servers.contains { $0.state == .alive }
@@ -175,14 +178,14 @@ struct CounterCatchUp {
                         }
                 }
         }
-        // An edge server needs the centre's confirmation, direct or relayed. Unless
-        // `needsUnlinked`, a neighbour that is not catching up suffices instead. So does the
-        // neighbour with the WAN link, if it runs a release that cannot relay.
+        // An edge server needs the centre's confirmation, direct or relayed. Where unlinked
+        // neighbours are not needed, that of a neighbour that has caught up is enough.
         return confirmers.contains { link in
             if link.isCentral || (!needsUnlinked && peersCatchingUp[link.id] == nil) { return true }
             if let scopes = confirmedByCentre[link.id] {
                 return !scopes.isDisjoint(with: [scope, nil])
             }
+            // An old release cannot relay. Accept its own confirmation if it has the WAN link.
             return routes.membership.claimsUplink(link.node)
                 && now.since(announcedAt[link.id] ?? now) >= Self.responseTimeout
         }

@@ -84,7 +84,6 @@ struct Replicator {
         }
     }
 
-    /// Handles a message of the broadcast, flow-control or anti-entropy protocol.
     mutating func receive(
         _ message: LinkMessage, on link: Link, own: Certificate, now: Instant, _ out: inout Output
     ) throws(PeerFault) -> AntiEntropy.Action? {

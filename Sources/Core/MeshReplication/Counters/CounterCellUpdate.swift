@@ -4,11 +4,13 @@ package import MeshCore
 
 /// How a node updates its cell, which holds its own contribution to a replicated counter.
 ///
-/// A cell has an entry for each writer generation of its node. A client's retry can make two nodes
-/// apply one increment, so entries *list* increments by ID, and readers count each ID once.
-/// `recent` has the latest increments, and `pinned` keeps older ones that are listed elsewhere too.
+/// A node begins a new *generation* whenever it may have lost writes, and its cell has an entry
+/// with the total of each. A client's retry can make two nodes apply one increment, so entries also
+/// *list* increments by ID, and readers count each ID once. `recent` lists the latest increments,
+/// and `pinned` keeps older ones that another entry or cell lists too.
 ///
-/// Updates also carry along the cell's `cancellations` and `claims`.
+/// A cell also records the duplicates that its node has undone (`cancellations`), and the rights to
+/// decrement that it has given away (`transfers`) or taken over from absent nodes (`claims`).
 extension CounterCell {
     package struct WithAuthor: Sendable {
         package let author: Author
@@ -86,8 +88,8 @@ extension CounterCell {
         entries.reduce(0) { $0 + $1.transfers.count } <= CounterSpecification.transfersMax
     }
 
-    /// Merges two cells by taking the newer entry of each generation. Only the current generation
-    /// knows its own entry, so a version of it in another generation's cell is ignored.
+    /// Merges two cells by taking the newer entry of each generation. The current generation's
+    /// entry is taken only from a cell that this generation wrote, as no other is authoritative.
     private func merging(_ other: WithAuthor, current generation: WriterGeneration) -> CounterCell {
         var merged = self
         merged.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }

@@ -81,10 +81,10 @@ struct CommitValidator {
         guard let verified = received.verified(at: index, in: root.meshID) else {
             throw .refused(.badSignature)
         }
-        // A log's first header lists the ends of its author's earlier logs, and the new log follows
-        // those. They are causal dependencies, with two exceptions. Counter records are ordered by
-        // their content. A *summary* is an empty commit that lists old logs so that they can be
-        // deleted, so those logs may never arrive.
+        // A new log may supersede its node's earlier logs, whose ends its first header lists. Wait
+        // until those ends are known, with two exceptions. Counter records supersede each other by
+        // their content, not by the order of logs. A *summary* is an empty commit that lists old
+        // logs so that they can be deleted, so those logs may never arrive.
         if !header.author.generation.isSummary, policyCheck.merge != .counter {
             for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
         }
@@ -157,16 +157,16 @@ struct CommitValidator {
     private func requireKnown(_ dot: Dot, of scope: Scope, in work: Workspace) throws(Obstacle) {
         let log = LogName(scope: scope, author: dot.author)
         if work.head(log).signedThrough >= dot.sequence { return }
-        // The log may be deleted, in which case a summary states its length. If its node signed two
-        // conflicting summaries, one was discarded. That may have listed the dot, so do not wait.
+        // If the log was deleted, a summary states its length. If the node signed two conflicting
+        // summaries, accept any dot, because the discarded summary may have been its only proof.
         let generations: NodeGenerations = work.generations(in: scope)[node: dot.author.node]
         if generations.summarisedEnd(of: dot.author.generation) >= dot.sequence
             || generations.hasForkedSummary
         {
             return
         }
-        // Do not wait for a revoked author's log. Nothing arrives beyond the revocation's cutoff.
-        // Earlier records may be superseded on every server, so the signed cutoff counts as proof.
+        // Accept any dot of a revoked author, as the wait might never end. Records past the signed
+        // cutoff are refused, and those before it may be superseded on every server.
         if !DocumentAdmission.holdsSignedDocuments(scope),
             work.revokedLogs.end(of: dot.author, in: scope) != nil
         {

@@ -4,10 +4,12 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Archives and removes the invalid records of revoked nodes: those beyond the revocation's cutoff
-/// for their log, and those whose commit is missing from its inventory of valid commits.
+/// Archives and removes the invalid records of revoked nodes.
 ///
-/// `Restoration` runs only after all removals, so the order of nodes and logs is irrelevant.
+/// For each log, a revocation gives a *cutoff*, the last valid sequence number. The cutoff's
+/// `lists` may refer to an *inventory* of valid commits, which makes all others invalid too.
+///
+/// What these records had superseded is restored after all removals, so their order is irrelevant.
 struct RevocationCleanup {
     private enum Phase {
         /// Waits for the logs of the revoked nodes.
@@ -92,11 +94,12 @@ struct RevocationCleanup {
         _ revoked: RevokedCommits, of log: LogName, _ newEnds: inout [LogName: UInt64],
         in work: inout Workspace
     ) {
+        // Evidence is the signed headers that prove a log's length or a fork. Keep the valid ones.
         if let evidence = revoked.validEvidence {
             work.change(.removeEvidence(log))
             if !evidence.isEmpty { work.change(.storeEvidence(log, evidence)) }
         }
-        // The log must end with a valid commit.
+        // `lastHeader` is set if the log's last commit is invalid. End the log before that commit.
         if let end = revoked.lastHeader { newEnds[log] = min(end.first - 1, newEnds[log] ?? .max) }
         for header in revoked.commits where header.last <= newEnds[log] ?? .max {
             // Peers accept no log without its first commit, so the entire log is refetched.

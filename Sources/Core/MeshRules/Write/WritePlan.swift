@@ -99,7 +99,6 @@ struct PlannedKey {
     /// Nil unless the namespace merges JSON objects field by field.
     var fields: FieldDraft?
 
-    /// Nil if nothing is known of the key.
     var entityTag: String? {
         if let lastWriteDot { return EntityTag.of([lastWriteDot]) }
         return stored.isEmpty ? nil : EntityTag.of(stored.map(\.dot))

@@ -6,8 +6,8 @@ internal import MeshRules
 internal import MeshStore
 
 /// Reads the change feed, which merges live records with notices that a key's record was removed.
-/// The column `arrival` holds the feed position of both. Only a superseded record has values in
-/// `share` and in `gone`, which is the feed position at which it was superseded.
+/// The column `arrival` holds the feed position of both. Two columns are NULL until a record is
+/// superseded: `gone`, the feed position of that event, and `share`, the quota that retains it.
 struct FeedQueries {
     let session: Session
 
@@ -67,7 +67,8 @@ struct FeedQueries {
         session.queue("DELETE FROM \(removalRows(through: position))")
     }
 
-    /// Whether a cursor lies in this store's history. See `RecordSnapshot.resume`.
+    /// Whether a consumer's cursor is still valid. Each start begins a new *epoch* of the feed. The
+    /// cursor must not lie past its epoch's end, and must name a stored entry or an epoch boundary.
     func canResume(at position: FeedPosition, of epoch: [UInt8]) throws -> Bool {
         let (store, number): (SQL, UInt64) = (session.store, position.column)
         let pending = session.queue(

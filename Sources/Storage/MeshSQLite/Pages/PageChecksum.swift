@@ -59,16 +59,19 @@ enum PageChecksum {
             }
         }
         let (laneWords, checksumWord) = (offset / 32 * 4, offset / 8)
+        // Repeat `of`: four lanes each mix every fourth word. A final pass starts from lane 0's
+        // result, and mixes in `tail`: the results of lanes 1 to 3, then the leftover words.
         let starts = [seeds.0, seeds.1, seeds.2, UInt64(number)]
         let lanes = (0..<4).map { stride(from: $0, to: laneWords, by: 4).map { words[$0] } }
         let ends = zip(starts, lanes).map { $1.reduce($0, mixed) }
         let tail = Array(ends[1...] + words[laneWords..<checksumWord])
         let tailErrors = errors(in: tail, from: ends[0], to: words[checksumWord])
+        // `flips[i]` has the bits of word i to flip so that the checksum matches.
         var flips = [UInt64](repeating: 0, count: laneWords)
         flips += tailErrors[3...]
         flips.append(tail.reduce(ends[0], mixed) ^ words[checksumWord])
         for lane in 0..<4 {
-            // The first two lanes enter the same step.
+            // The result that this lane needs. Lanes 0 and 1 are XORed, so they share one error.
             let end = ends[lane] ^ tailErrors[max(0, lane - 1)]
             for (step, error) in errors(in: lanes[lane], from: starts[lane], to: end).enumerated() {
                 flips[step * 4 + lane] = error

@@ -48,7 +48,7 @@ package struct PermanentRecords: Sendable {
             .compactMap { try? Erasure(verified: $0.record.body) }
     }
 
-    /// When a policy first arrived here, although its record may have been written again since.
+    /// The feed position at which a policy first arrived, even if it was written again since.
     func arrival(of document: PolicyDocument?, among policies: KeyState) -> FeedPosition {
         guard let body = document?.encoded else { return .beginning }
         let name = KeyName(scope: NamespacePolicy.scope, key: policies.key)
@@ -154,21 +154,21 @@ package struct PermanentRecords: Sendable {
         let endorser: Certificate? = try copy.verify(under: store.identity.root)
         var entry = Entry(record: copy.record, originalPosition: nil, endorsement: copy.endorsement)
         guard isValid(entry) else { return nil }
-        // No honest server sends a site a copy of its own token revocation.
+        // Honest servers copy a site's token revocations only to other sites, so reject this one.
         if endorser != nil, !isCentral,
             copy.record.name.scope.audience == .site(store.identity.certificate.ticket.site)
         {
             return nil
         }
-        // A central server can endorse copies itself, so it drops a trusted endorsement, and the
-        // entry does not count as endorsed. A revoked endorser may have been stolen, so its
-        // endorsement stays. Such entries are limited in number, and each is republished only once
-        // its token has arrived.
+        // A central server that trusts the endorser removes the signature, as it can sign copies
+        // itself. A revoked endorser may be a thief who invents revocations, so its signature stays
+        // as a mark. Marked entries count towards the limit on endorsements, and are written back
+        // to a log only once the token that they revoke has arrived.
         if isCentral, let endorser, !store.revoked.contains(endorser) { entry.endorsement = nil }
         return entry
     }
 
-    /// A record known only from a copy is invalid if a key rotation has expelled its endorser.
+    /// A record known only from a copy is invalid if a key rotation has retired its endorser.
     private func isValid(_ entry: Entry) -> Bool {
         let root: RootDocument = store.identity.root
         return entry.record.isValid(under: root)

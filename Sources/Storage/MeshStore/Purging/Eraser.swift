@@ -68,7 +68,6 @@ package struct Eraser: Sendable {
         try DiscardedRecords(store).prune(by: PurgeConditions(), using: writer)
     }
 
-    /// Records in the database that these erasures are complete.
     package func confirm(_ erasures: ErasureSet, of scope: Scope) throws {
         try writer.purges.run(.metadata(Self.partsErasedKey(of: scope), Self.hash(of: erasures)))
         try writer.purges.run(.metadata(Self.erasedKey(of: scope), Self.hash(of: erasures)))

@@ -82,7 +82,6 @@ package struct CertificateDirectory: Sendable {
         }
     }
 
-    /// Stores the deferred certificates, until one fails.
     package func addDeferred() {
         for certificate in cache.deferred.withLock({ $0 }) {
             do { try add(certificate) } catch {
@@ -157,7 +156,6 @@ package struct CertificateDirectory: Sendable {
 }
 
 extension Certificate {
-    /// Removes duplicates and orders by descending ticket serial.
     package static func newestFirst(_ list: [Certificate]) -> [Certificate] {
         var seen: Set<[UInt8]> = []
         return list.filter { seen.insert($0.encoded).inserted }

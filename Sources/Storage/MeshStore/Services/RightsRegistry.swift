@@ -37,8 +37,8 @@ package struct RightsRegistry: Sendable {
         return Set(scopes).sorted().filter { store.fleetConfig.certificate.allows(.read, $0) }
     }
 
-    /// Counts the counters, of this site or shared, to which given servers have rights. It ignores
-    /// loans and releases.
+    /// Returns the number of counters in which each group of servers holds rights, ignoring loans
+    /// and releases. It examines this site's counters and those that it shares with other sites.
     ///
     /// - Parameters:
     ///   - groupByHolder: groups servers by short ID. With `[a: x, b: x]`, `counts[x]` is the
@@ -68,9 +68,9 @@ package struct RightsRegistry: Sendable {
         return (counts, true)
     }
 
-    // MARK: Catching up
+    // MARK: Waiting for the decrements that a new or restored server has missed
 
-    /// Which counter scopes an anti-entropy message shows to be in sync; nil unless requested.
+    /// Finds the counter scopes that are equal at a peer, if this anti-entropy session checks them.
     package func compare(_ agreement: ScopeAgreement?, of session: SyncSession) throws
         -> CounterComparison?
     {
@@ -83,7 +83,7 @@ package struct RightsRegistry: Sendable {
         // Two system scopes say which counters exist and who may decrement them. Compare them
         // before reading the policies, so that no policy can arrive unnoticed.
         let prerequisites: Set<Scope> = Set(
-            [NamespacePolicy.scope, scope].filter(session.mayShare))
+            [NamespacePolicy.scope, rightsScope].filter(session.mayShare))
         let equalPrerequisites: Set<Scope> = try equal(among: prerequisites)
         var sites: Set<String> = (session.peerSites ?? []).union([store.defaultSite])
         if session.peerSites == nil {
@@ -94,9 +94,9 @@ package struct RightsRegistry: Sendable {
             counterScopes: counters, prerequisites: prerequisites,
             caughtUp: equalPrerequisites.union(try equal(among: counters))
         )
-        // Streaming the tails of logs does not fill the gaps that a rebuild has left.
+        // Exclude scopes that lost records to corruption: fetching newer ones leaves those missing.
         let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
-        comparison.coveredByRound = counters.union([scope]).filter {
+        comparison.coveredByRound = counters.union([rightsScope]).filter {
             agreement.isCompared($0) && holes?.mayAffect($0) != true
         }
         return comparison
@@ -133,7 +133,7 @@ package struct RightsRegistry: Sendable {
         publish(.caughtUpWithFormer(Set(nodes)))
     }
 
-    // MARK: Handovers
+    // MARK: Lending rights
 
     /// The total length of each node's logs in each counter scope.
     package func logLengths(of nodes: Set<NodeID>) throws -> RightsCustody.LogLengths {
@@ -153,10 +153,10 @@ package struct RightsRegistry: Sendable {
     package func request(recording custody: RightsCustody) throws -> WriteRequest {
         let key = try RecordKey(Self.key(of: custody))
         return WriteRequest(
-            scope: scope, writes: [Write(.put, key, contentType: "", body: custody.encoded)])
+            scope: rightsScope, writes: [Write(.put, key, contentType: "", body: custody.encoded)])
     }
 
-    /// Each author has its own key, so that a late write cannot supersede a newer handover.
+    /// Each author has its own key, so that a late write cannot supersede a newer loan or return.
     private static func key(of custody: RightsCustody) -> String {
         "\(commonPrefix)custody/\(custody.owner)/\(custody.giver)"
     }
@@ -169,7 +169,7 @@ package struct RightsRegistry: Sendable {
 
     // MARK: Releases
 
-    private var scope: Scope {
+    private var rightsScope: Scope {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
     }
 
@@ -182,13 +182,13 @@ package struct RightsRegistry: Sendable {
         let writes: [Write] =
             try releasing.map { try write(.put, $0) }
             + endingReleases.map { try write(.delete, $0) }
-        return WriteRequest(scope: scope, writes: writes)
+        return WriteRequest(scope: rightsScope, writes: writes)
     }
 
     /// Calls `load` if a transaction may have changed its records, before the next one begins.
     func refresh(after touched: TouchedKeys) {
         guard touched.touchesSystemScopes else { return }
-        let scope: Scope = scope
+        let scope: Scope = rightsScope
         let isTouched: Bool =
             touched.areUnknown || touched.wholeScopes.contains(scope)
             || touched.keys.contains {
@@ -203,14 +203,16 @@ package struct RightsRegistry: Sendable {
         let prefix: [UInt8] = Array(Self.commonPrefix.utf8)
         let versions: [RecordVersion] = try store.records.read { snapshot in
             let keys: [[UInt8]] = try snapshot.keys(
-                in: scope, from: prefix, including: false, limit: Self.releasesMax
+                in: rightsScope, from: prefix, including: false, limit: Self.releasesMax
             ).filter { $0.starts(with: prefix) }
             if keys.count == Self.releasesMax {
                 store.reportTruncation(of: "releases of counter rights", at: Self.releasesMax)
             }
             return try keys.flatMap { key in
-                try snapshot.versions(of: KeyName(scope: scope, key: RecordKey(validating: key)))
-                    .map(\.version)
+                try snapshot.versions(
+                    of: KeyName(scope: rightsScope, key: RecordKey(validating: key))
+                )
+                .map(\.version)
             }
         }
         let custody = RightsCustody.latest(of: versions.compactMap(Self.decodeCustody))
