@@ -6,7 +6,7 @@ package import MeshReplication
 /// Disk work that the engine asks of its host. Where a case's comment ends in a name, such as
 /// `streamRead`, the host returns the result in the `Input` of that name.
 package enum StoreRequest: Sendable {
-    /// Computes the reply to an anti-entropy message, or for nil a round's opening: `syncComputed`.
+    /// Answers an anti-entropy message, or starts a round if the message is nil: `syncComputed`.
     case computeSync(LinkID, SyncSession, SyncMessage?)
     /// Reads the next commits of a stream for a peer: `streamRead`.
     case readStream(LinkID, StreamRequest)
@@ -31,7 +31,7 @@ package enum StoreRequest: Sendable {
     case findCommit(LinkID?, LogName, UInt64)
     /// Counts the records of each scope: `storeCounted`.
     case countRecords
-    /// Writes new copies of the live records whose corrupt signatures no linked server can repair.
+    /// Rewrites live records whose signatures are corrupt, if no linked server has an intact copy.
     /// It skips the given sites, where an unreachable server may have an intact or newer copy.
     case rewriteUnsigned(exceptOf: Set<String>)
     /// Saves the peers' latest reports, and how far the centre has confirmed each log.

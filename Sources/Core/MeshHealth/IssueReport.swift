@@ -37,7 +37,6 @@ package enum IssueReport {
             aboutOthers: assessment.witnessedIssues.filter(isWorthReporting), by: thisServer)
     }
 
-    /// Encodes as many issues as fit into a report, followed by a count of any that do not.
     static func encode(
         aboutAuthor: [HealthIssue], aboutOthers: [HealthIssue], by author: ServerFacts
     ) -> [ReportedIssue] {

@@ -36,6 +36,9 @@ package struct EngineDriver {
     }
 
     /// Handles one input. Consecutive messages for one link are sent in one write.
+    ///
+    /// A tick also checks for a clone of this server, and schedules two background jobs: publishing
+    /// incidents for the operator, and checking whether the database has caught up with its peers.
     package mutating func step(_ input: Input, on host: some NodeHost) {
         let effects: [Effect] = engine.step(input, at: scheduler.now)
         var rest: ArraySlice<Effect> = effects[...]
@@ -82,7 +85,7 @@ package struct EngineDriver {
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
                 writer.transfer(request) { scheduler.post(.rightsTransferred(link)) }
             }
-        // A neighbour has refused a client's request, and this server promises never to apply it.
+        // A fence is a promise never to apply a client's request that a neighbour has refused.
         case .storeFence(let link, let requestID, let fence):
             scheduler.runStoreWork(mayBlock: false) { [writer, scheduler] in
                 writer.retries.fence(fence) {

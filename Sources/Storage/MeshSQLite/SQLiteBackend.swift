@@ -38,9 +38,9 @@ package struct SQLiteBackend: StorageBackend {
                 lock: request.lock,
                 cipher: request.cipher, wallMilliseconds: request.wallMilliseconds,
                 watermarkStore: request.watermarkStore, suspension: request.writeRefusal)
-            // A copied directory must not reuse serial numbers or overdraw bounded counters. The
-            // fingerprint guards the numbers, but changes even with a `chown`. Counters use
-            // `origin`, which changes only with a real copy, because they must then wait for peers.
+            // Detect a copied directory in two ways. If `fingerprint` changes, even by a `chown`,
+            // receipt numbers start a new series, so that none is reused. If `origin` changes,
+            // which takes a real copy, bounded counters wait for peers to avoid overdrawing.
             store.identifyCopy(as: fingerprint)
             CounterCatchUpMarker(store.reader).identifyDirectory(
                 origin: origin.establish(), isFirstStart: isFirstStart)

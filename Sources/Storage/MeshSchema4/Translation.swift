@@ -8,10 +8,10 @@ internal import MeshTrust
 /// Maps schema 4 records and revocations to the current formats, without I/O.
 ///
 /// Each server converts its own copy, and all must produce the same commits although they hold
-/// different records. So the record at sequence `n` becomes a commit of its own at `2n + 1`, signed
-/// by an `ArchiveIdentity`, a stand-in author whose key derives from the operator's keys. Peers
-/// treat the gaps at even numbers as dropped commits, so they expect no hash chain from one record
-/// to the next. Sequence 1 is an empty commit that opens the log.
+/// different records. Commits therefore cannot form the usual hash chain. Peers do not check the
+/// chain across a gap, so record `n` becomes a commit of its own at sequence `2n + 1`, and even
+/// numbers stay unused. Sequence 1 is an empty commit that opens the log. The signer is an
+/// `ArchiveIdentity`, a stand-in author whose key derives from the operator's keys.
 struct Translation {
     private let keys: Schema4Migration.Keys
     private var archives: [NodeID: ArchiveIdentity] = [:]
@@ -52,8 +52,8 @@ struct Translation {
             scope: scope, author: end.author, first: 1, count: 1, previous: .zero,
             root: Blake2b.hash([]), policy: policy)
         let openingID = opening.id(in: mesh)
-        // A record must supersede its key's versions in the server's earlier logs. Naming its own
-        // log in its causal context does so, because `summaries` orders those logs before it.
+        // Put the start of this log into each record's causal context. `summaries` orders the
+        // server's earlier logs before it, so the record supersedes its key's versions in those.
         let ownLogStart = merge == .log ? [] : [Dot(author: end.author, sequence: 1)]
         let commits = records.map { old in
             let bytes = Record(

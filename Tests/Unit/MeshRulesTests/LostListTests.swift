@@ -87,18 +87,21 @@ import Testing
         }
     }
 
-    private func set(_ dot: Dot) -> [Author: SequenceSet] {
+    private func sequencesByAuthor(_ dot: Dot) -> [Author: SequenceSet] {
         [dot.author: SequenceSet([dot.sequence...dot.sequence])]
     }
 
     /// Makes `first` list a record that is not obsolete, as a thief with its key could.
     private func forge(_ dot: Dot) async throws {
-        for request in try ScopePurgeLists(of: carts, []).writes(adding: set(dot), frontierSum: 0) {
+        for request in try ScopePurgeLists(of: carts, []).writes(
+            adding: sequencesByAuthor(dot), frontierSum: 0)
+        {
             _ = try await first.writer.write(request)
         }
     }
 
-    /// The number of relist requests that `siteServer` holds.
+    /// The number of relist requests that `siteServer` holds. They are records in the site's status
+    /// scope, which `CopyCodec.scope` returns.
     private func relistRequestCount() throws -> Int {
         try siteServer.reader.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max)
             .count
@@ -148,6 +151,7 @@ import Testing
         for _ in 0..<2 { try await settle(after: day, siteServer) }
         siteServer.close()
         let identity = siteServer.reader.identity
+        // Drop the reference to the closed store before its files are opened again.
         siteServer = stale
         siteServer = try mesh.store(
             identity, clock: { [clock] in clock.now.load(ordering: .relaxed) })
@@ -168,6 +172,7 @@ import Testing
         let receipt = try await siteServer.put(carts, "k", "x")
         try await settle(first, second, siteServer, stale)
         try await forge(#require(receipt.dot))
+        // Outlast the undo period, and then the week between the centre's updates of its lists.
         for days: UInt64 in [0, 31, 8] {
             try await settle(after: days * day, first, second, siteServer)
         }
@@ -212,7 +217,7 @@ import Testing
         let dot = try #require(await siteServer.put(carts, "k", "x").dot)
         try await revokeFirst(at: second)
         let writes = [
-            try RelistRequest(firstOf: DotSet(set(dot)), in: carts).write(
+            try RelistRequest(firstOf: DotSet(sequencesByAuthor(dot)), in: carts).write(
                 by: stale.reader.author.node),
             Write(.put, try RecordKey("purged/junk"), body: [1]),
         ]

@@ -10,10 +10,13 @@ import MeshTesting
 import MeshTrust
 import Testing
 
-/// Generates invalid test vectors for anti-entropy messages, discovery beacons, signed documents
-/// and content messages, mostly by corrupting a valid vector. It also generates the valid and
-/// invalid vectors for change feed cursors.
+/// Generates test vectors: files with encoded bytes and the result that a decoder must give.
+///
+/// These are invalid anti-entropy messages, discovery beacons, signed documents and content
+/// messages, mostly made by corrupting a valid vector, and valid and invalid change feed cursors.
+/// An invalid vector is named `FORMAT-FAULT.txt`, where the fault is a label for what is wrong.
 enum FailureVectors {
+    /// Parses a cursor and prints it again, which must reproduce a valid vector.
     static func reencodeCursor(_ bytes: [UInt8]) throws -> [UInt8] {
         do { return Array(try FeedCursor(String(decoding: bytes, as: UTF8.self)).text.utf8) } catch
         {
@@ -25,9 +28,9 @@ enum FailureVectors {
     static func write(_ mesh: TestMesh) throws {
         try writeCursors()
         try writeBeacons(mesh)
-        // The format `turn` is one message of an anti-entropy round (see the article
-        // `SyncProtocol`). Such a message is a sequence of parts, each starting with a type byte.
-        // Every case below is a message with a single invalid part.
+        // Invalid anti-entropy messages, whose format is named "turn" (see the article
+        // `SyncProtocol`). A message is a sequence of parts, each starting with a type byte. Every
+        // case has a single invalid part, and the comment above it explains its bytes in order.
         for (fault, bytes, comment): (String, [UInt8], String) in [
             ("part", [9], "Unknown part type 9."),
             // Type 1 (summary), an index, a count, and a 16-byte MAC. The scopes are divided into
@@ -106,6 +109,7 @@ enum FailureVectors {
             epoch: Array(1...8),
             .init(position: .beginning, checkpoint: try validBytes("checkpoint")))
         for (name, text) in ["own": plain, "checkpoint": withCheckpoint.text] {
+            // `The vectors` is the test suite that checks these files.
             try `The vectors`().writeValid("cursor", named: name, Array(text.utf8), text)
         }
         for (fault, text) in [

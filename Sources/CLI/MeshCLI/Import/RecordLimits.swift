@@ -13,7 +13,7 @@ struct RecordLimits {
     func violation(by value: ImportRecord.Value) -> String? {
         switch value {
         case .count: nil
-        case .json(let json) where Self.isTooDeep(json): JSONObject.tooDeep
+        case .json(let json) where Self.isValidButTooDeep(json): JSONObject.tooDeep
         case .exported(let jsonBytes)
         where !mergesByField && jsonBytes.count <= Record.bodyBytesMax: nil
         case .json, .exported: value.body.flatMap(violation(byBody:))
@@ -39,9 +39,9 @@ struct RecordLimits {
         }
     }
 
-    private static func isTooDeep(_ json: [UInt8]) -> Bool {
-        let openings: Int = json.count { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "[") }
-        guard openings > JSONObject.depthMax else { return false }
+    private static func isValidButTooDeep(_ json: [UInt8]) -> Bool {
+        let bracketCount: Int = json.count { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "[") }
+        guard bracketCount > JSONObject.depthMax else { return false }
         return (try? StrictJSON.check(json, depth: JSONObject.depthMax)) == nil
             && (try? StrictJSON.check(json)) != nil
     }
@@ -53,6 +53,7 @@ extension ImportRecord.Value {
         switch self {
         case .count: return nil
         case .json(let json): return json
+        // A row from `meshctl export` is held as bare JSON members, such as `"text":"tea"`.
         case .exported(let jsonBytes):
             let json: [UInt8] = [UInt8(ascii: "{")] + jsonBytes + [UInt8(ascii: "}")]
             guard let object = try? JSONObject(json, line: 0) else { return nil }

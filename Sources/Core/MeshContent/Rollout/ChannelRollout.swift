@@ -345,7 +345,6 @@ package struct ChannelRollout: Sendable {
         return status(latest.number, .held)
     }
 
-    /// What is wrong with the files that are served.
     private var fault: String? {
         if let earlyRelease {
             let cause = failure?.reason ?? download?.stall ?? "returning to the release that is due"

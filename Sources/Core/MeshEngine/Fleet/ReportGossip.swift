@@ -57,7 +57,6 @@ struct ReportGossip {
         }
     }
 
-    /// Whether there are central servers, and all of them report that they cannot store records.
     func areUnwritable(_ centres: [Certificate], now: Instant) -> Bool {
         !centres.isEmpty
             && centres.allSatisfy { centre in
@@ -68,7 +67,6 @@ struct ReportGossip {
             }
     }
 
-    /// Whether some of these servers have reported, but none recently.
     func areStale(_ centres: [Certificate], now: Instant) -> Bool {
         let entries: [ReportTable.Entry] = centres.compactMap { table.all[$0.node] }
         return !entries.isEmpty && !entries.contains { $0.isFresh(now: now) }

@@ -8,8 +8,9 @@ internal import MeshTrust
 
 /// Keeps each site linked to the shard of the centre that serves it.
 ///
-/// A shard is a set of central servers that store one range of sites. Any other shard answers a
-/// site with a *referral*, the certificates of the servers to dial instead.
+/// A shard is a set of central servers that store one range of sites; their own site name
+/// identifies it. A shard that does not serve a site, or a server that is leaving (*draining*),
+/// answers with a *referral*: the certificates of the servers to dial instead.
 struct ShardTopology {
     /// A site without a centre asks each central server in turn for a referral, for this long.
     private static let referralPeriod: Duration = .seconds(5)
@@ -77,7 +78,6 @@ struct ShardTopology {
         return true
     }
 
-    /// Sends the certificates of the other central servers that serve a site.
     func refer(_ id: LinkID, site: String, _ out: inout Output) {
         out.count(.linkReferred)
         let others: [Certificate] = serving(site).filter { $0.node != own.node }
@@ -94,7 +94,7 @@ struct ShardTopology {
     /// copies the site's data from the old one, and not over the site's WAN link.
     func closeSurplusLinks(_ links: LinkTable, _ out: inout Output) {
         guard map.isSharded, !own.ticket.isCentral else { return }
-        let linked: Set<String> = Self.linkedCentralSites(links)
+        let linked: Set<String> = Self.linkedShards(links)
         guard linked.count > 1,
             let kept = map.shards.first(where: { linked.contains($0.site) })?.site
         else { return }
@@ -117,8 +117,8 @@ struct ShardTopology {
         guard !reliesOnGateway, !servingOwnSite.isEmpty else { return policy }
         let linked: [NodeID] = links.unordered.filter(\.isCentral).map(\.node)
         if linked.isEmpty {
-            // Bypass former central servers: a seed address that last led to a revoked server may
-            // be the only route to the remaining servers.
+            // Avoid former central servers, but keep dialling their seed addresses (`bypassed`).
+            // Such an address may now be the only route to the remaining servers.
             policy.bypassed = Set(centralServers.keys).subtracting(map.shards.flatMap(\.servers))
         } else if triesOtherCentres {
             policy.bypassed = Set(linked)
@@ -137,7 +137,7 @@ struct ShardTopology {
                 return !isDraining && map.ownedRange(of: member.site).owner == ownSite
             }
         }
-        let linked: Set<String> = Self.linkedCentralSites(links)
+        let linked: Set<String> = Self.linkedShards(links)
         guard linked.isEmpty else {
             return { !$0.isCentral || (triesOtherCentres && linked.contains($0.site)) }
         }
@@ -150,7 +150,7 @@ struct ShardTopology {
         return { [wanted] in !$0.isCentral || wanted.contains($0.node) }
     }
 
-    private static func linkedCentralSites(_ links: LinkTable) -> Set<String> {
+    private static func linkedShards(_ links: LinkTable) -> Set<String> {
         Set(links.unordered.filter { $0.isCentral && !$0.isSameSite }.map(\.site))
     }
 }

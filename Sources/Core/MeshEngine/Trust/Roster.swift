@@ -35,7 +35,6 @@ struct Roster {
         tickets.reusedTickets.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    /// Whether another server has used this server's ticket.
     var isOwnTicketShared: Bool {
         tickets.reusedTickets.values.contains { $0.first.node == own.node }
     }

@@ -4,8 +4,9 @@ package import MeshCore
 
 /// Corrects a node's `CounterCell` after a client's retry made two nodes apply the same increment.
 ///
-/// A cell is one node's contribution to a counter. It *lists* the IDs of its `recent` increments,
-/// and of older known duplicates (`pinned`). Readers count an ID once, however many cells list it.
+/// A cell is one node's contribution to a counter, with an entry for each writer generation (a node
+/// begins one whenever it may have lost writes). An entry *lists* the IDs of its `recent`
+/// increments, and of older known duplicates (`pinned`). Readers count a listed ID only once.
 ///
 /// Suppose that nodes A and B both added 5. The lists are bounded, so the ID will drop out and the
 /// counter will show 10. To prevent that, the node with the higher ID, B, adds -5 and stops listing
@@ -58,12 +59,13 @@ package struct DuplicateIncrements: Sendable {
             $0.otherNode < author.node && seen.insert($0.increment).inserted
         }
         let toKeep = duplicates.filter { seen.insert($0.increment).inserted }
-        // Put off cancelling while all are recent and count once. Cancelling shortens the recent
-        // list, which is needed to tell apart the increments of two clones of this node.
+        // Cancel only once readers can no longer deduplicate them all by the `recent` lists.
+        // Cancelling removes IDs from that list, and if this node's machine is cloned, those IDs
+        // are needed to tell which clone applied which increment.
         if toCancel.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(toCancel) }
-        // A restored database receives duplicates that were corrected long ago, so skip those of
-        // earlier generations. The other node cancels an uncorrected one when it receives the cell
-        // that listed it.
+        // List the kept increments again if they have dropped out. After a restore, skip those of
+        // earlier generations, which may have been corrected long ago. If one was not, the other
+        // node will find it in an older version of this node's cell.
         let unlisted = toKeep.filter { duplicate in
             (hasAllCells || duplicate.generation == author.generation)
                 && !ownCells.contains { $0.lists(duplicate.increment) }
@@ -101,8 +103,9 @@ package struct DuplicateIncrements: Sendable {
 
     /// Plans a cell that subtracts the duplicates and no longer lists them.
     private mutating func cancel(_ candidates: [Duplicate]) {
-        // A trial write shows which of this node's cells would stay live. Their increments remain
-        // listed, so they cannot be cancelled. They count once while the other node lists them too.
+        // A new cell may not replace all of this node's cells; adding 0 shows which would remain.
+        // An increment that those list cannot be cancelled. That is harmless while the other node
+        // lists it too. Otherwise, if cells are missing, defer it until they arrive.
         let trialCell = incremented(by: adjustment(candidates, amount: 0))
         let unreplaced = ownCells.filter { !trialCell.includes($0) }
         for increment in hasAllCells ? [] : candidates.map(\.increment)

@@ -7,9 +7,10 @@ package import MeshCore
 /// A server's *rights* are the amounts that it may subtract from bounded counters. When it stops,
 /// it lends them all to a neighbour, so that the site can still use them.
 ///
-/// Each step is a `RightsCustody` record. To lend to B, A writes an *offer* (owner A, giver A,
-/// holder B). Once B has all of A's decrements, it accepts (owner A, giver B, holder B). B returns
-/// the rights or passes them on in the same two steps. See the article `CounterFormat`.
+/// Each step is a `RightsCustody` record with a higher `serial`. To lend to B, A writes an *offer*
+/// (owner A, giver A, holder B). The offer states the lengths of A's logs, so that B can tell when
+/// it has all of A's decrements. B then accepts (owner A, giver B, holder B). B returns the rights
+/// or passes them on in the same two steps. See the article `CounterFormat`.
 package struct RightsHandover: Sendable {
     /// A linked server of this site, or a central one.
     package struct Peer: Sendable {
@@ -97,7 +98,7 @@ package struct RightsHandover: Sendable {
         peers.values.allSatisfy { !$0.isNeighbour || $0.isStopping || $0.isWilling != nil }
     }
 
-    /// The neighbour to lend to: preferably the oldest, which inherits if this server is replaced.
+    /// The oldest willing neighbour. The oldest also gets the rights if this server is replaced.
     private var borrower: NodeID? {
         guard haveAllResponded else { return nil }
         return directory.members.map(\.node).first { node in

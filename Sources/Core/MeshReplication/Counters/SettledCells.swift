@@ -5,10 +5,9 @@ package import MeshCore
 /// Pre-sums the old cells (per-node subtotals) of a counter, so that a write need not add them up.
 ///
 /// A cell gains an entry for each writer generation of its node, for example after a restart. It is
-/// full at 64 entries, and the node then starts another. A full cell's contribution can still
-/// depend on other cells: they may repeat one of its entries, list one of its increment IDs (a
-/// retry), or undo a duplicate of one (`Cancellation`). Without such ties it is constant, or
-/// *settled*.
+/// full at 64 entries, and the node then starts another. A full cell is *settled*, and adds a
+/// constant amount, unless deduplication involves it: it shares a generation or an increment ID
+/// with another cell, or it holds or is named by a `Cancellation`, which undoes a duplicate.
 package struct SettledCells: Sendable {
     /// The indices of the settled cells among those that were summed.
     package private(set) var indices: [Int] = []
@@ -17,32 +16,31 @@ package struct SettledCells: Sendable {
     private var generations: Set<WriterGeneration> = []
     private var incrementIDs: Set<UInt64> = []
 
-    /// - Parameter currentGeneration: This node's. Its cell can still change, so it never settles.
+    /// - Parameter currentGeneration: The one that this node still writes. Its cell never settles.
     package init(
         among cells: [(node: NodeID, cell: CounterCell)], currentGeneration: WriterGeneration
     ) {
-        var generationUses: [WriterGeneration: Int] = [currentGeneration: 1]
-        var idUses: [UInt64: Int] = [:]
+        var generationMentions: [WriterGeneration: Int] = [currentGeneration: 1]
+        var idMentions: [UInt64: Int] = [:]
         for (_, cell) in cells {
             for item in cell.cancellations {
-                generationUses[item.keptCopy.generation, default: 0] += 1
+                generationMentions[item.keptCopy.generation, default: 0] += 1
             }
             for entry in cell.entries {
-                generationUses[entry.generation, default: 0] += 1
-                for item in entry.listed { idUses[item.id, default: 0] += 1 }
+                generationMentions[entry.generation, default: 0] += 1
+                for item in entry.listed { idMentions[item.id, default: 0] += 1 }
             }
         }
         for (index, (node, cell)) in cells.enumerated()
         where cell.isFull && cell.cancellations.isEmpty {
             let isIndependent: Bool = cell.entries.allSatisfy { entry in
-                entry.count > 0 && generationUses[entry.generation] == 1
-                    && entry.listed.allSatisfy { idUses[$0.id] == 1 }
+                entry.count > 0 && generationMentions[entry.generation] == 1
+                    && entry.listed.allSatisfy { idMentions[$0.id] == 1 }
             }
             if isIndependent, add(cell, of: node) { indices.append(index) }
         }
     }
 
-    /// How many generations and increments it remembers.
     package var size: Int { generations.count + incrementIDs.count }
 
     package func contains(_ generation: WriterGeneration) -> Bool {

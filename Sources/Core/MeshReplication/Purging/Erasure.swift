@@ -96,7 +96,6 @@ package struct Erasure: Hashable, Sendable {
         try SignedDocument(decoding: bytes, name: "erasure", limit: byteCountMax)
     }
 
-    /// Decodes an erasure and verifies its signature.
     package init(decoding bytes: [UInt8], root: RootDocument) throws(TrustError) {
         let envelope: SignedDocument
         do throws(WireError) {
@@ -132,7 +131,6 @@ package struct Erasure: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// The first 16 bytes of the body's hash, in hexadecimal.
     package var id: String { Hex.encode(Blake2b.hash(body).array.prefix(16)) }
 
     package static func scope(for scope: Scope) -> Scope {

@@ -9,7 +9,6 @@ package struct AppGrant: Hashable, Sendable {
         case read = 1
         /// Create keys, but neither change nor delete existing ones.
         case add = 2
-        /// Write, change and delete.
         case write = 3
 
         package static func < (lhs: Right, rhs: Right) -> Bool { lhs.rawValue < rhs.rawValue }
@@ -89,7 +88,6 @@ package struct AppToken: Hashable, Sendable {
         (self.name, self.hash, self.expires, self.grants) = (name, hash, expires, grants)
     }
 
-    /// Identifies the token in record keys.
     private var id: String { Hex.encode(hash.array.prefix(16)) }
 
     package static let prefix = Array("token/".utf8)

@@ -20,11 +20,11 @@ struct ForkLosses {
     private var phase: Phase = .idle
     private var headersToSend: [LogName: [UInt64]] = [:]
 
-    /// Call this when another node's record has superseded one of this node.
+    /// Call this when another node's record has superseded one that this node wrote.
     ///
     /// Anti-entropy cannot detect a fork if both branches are fully superseded. So this queues the
-    /// commit header of `ownVersion` for the peer, to compare with its copy. It skips that if the
-    /// successor was just written, or if this node has closed the log with a signed summary.
+    /// commit header of `ownVersion` for the peer, to compare with its copy. None is sent for an
+    /// ordinary overwrite made just now, or for an old log whose end this node has signed.
     mutating func trackSuperseded(
         _ ownVersion: RecordVersion, of scope: Scope, replacedBy successor: RecordVersion,
         now: UInt64,
@@ -44,8 +44,8 @@ struct ForkLosses {
 
     /// Call this after each message from a peer. It adds the queued headers to the replies.
     ///
-    /// If the message revealed a fork in a log of this node, `resume` will search that log. If bare
-    /// headers revealed a fork in another log, the peer is comparing copies and is sent the proof.
+    /// If the message revealed a fork in a log of this node, `resume` will search that log. If it
+    /// had only headers and revealed a fork in another node's log, the peer is sent the proof.
     mutating func finish(_ message: CommitsMessage, at node: NodeID, outcome: inout IngestOutcome) {
         if outcome.isFork, message.author.node == node {
             newlyForkedLogs.insert(message.log)

@@ -7,16 +7,17 @@ package import MeshReplication
 ///
 /// Revoking a central server can void its lists. If they were honest, the records must stay purged,
 /// or a stale replica could bring deleted values back. If a thief forged them, the records must be
-/// restored. To tell the two apart, the ledger tracks the dot of each listed record:
+/// restored. To tell the two apart, the ledger gives each listed record's ID (dot) a state:
 ///
 /// | While listed     | Meaning                             | If it leaves the lists        |
 /// |------------------|-------------------------------------|-------------------------------|
-/// | `recentlyListed` | Not verified yet                    | Blocked for `lostListTimeout` |
-/// | `doubted`        | Only the list says it is obsolete   | The same, and then restored   |
-/// | `verified`       | Known to be obsolete without a list | Blocked until listed again    |
+/// | `recentlyListed` | Not verified yet                    | Refused for `lostListTimeout` |
+/// | `doubted`        | Only the list says it is obsolete   | Restored after that timeout   |
+/// | `verified`       | Known to be obsolete without a list | Refused until listed again    |
 ///
-/// Unless it is doubted, a dot becomes verified when its row is deleted, or after a delay. If it
-/// then leaves the lists, a site server asks the centre to list it again, in a `RelistRequest`.
+/// A refused record is not accepted from peers. A recently listed dot that is not doubted becomes
+/// verified when its row is deleted, or after a delay. If it then leaves the lists, a site server
+/// asks the centre to list it again, in a `RelistRequest`.
 ///
 /// The article `Purging` has the rules, under "Lost lists". Times are milliseconds since 1970.
 package struct PurgeLedger: Hashable, Sendable {
@@ -51,7 +52,8 @@ package struct PurgeLedger: Hashable, Sendable {
     package private(set) var unlistedUnverified = DotSet()
     /// The dots in this server's unanswered `RelistRequest`.
     package var requested = DotSet()
-    /// A copy of the verified part of `ScopePurgeLists.futureDated`, which can be lost too.
+    /// The verified dots that the lists marked as expired despite a future timestamp. They are
+    /// copied here so that the marks survive the loss of the lists.
     package private(set) var futureDated = DotSet()
     /// The record was live here or had not arrived when it was listed, so the list may be forged.
     private var doubted = DotSet()
@@ -137,21 +139,21 @@ package struct PurgeLedger: Hashable, Sendable {
     }
 
     /// Handles the centre's answer. Requested dots that it has not listed again lose their verified
-    /// state. They stay blocked for one more timeout, in case the new list is still on its way.
+    /// state. They stay refused for one more timeout, in case the new list is still on its way.
     package mutating func closeRelistRequest(at now: UInt64) {
-        let refused: DotSet = requested.intersection(unlistedVerified)
+        let denied: DotSet = requested.intersection(unlistedVerified)
         requested = DotSet()
-        guard !refused.isEmpty else { return }
+        guard !denied.isEmpty else { return }
         (verified, unlistedVerified) = (
-            verified.subtracting(refused), unlistedVerified.subtracting(refused)
+            verified.subtracting(denied), unlistedVerified.subtracting(denied)
         )
-        (unlistedUnverified, lastUnlistedAt) = (unlistedUnverified.union(refused), now)
+        (unlistedUnverified, lastUnlistedAt) = (unlistedUnverified.union(denied), now)
     }
 
     /// Forgets the verified, unlisted dots beyond the ends of logs that a revocation has truncated.
-    package mutating func forgetUnlisted(outside written: DotSet) {
-        verified = verified.subtracting(unlistedVerified.subtracting(written))
-        unlistedVerified = unlistedVerified.intersection(written)
+    package mutating func forgetUnlisted(outside existingDots: DotSet) {
+        verified = verified.subtracting(unlistedVerified.subtracting(existingDots))
+        unlistedVerified = unlistedVerified.intersection(existingDots)
     }
 
     /// Returns true if dots are doubted and a central server was revoked since the last call.
@@ -159,10 +161,10 @@ package struct PurgeLedger: Hashable, Sendable {
         UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !doubted.isEmpty
     }
 
-    /// After a revocation, distrusts the dots that were listed recently or lie outside `written`.
-    /// Returns the rest of `written`, or nil if no distrusted dot is doubted and all may stay.
-    package func dotsToKeepListed(among written: DotSet) -> DotSet? {
-        let notRecent: DotSet = written.subtracting(recentlyListed)
+    /// Returns the dots that may stay listed after a possible forgery: those that exist in a log
+    /// and were not listed recently. Returns nil, to keep all, if that would unlist no doubted dot.
+    package func dotsToKeepListed(among existingDots: DotSet) -> DotSet? {
+        let notRecent: DotSet = existingDots.subtracting(recentlyListed)
         return doubted.subtracting(notRecent).isEmpty ? nil : notRecent
     }
 

@@ -35,15 +35,16 @@ struct GapTracker {
         else { return false }
         let log: LogName = received.message.log
         let through: UInt64 = work.head(log).frontier
-        // There is a gap unless every new sequence number is accounted for. A relaying `.neighbour`
-        // forwards superseded records too, so its non-empty commits count in full: they omit only
-        // records replaced within the same commit, which even the author does not send.
+        // There is a gap unless every new sequence number has arrived. If a neighbour relays a
+        // non-empty commit, treat its whole range as arrived. Neighbours forward superseded
+        // records, except those replaced within the same commit, which even the author omits.
         let accountedFor: [UInt64] = commits.filter { !$0.records.isEmpty }.flatMap {
             received.sender == .neighbour ? Array($0.commit.header.range) : $0.commit.sequences
         }
         guard after + UInt64(accountedFor.count { $0 > after && $0 <= through }) < through else {
             return false
         }
+        // `open` returns true if it had to evict the oldest gap, which then stays unchecked.
         if gaps.open(log, after: after, through: through) { work.counts.retriesUnverified += 1 }
         work.change(.setMetadata(HistoryGaps.metadataKey, gaps.encoded))
         return true

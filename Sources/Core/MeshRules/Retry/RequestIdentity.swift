@@ -79,10 +79,10 @@ enum IncrementEntries {
         return Blake2b.hash(writer.bytes)
     }
 
-    /// The entry for an increment. It reuses `Receipt`: `dot` identifies the cell that counts the
-    /// increment, and `value` stores `ordinal`.
+    /// Builds the idempotency entry which says that the cell at `dot` includes an increment.
     ///
-    /// - Parameter ordinal: The local generation's increment count after the request, if known.
+    /// - Parameter ordinal: How many increments this node's generation had after the request, if
+    ///   known. It is stored as the receipt's `value`, for `isCounted`.
     static func entry(
         _ increment: Increment, at dot: Dot, ordinal: UInt64? = nil,
         attempts: RequestAttempts? = nil

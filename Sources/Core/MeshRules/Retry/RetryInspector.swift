@@ -14,8 +14,11 @@ extension RuleContext {
     }
 }
 
-/// Stores idempotency entries for the requests in a neighbour's commit, and queues those that were
-/// applied twice for repair. A neighbour is a server to which this server's clients can fail over.
+/// Finds client requests that were applied both here and in a neighbour's commit.
+///
+/// A neighbour is a server to which this server's clients can fail over, and resend a request.
+/// Duplicates are queued in `RetryRepair`, and writes that cannot be checked are counted as
+/// `unverified`. Requests are also stored as idempotency entries, to recognise later retries.
 struct RetryInspector {
     private let author: LocalAuthor
 
@@ -27,8 +30,8 @@ struct RetryInspector {
         retries: inout RetryRepair
     ) {
         let scope: Scope = admitted.commit.header.scope
-        // A reassertion is itself a repair: it repeats a write to supersede a stale retry. That can
-        // displace a newer value of this node, so its key is checked too.
+        // A server whose value was overwritten by a late retry writes it again, as a `Reassertion`.
+        // That may in turn overwrite a newer value of this node, so check the key.
         for record in admitted.records where record.extensions[Reassertion.tag] != nil {
             retries.keys.insert(KeyName(scope: scope, key: record.key))
         }
@@ -55,7 +58,7 @@ struct RetryInspector {
         }
     }
 
-    /// Examines *cells*: one server's records of counters, which list its recent increments.
+    /// Each server keeps its own record of a counter, a *cell*, which lists its recent increments.
     private func inspectCounters(
         of admitted: AdmittedCommit, nextLocalDot: Dot, in work: inout Workspace,
         retries: inout RetryRepair
@@ -76,7 +79,7 @@ struct RetryInspector {
                     IncrementEntries.entry(increment, at: dot), at: author.stamp))
         }
         work.counts.retriesUnverified += increments.unverified
-        // A cell lists an increment only for a while, and a retry can come later.
+        // Remember the new increments, as a retry may come after they have dropped out of the cell.
         for (key, increment, dot) in increments.new {
             work.storeIdempotencyEntry(
                 IncrementEntries.neighbourKey(increment.id, of: key, in: scope),

@@ -17,7 +17,7 @@ struct RetryRepair {
     struct RemoteIncrement {
         let increment: Increment
         let node: NodeID
-        /// Where that node counts the increment. A cancellation refers to it.
+        /// The entry of that node's cell that includes the increment.
         let otherCopy: Cancellation.KeptCopy
 
         static func all(
@@ -31,7 +31,7 @@ struct RetryRepair {
         }
     }
 
-    /// Increments of a neighbour that cannot be identified, as versions of its cell were skipped.
+    /// A neighbour's increments whose IDs are unknown, as no received cell lists them.
     struct MissedIncrements {
         /// The timestamp of the neighbour's last cell before them.
         let since: HybridTime
@@ -43,9 +43,10 @@ struct RetryRepair {
     /// Superseded versions of one key that are examined, the newest first.
     private static let supersededMax = 256
 
-    /// The duplicated requests found in this transaction, by the key of their idempotency entry.
+    /// The duplicated requests found in this transaction, by the key of their idempotency entry. An
+    /// *attempt* is one server's execution of a request.
     var attempts: [String: RequestAttempts] = [:]
-    /// Registers and objects for which a duplicate of a write has arrived.
+    /// The keys, other than counters, for which a duplicate of a write has arrived.
     var keys: Set<KeyName> = []
     var remoteIncrements: [KeyName: [RemoteIncrement]] = [:]
     /// The counters that may contain a duplicate increment.
@@ -129,7 +130,6 @@ struct RetryRepair {
         }
     }
 
-    /// The stored attempts of a request together with those found in this transaction.
     func mergedAttempts(_ entryKey: String, _ work: Workspace) -> RequestAttempts? {
         guard let stored = work.idempotencyEntry(entryKey)?.attempts else {
             return attempts[entryKey]

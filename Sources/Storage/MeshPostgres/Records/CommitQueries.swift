@@ -47,7 +47,6 @@ struct CommitQueries {
         return (try rows.compactMap(verify), next)
     }
 
-    /// The nearest commit that starts before each sequence number, or after it.
     func nearest(to slots: [LogSlot], isBefore: Bool) -> Deferred<[LogSlot: StoredCommit]> {
         let side: SQL =
             isBefore ? "first < u.number ORDER BY first DESC" : "first > u.number ORDER BY first"

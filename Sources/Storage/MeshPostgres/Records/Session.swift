@@ -33,7 +33,6 @@ final class Session {
     @discardableResult
     func queue(_ statement: SQL) -> Deferred<[Row]> { transaction.queue(statement) }
 
-    /// Queues a statement, unless it has no inputs.
     @discardableResult
     func queue(for inputs: some Collection, _ statement: @autoclosure () -> SQL) -> Deferred<[Row]>
     {
@@ -42,7 +41,6 @@ final class Session {
 
     func rows(_ statement: SQL) throws -> [Row] { try transaction.rows(statement) }
 
-    /// The condition for the rows of one log.
     func within(_ log: LogName) -> SQL {
         "store = \(store) AND scope = \(log.scope) AND author = \(log.author)"
     }
@@ -55,7 +53,6 @@ final class Session {
     func decrypted(_ bytes: [UInt8]) -> [UInt8] { cipher.map { $0.decrypt(bytes) ?? [] } ?? bytes }
 }
 
-/// A range of sequence numbers in one log.
 struct Span {
     let log: LogName
     let range: ClosedRange<UInt64>

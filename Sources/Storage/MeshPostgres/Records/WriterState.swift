@@ -12,10 +12,10 @@ struct WriterState: Sendable {
     var responseCounters: ResponseTable.Counters
     var undoLedger: UndoLedger
     var logsByNode: [NodeLogsID: NodeLogs] = [:]  // Cached log heads, by node and scope.
-    /// While a long snapshot is open, PostgreSQL is slow to update hot rows, so `HotRowOverlay`
-    /// stores their values in other rows. This prefixes those rows' names; nil at other times.
+    /// The name prefix of the rows of `HotRowOverlay`; nil if it is not in use. The overlay stands
+    /// in for hot rows, which PostgreSQL is slow to update while a long snapshot is open.
     var overlayPrefix: [UInt8]?
-    /// It is filled only while the overlay is in use.
+    /// The primary keys of often overwritten records, cached only while the overlay is in use.
     var liveRecords: LiveRecordCache = LiveRecordCache()
 
     init(loading session: Session) throws {

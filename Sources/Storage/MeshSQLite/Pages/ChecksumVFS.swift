@@ -25,7 +25,6 @@ package enum ChecksumVFS {
         return PageMonitor.register(full)
     }
 
-    /// Runs `body` with checksums written and verified for every connection to `path`.
     package static func withChecksums<T>(_ path: String, _ body: () throws -> T) throws -> T {
         try withExtendedLifetime(monitor(path), body)
     }

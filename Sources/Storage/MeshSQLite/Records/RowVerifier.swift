@@ -98,7 +98,6 @@ final class RowVerifier {
         return all
     }
 
-    /// The records of a log in a range, ascending.
     func records(of log: LogName, in range: ClosedRange<UInt64>) throws -> [RecordRow] {
         guard let key = try caches.key(db, log) else { return [] }
         // A corrupt index may lead to rows outside the range.
@@ -169,7 +168,6 @@ final class RowVerifier {
     /// Columns of the commit table, `batch`. `parity` can restore the lost hash of a record.
     static let commitColumns = "first, last, header, signature, proof, parity, sum"
 
-    /// Verifies a commit's row. A corrupt row is added to `corruptItems`.
     func commit(_ row: SQLRow, of log: LogName, _ key: LogKey) -> StoredCommit? {
         let (first, last) = (row.sequence(0), row.sequence(1))
         let (header, signature, proof) = (row.bytes(2), row.bytes(3), row.bytes(4))
@@ -197,7 +195,6 @@ final class RowVerifier {
         return try commits(of: log, key, overlapping: sequence...sequence).first
     }
 
-    /// The commits that overlap a range of one log, ascending.
     func commits(
         of log: LogName, _ key: LogKey, overlapping range: ClosedRange<UInt64>
     ) throws -> [StoredCommit] {
@@ -223,7 +220,6 @@ final class RowVerifier {
         return all.reversed()
     }
 
-    /// Adds the stored records to a commit, and notes for each whether it is intact.
     func withRows(_ commit: StoredCommit, _ key: LogKey) throws -> StoredCommit {
         var rows: [UInt64: StoredCommit.Row] = [:]
         try db.each(

@@ -30,7 +30,6 @@ final class SQLiteCaches {
 
     init() { reader = nil }
 
-    /// Starts with the names that a reading connection saw in its earlier snapshots.
     init(reader db: Database) {
         reader = db
         if let earlier = exchange(&db.context, with: nil) as? Names, !earlier.isFull {

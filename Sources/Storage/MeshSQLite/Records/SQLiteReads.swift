@@ -67,7 +67,8 @@ extension SQLiteSnapshot {
         return result ?? (nil, 0)
     }
 
-    /// Returns nil unless a cursor is still valid. An epoch is one process's part of the feed.
+    /// Returns a cursor's position if it is still valid. Each start of the server begins a new
+    /// section of the feed, an *epoch*, and a cursor names the epoch in which it was issued.
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         let epochs = try db.rows("SELECT name, start FROM epoch ORDER BY start, number") {
             (name: $0.bytes(0), start: $0.sequence(1))
@@ -83,8 +84,8 @@ extension SQLiteSnapshot {
     /// Whether any row has this feed position. If none has, the cursor may belong to a history that
     /// was lost when the host was restored from a snapshot.
     private func hasRow(_ position: FeedPosition) throws -> Bool {
-        // Superseding a record also takes a position, which is stored in `gone`. Its only index is
-        // on (`undo`, `gone`), so the recursion lists the distinct `undo` values for a skip scan.
+        // `gone` is the feed position at which a record was superseded. Its only index starts with
+        // `undo`, the record's quota, so the recursion lists the quotas for a skip scan.
         let number = SQLValue.sequence(position.column)
         return try db.first(
             """
@@ -99,8 +100,8 @@ extension SQLiteSnapshot {
         ) { _ in true } ?? false
     }
 
-    /// How many records each scope has ever had: the total length of its logs. The lengths of
-    /// deleted logs come from summaries, which record where those logs ended.
+    /// How many records each scope has ever had: the sum of its logs' lengths (`frontier`). The
+    /// length of a deleted log comes from a summary, its author's list of where old logs ended.
     func knownCounts() throws -> [Scope: UInt64] {
         var ends: [Int64: [Dot]] = [:]
         try db.each(
@@ -146,6 +147,7 @@ extension SQLiteSnapshot {
         ) { LogKey(scope: $0.int(0), author: $0.int(1)) }.compactMap { try caches.logName(db, $0) }
     }
 
+    /// The authors of the stored commits that lost to the other branch of a fork.
     func nodesWithLosingCommits() throws -> [NodeID] {
         try db.rows("SELECT DISTINCT node FROM loser WHERE bytes IS NOT NULL") { $0.fixed(0) }
             .compactMap(\.self)

@@ -30,7 +30,6 @@ package struct Purger: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private var timers: [Scope: Timer] = [:]
-    /// Caches the result of `readCentreRevocations`.
     private var centreRevocations: [UInt64]?
     private var nextRun = Timer(start: 0, wait: .zero)
     private var archiveTimer: Timer = Timer(start: 0, wait: .zero)
@@ -64,7 +63,7 @@ package struct Purger: Sendable {
         if changes.affectsAll { centreRevocations = nil }
         if changes.affectsAll { archiveTimer = Timer(start: 0, wait: .zero) }
         nextRun = Timer(start: now, wait: Self.retryDelay)
-        // A scope of a namespace with a short retention may appear at any time.
+        // Run at least once per shortest retention period, as a new scope may appear at any time.
         let periods = try store.policies.all().compactMap(\.document.retention.period?.duration)
         var wait = min(Self.waitMax, periods.min() ?? Self.waitMax)
         let archiveInterval: Duration = min(wait, .seconds(3600))
@@ -131,8 +130,8 @@ package struct Purger: Sendable {
 
     private func forgetOldNotices(at now: UInt64) throws {
         let lifetime = Self.noticeLifetime
-        // A feed position is normally a time. If positions are ahead of the clock, the timeline's
-        // samples tell which of them are old enough.
+        // A feed position normally shows its age, but not after the clock was set back. So also
+        // keep a timeline, which notes the end of the feed once a day.
         let timeline = try writer.purges.updateTimeline(
             "notices", at: now, interval: Self.waitMax, span: lifetime)
         let lastOldPosition = timeline.lastPosition(olderThan: lifetime, at: now)

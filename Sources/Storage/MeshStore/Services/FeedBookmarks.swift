@@ -45,8 +45,8 @@ struct BookmarkCache {
 
 /// Where a consumer that stores only a cursor resumes, and which later changes it already has.
 package struct ConsumerStart: Sendable {
-    /// Until anti-entropy runs, two servers at the same sequence numbers can show different values.
-    /// So a failover resends the values that changed within the longest anti-entropy interval.
+    /// A failover resends the values that changed within this time, the longest anti-entropy
+    /// interval. Until that runs, servers with equally long logs can still show different values.
     fileprivate static let resendWindow: Duration = .seconds(20)
 
     let position: FeedPosition
@@ -57,8 +57,8 @@ package struct ConsumerStart: Sendable {
 
     /// Returns the event for a feed entry; nil if the consumer needs none.
     ///
-    /// If concurrent versions A and B arrive in that order, A is skipped only if B is the key's
-    /// value. Otherwise A is sent too, as a consumer may act on the version that an event names.
+    /// Of a key's concurrent versions, one is skipped only if the winner follows it in the feed.
+    /// Otherwise even a losing one is sent, as a consumer may act on the version in an event.
     func change(
         for entry: FeedEntry, among versions: [StoredVersion], _ removal: Removal?
     ) -> StoredChange? {
@@ -249,7 +249,7 @@ package struct FeedBookmarks: Sendable {
                 let isSameHistory = try progress.compare(with: heads, declaredEnds: [:]) {
                     log, last in
                     if let id = try snapshot.commitID(of: log, containing: last) { return id }
-                    // Retention removes a commit with its entries, and the feed reports them.
+                    // A missing commit is fine if it has expired, as the feed reports the removal.
                     let hasExpired: Bool =
                         try localPosition != nil
                         && snapshot.expiredCount(
@@ -274,7 +274,6 @@ package struct FeedBookmarks: Sendable {
         }
     }
 
-    /// The logs of a scope; nil if there are too many for a checkpoint.
     private static func heads(
         of scope: Scope, _ snapshot: any RecordSnapshot
     ) throws -> [(log: LogName, head: LogHead)]? {
