@@ -5,9 +5,10 @@ package import MeshReplication
 
 /// The events that the engine counts, mostly dropped, refused or late messages.
 ///
-/// The raw values are released metric names, some in older words. `OverLimit` means that a queue or
-/// quota was full. A "stream" is a range of commits queued for a peer, and "rights" are a server's
-/// allowance to decrement a bounded counter. "Prune" and "graft" are Plumtree's operations.
+/// The raw values are released metric names, in which a "holding" is an acknowledgement, a "want" a
+/// request for one, and a "deposit" an escrowed key. `OverLimit` means that a queue or quota was
+/// full. A "stream" is a range of commits queued for a peer, and "rights" are a server's allowance
+/// to decrement a bounded counter. "Prune" and "graft" are Plumtree's operations.
 package enum EngineEvent: String, CaseIterable, Sendable {
     /// A write timed out before enough replicas had acknowledged it. `ackMet` is the opposite.
     case ackLate = "ack_late"
@@ -34,7 +35,6 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case ackUnsolicited = "holding_unasked"
     /// An acknowledgement was signed by an unknown or revoked server.
     case ackSignerUnknown = "holding_unknown"
-    /// An escrowed storage key was returned to its owner.
     case keyReturned = "key_handed"
     /// An escrowed key was requested from outside the LAN, without an operator's permission.
     case keyRequestOutsideLAN = "key_wanted_from_afar"
@@ -108,7 +108,6 @@ package struct EngineCounters: Sendable, Equatable {
 
     package subscript(refused refusal: Refusal) -> UInt64 { refusals[refusal] }
 
-    /// Every metric name, with a count of zero.
     package static let zeros = Counters<EngineEvent>.zeros.merging(
         Refusal.allCases.map { ("refused_" + $0.rawValue, 0) }
     ) { $1 }

@@ -46,7 +46,6 @@ package struct ChannelHealth: Sendable {
             dueRelease: dueRelease, pendingRelease: pendingRelease, progress: progress)
     }
 
-    /// The health issue to report for the server; nil unless it is behind or has failed.
     package func issue(of server: String) -> HealthIssue? {
         guard state == .behind || state == .failed else { return nil }
         let release = state == .failed ? progress?.target : pendingRelease ?? progress?.target

@@ -16,7 +16,6 @@ struct PeerRules: Sendable {
 
     private let facts: HealthFacts
     private let reports: ReportIndex
-    /// Servers whose last dial found no common protocol version.
     private let incompatible: Set<NodeID>
     /// Sites where part of a bounded counter is unusable, because an unreachable server holds it.
     private let sitesWithUnusableRights: Set<String>
@@ -151,7 +150,6 @@ struct PeerRules: Sendable {
         return issues.filter(\.code.stopsWrites) + issues.filter { !$0.code.stopsWrites }
     }
 
-    /// The issue of a responding server that lags, has no fresh report, or has an unknown lag.
     private func lagOrSilenceIssue(of server: ServerFacts) -> HealthIssue? {
         let status = server.status
         if let lag = status.lag, lag.count > Self.lagTolerance,

@@ -13,8 +13,8 @@ package import MeshTrust
 package enum StoreChange: Sendable {
     /// Inserts a record, which may be superseded already.
     case insert(NewRecord)
-    /// Marks a live record as superseded. It is retained, and counts against the bucket's quota, so
-    /// that it can be restored if its successor is revoked.
+    /// Marks a live record as superseded. It is retained under a quota (`UndoBucket`), so that it
+    /// can be restored if its successor is revoked.
     case supersede(LogName, UInt64, by: Dot, UndoBucket)
     /// Changes which record supersedes a retained one.
     case setSuccessor(LogName, UInt64, by: Dot, UndoBucket)
@@ -49,17 +49,16 @@ package enum StoreChange: Sendable {
     case storeEvidence(LogName, [SignedHeader])
     /// Deletes a log's evidence, for example once the log itself proves as much.
     case removeEvidence(LogName)
-    /// Remembers a commit that lost a fork, whose author has to write its records again.
+    /// Remembers the discarded commit of a fork, whose author has to write its records again.
     ///
-    /// Other nodes pass the commit's hash and a message with its live records, to deliver to the
-    /// author. The store merges messages with different records of one commit. The author passes
-    /// the hash of each record and no message, so that it rewrites each record only once.
+    /// At the author, this stores the hash of a record and no message, so that each record is
+    /// rewritten only once. At any other node, it stores the commit's hash and its live records,
+    /// for delivery to the author. The store merges messages with different records of one commit.
     indirect case storeLosingCommit(Digest, of: NodeID, CommitsMessage?)
     case removeLosingCommit(Digest)
     case removeFeedNotices(through: FeedPosition)
     /// Stores a local value under a name. It is never replicated.
     case setMetadata(String, [UInt8])
-    /// Stores a revocation permanently.
     indirect case storeRevocation(Revocation)
     case storeIdempotencyEntry(String, IdempotencyEntry)
     case beginGeneration(WriterGeneration)
@@ -79,9 +78,10 @@ package struct TouchedKeys: Sendable {
     package private(set) var wholeScopes: Set<Scope> = []
     /// Those of `wholeScopes` in which records were removed or restored, and not just added.
     package private(set) var rewrittenScopes: Set<Scope> = []
+    /// Whether any key of any scope may have changed.
     package private(set) var areUnknown = false
     package private(set) var touchesSystemScopes = false
-    /// All touched keys that may hold a `PermanentRecord` or its copy. `keysMax` does not apply.
+    /// The touched keys that may hold a `PermanentRecord` or a backup of one, however many.
     package private(set) var permanentKeys: Set<KeyName> = []
     /// The latest addition to `wholeScopes`, which saves hashing it again for each record.
     private var lastWholeScope: Scope?
@@ -144,7 +144,6 @@ extension StoreChange {
     }
 }
 
-/// A record for the store to insert.
 package final class NewRecord: Sendable {
     package let log: LogName
     package let sequence: UInt64

@@ -33,7 +33,7 @@ final class StoreRequestQueue: Sendable {
         var waiting = FairQueue<LinkID?, Work>()
         /// The number of items that have not begun, including those that are being verified ahead.
         var count: Int = 0
-        var plan = VerificationPlan()
+        var verification = VerificationPlan()
         var isBusy: Bool = false
         var isStopped: Bool = false
 
@@ -140,8 +140,9 @@ final class StoreRequestQueue: Sendable {
                 if let response { scheduler.post(response) }
             case .ingest(let ingests):
                 let current: [Ingest] = verified(ingests)
-                // Verify the next batch while this one is written. It stays in `count`, so the
-                // completion handler resumes on the serial queue, after the batch is put back.
+                // Verify the next batch while this one is written. Meanwhile `count` includes it,
+                // so the queue stays busy. The next `run` cannot start before the batch is put
+                // back, because both calls are on the same serial dispatch queue.
                 let following: [Ingest] = state.withLock { $0.takeIngests() }
                 submit(current)
                 if following.isEmpty { return }
@@ -154,7 +155,9 @@ final class StoreRequestQueue: Sendable {
     private func verified(_ ingests: [Ingest]) -> [Ingest] {
         ingests.map { ingest in
             if ingest.isVerified { return ingest }
-            let start: UInt64 = state.withLock { $0.plan.start(of: ingest.incoming.message) }
+            let start: UInt64 = state.withLock {
+                $0.verification.start(of: ingest.incoming.message)
+            }
             var incoming: IngestRequest = ingest.incoming
             incoming.received.verifyAhead(after: start, in: store.identity.root.meshID)
             return Ingest(link: ingest.link, incoming: incoming, isVerified: true)
@@ -167,7 +170,7 @@ final class StoreRequestQueue: Sendable {
                 store.attempt("store a peer's commits", result.get)
                 ?? ingests.map { _ in .unavailable }
             for (ingest, outcome) in zip(ingests, outcomes) {
-                state.withLock { $0.plan.correct(outcome, of: ingest.incoming.message) }
+                state.withLock { $0.verification.correct(outcome, of: ingest.incoming.message) }
                 scheduler.post(.ingested(ingest.link, ingest.incoming, outcome))
             }
             let isBusy: Bool = state.withLock { state in

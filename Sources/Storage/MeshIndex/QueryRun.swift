@@ -7,7 +7,6 @@ package import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// One page of a query's result.
 package struct ResultPage: Sendable {
     /// The current state of a matching record.
     package struct Hit: Sendable {
@@ -23,7 +22,6 @@ package struct ResultPage: Sendable {
     package var hits: [(hit: Hit, joined: [Hit])] = []
     /// The joined keys according to the index, including those of records that were just deleted.
     package var joinedKeys: Set<String> = []
-    /// The number of all matches, if they were counted.
     package var total: Int?
     /// How many records have each value of a field, the most frequent first.
     package var facets: [(path: FieldPath, counts: [(value: Scalar, count: Int)])] = []

@@ -26,8 +26,8 @@ package enum FeedEntry: Sendable {
 /// everywhere). It starts new logs from time to time, usually after a reboot, and then counts as a
 /// new `Author`. A record is live until another supersedes it.
 ///
-/// Old logs would pile up, so a node lists where they end in a commit called a *lineage summary*.
-/// Those without live records can then be dropped.
+/// Old logs would pile up, so a node lists their last sequence numbers (frontiers) in a special
+/// log, a *lineage summary*. A listed log can be dropped once it has no live records.
 package protocol RecordSnapshot: RecordIndex {
     var mesh: MeshID { get }
 

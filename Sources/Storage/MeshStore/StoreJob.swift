@@ -22,7 +22,8 @@ enum StoreJob {
     case fence(RequestFence, @Sendable (Bool) -> Void)
     /// Deletes the oldest superseded records that exceed their quota.
     case trim
-    /// Only forces a transaction. Every transaction cancels the increments that count twice.
+    /// Cancels increments that a client's retry has applied twice. Every transaction does that, so
+    /// this job merely starts one.
     case reconcileRetries
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
     /// Rewrites the records whose signed commit is lost, except those of the given sites.

@@ -18,7 +18,6 @@ package final class StoreWriter: Sendable {
     let revocationPlans: Revocations.Plans = Revocations.Plans()
     private let queue: WriterQueue
     private let lease: WriterLease
-    /// Limits the chain of this node's earlier logs that a new log continues.
     private let lineageLengthMax: Int
 
     init(reader: StoreReader, queue: WriterQueue, lease: WriterLease, lineageLengthMax: Int) {
@@ -112,7 +111,7 @@ package final class StoreWriter: Sendable {
     /// Starts or stops refusing local writes. Jobs that are already queued still run.
     package func refuseWrites(_ isLeaving: Bool) {
         queue.setLeaving(isLeaving)
-        // A revocation whose record is lost must be written again, which was refused until now.
+        // Revocations whose records were lost could not be rewritten while writes were refused.
         if !isLeaving { reader.attempt("republish revocations", revocations.republishMissing) }
     }
 
@@ -181,8 +180,8 @@ package final class StoreWriter: Sendable {
         let update = reader.advance(to: committed.feedEnd, touching: outcome.touchedKeys)
         // Save the progress before replying, so that the next process can detect a lost write.
         if committed.hasChanged { reader.process.saveWatermark(at: reader.lastPosition) }
-        // Refresh the fleet's configuration first. Updating the permanent records schedules a check
-        // for lost fleet changes, which needs their current count.
+        // Refresh the fleet's configuration first. `permanentRecords.didCommit` schedules a check
+        // for lost configuration changes, and that check needs to know how many changes there are.
         let fleetChanges: FleetState? = reader.fleetConfig.refresh(after: outcome.touchedKeys)
         reader.rights.refresh(after: outcome.touchedKeys)
         let permanentUpdate = Result { try reader.permanentRecords.didCommit(outcome) }

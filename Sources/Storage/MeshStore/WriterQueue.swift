@@ -86,7 +86,6 @@ final class WriterQueue: Sendable {
         }
     }
 
-    /// The jobs to answer with the result of the current transaction.
     func takeRunning() -> [StoreJob] { state.withLock { exchange(&$0.running, with: []) } }
 
     func suspend(with error: StoreError?) {

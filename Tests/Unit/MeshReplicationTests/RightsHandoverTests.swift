@@ -6,9 +6,10 @@ import MeshTesting
 import Testing
 
 /// A server's *rights* are the amount that it may subtract from a bounded counter. When it stops,
-/// it lends them to a neighbour, in two records:
+/// it lends them to a neighbour, in two `RightsCustody` records. In each, `of` is the owner of the
+/// rights, `from` the author of the record, and `to` the new holder:
 /// - `RightsCustody(of: b, serial: 1, from: b, to: a)`: `b` offers its rights to `a`.
-/// - `RightsCustody(of: b, serial: 2, from: a, to: a)`: `a` accepts, by naming itself twice.
+/// - `RightsCustody(of: b, serial: 2, from: a, to: a)`: `a` accepts them.
 ///
 /// An operator can *release* the rights of an unreachable server. They then pass to the *heir*, the
 /// site's earliest enrolled server, which is `a` here.
@@ -20,6 +21,7 @@ import Testing
     private let c: NodeID = TestMesh.bytes(3, 3)
     private let scope: Scope = Scope("stock@site/s1")!
 
+    /// What the server `own` knows: which servers are reachable, and who holds whose rights.
     private func directory(
         at own: NodeID, _ records: [RightsCustody] = [], unreachable: Set<NodeID> = []
     ) -> RightsDirectory {
@@ -60,7 +62,7 @@ import Testing
 
     @Test func `never lets two servers use the same rights, and returns them in the end`() throws {
         let nodes: [NodeID] = [a, b, c]
-        var greatest: Int64 = 0
+        var mostSpendable: Int64 = 0
         for seed in UInt64(0)..<20 {
             var random = SeededGenerator(seed: seed)
             var records: [[RightsCustody]] = [[], [], []]
@@ -78,20 +80,20 @@ import Testing
                 where node != nodes[index] && (isFaultFree || .random(using: &random)) {
                     peers[node] = caughtUpPeer()
                 }
-                let rules = RightsHandover(
+                let handover = RightsHandover(
                     directory(at: nodes[index], records[index]), peers: peers,
                     stoppingFor: !isFaultFree && .random(using: &random) ? .seconds(1) : nil)
-                records[index] += rules.changes.map(\.next)
+                records[index] += handover.changes.map(\.next)
                 amounts = zip(nodes, records).map { spendable(at: $0, directory(at: $0, $1)) }
                 // If two servers could use the same rights, the sum would have a 2, as in 121.
                 let digits = String(amounts.reduce(0, +))
                 try #require(digits.allSatisfy { $0 <= "1" }, "seed \(seed), step \(step)")
-                greatest = max(greatest, amounts[index])
+                mostSpendable = max(mostSpendable, amounts[index])
             }
             #expect(amounts == [1, 10, 100], "seed \(seed)")
         }
         // At some point a server had borrowed rights, so the test did exercise lending.
-        #expect(greatest > 100)
+        #expect(mostSpendable > 100)
     }
 
     @Test func `happens only if all neighbours respond and a running one is willing`() {
@@ -107,11 +109,11 @@ import Testing
         #expect(stop([a: caughtUpPeer()], after: 5).mayStop)
         #expect(stop([:], after: 0).mayStop)
         // It keeps them if the neighbour stops too or declines, or if any neighbour never responds.
-        let unfit: [[NodeID: Peer]] = [
+        let unsuitablePeers: [[NodeID: Peer]] = [
             [a: caughtUpPeer(stopping: true)], [a: caughtUpPeer(willing: false)],
             [a: caughtUpPeer(), b: caughtUpPeer(willing: nil)],
         ]
-        for peers in unfit {
+        for peers in unsuitablePeers {
             #expect(stop(peers, after: 2).changes.isEmpty)
             #expect(stop(peers, after: 2).mayStop)
         }
@@ -129,9 +131,12 @@ import Testing
         #expect(try RightsCustody(decoding: custody.encoded, by: b) == custody)
         #expect(spendable(at: a, directory(at: a, [custody])) == 1)
         func accepted(with peers: [NodeID: Peer]) -> [UInt64] {
-            let rules = RightsHandover(directory(at: a, [custody]), peers: peers, stoppingFor: nil)
-            return [6, 7, 8].filter { sum in
-                rules.changes.contains { $0.isAllowed(given: [scope: [b: sum]], members: [a, b]) }
+            let handover = RightsHandover(
+                directory(at: a, [custody]), peers: peers, stoppingFor: nil)
+            return [6, 7, 8].filter { storedCount in
+                handover.changes.contains {
+                    $0.isAllowed(given: [scope: [b: storedCount]], members: [a, b])
+                }
             }
         }
         // `b` had written 7 records when it made the offer. While `b` is linked, `a` must have

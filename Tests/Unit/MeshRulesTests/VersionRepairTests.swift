@@ -6,9 +6,9 @@ import Testing
 
 @testable import MeshRules
 
-/// A client that retries a request can make several servers apply it, and a late *attempt* could
-/// then override a newer value. The author of the newer value therefore writes it again (a
-/// *reassertion*), so that it supersedes the attempt.
+/// A client that retries a request can make several servers apply it. Each resulting record is an
+/// *attempt*, and a late one could override a newer value. The author of the newer value therefore
+/// writes it again (a *reassertion*), so that it supersedes the attempt.
 ///
 /// A dot identifies a record by its server and sequence number.
 @Suite struct `A rewritten value whose original record is gone` {
@@ -44,6 +44,7 @@ import Testing
         let attempts = RequestAttempts(
             fingerprint: fingerprint, firstStamp: HybridTime(10),
             startDots: [firstAttempt, secondAttempt])
+        // The original record, `newerWrite`, is no longer stored. Only its reassertion is.
         let repair = VersionRepair(
             versions: [
                 VersionWithAttempts(newerValue, isLive: true, attempts: nil),

@@ -34,6 +34,8 @@ enum AckVectors {
                 name: "\(format)-\(name).txt", format: format, expect: expect, bytes: bytes
             ).write(text)
         }
+        // Each call of `write` passes the format, the name of the case, the expected result of
+        // decoding, the bytes and a description.
         let scope = Scope(namespace: "orders", audience: .site("s1"))
         let log = LogName(scope: scope, author: author)
         // An ack request ends with an 8-byte sequence number and a byte for who must store the log.
@@ -53,11 +55,12 @@ enum AckVectors {
         try write(
             "rights", "amount-0", "refused \(WireError.invalid("amount"))", rights.dropLast() + [0],
             "A request for an amount of 0.")
-        let name = RequestInfo(id: RequestInfo.id(of: "till-4/17"), index: 0, count: 1, isNew: true)
+        let requestInfo = RequestInfo(
+            id: RequestInfo.id(of: "till-4/17"), index: 0, count: 1, isNew: true)
         let record = Record(
             kind: .put, stamp: HybridTime(77), key: try RecordKey("soup/1"), context: .empty,
             contentType: "text/plain", body: Array("hot".utf8),
-            extensions: Extensions([name.field]))
+            extensions: Extensions([requestInfo.field]))
         try write("record", "named", "ok", record.encoded, "A record with an idempotency key.")
         let policy = PolicyDocument(
             of: "orders", .orders, ackLevel: .site(2), created: 1_700_000_000_000, key: enrol,

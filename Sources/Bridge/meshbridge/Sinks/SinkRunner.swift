@@ -121,6 +121,7 @@ final class SinkRunner: Sendable {
             lag.setCaughtUp(false)
             await progress.saveIfDue(beforeSending: count)
             await dispatcher.load(deliveries)
+            // `drain` returns false if the dispatcher wants more events before it has finished.
             while try await !drain(planner) {
                 let later = buffer.take()
                 let more = try await plan(later, with: &planner)
@@ -145,6 +146,7 @@ final class SinkRunner: Sendable {
     private func drain(_ planner: DeliveryPlanner) async throws -> Bool {
         var isDone = false
         try await retryingInPlace {
+            // If the dead letter store is full, an operator's replay or discard can make room.
             if await deadLetters.takeLimitReached() { try await replayer.serveRequests(planner) }
             isDone = try await dispatcher.drain()
         }

@@ -33,12 +33,10 @@ package struct ContentExchange: Sendable {
         var isSlow: Bool = false
     }
 
-    /// The rate limit for chunks from other sites.
     package var wanBytesPerSecond: Int?
     /// Whether the download hours allow requesting chunks from other sites now.
     package var isWANOpen: Bool = true
     package private(set) var counters: Counters<ContentEvent> = Counters()
-    /// The bytes received from other sites, and from this one.
     package private(set) var wanBytes: UInt64 = 0
     package private(set) var lanBytes: UInt64 = 0
 
@@ -119,7 +117,6 @@ package struct ContentExchange: Sendable {
         peers[link]?.window.recordProgress(at: now)
     }
 
-    /// Repeats the requests that have timed out, and announces new chunks to neighbours.
     package mutating func tick(_ now: Instant) {
         for link in peers.keys.sorted() {
             for request in peers[link]?.window.removeTimedOut(at: now) ?? [] {
@@ -146,7 +143,6 @@ package struct ContentExchange: Sendable {
 
     // MARK: Releases
 
-    /// Records that a release is completely stored, and offers it.
     package mutating func markComplete(_ manifest: Digest, audience: Audience) {
         let wasComplete: Bool = seeder.isComplete(manifest)
         seeder.add(manifest, audience: audience, isComplete: true)
@@ -154,7 +150,6 @@ package struct ContentExchange: Sendable {
         if !wasComplete { offer(manifest, to: peers.keys.sorted()) }
     }
 
-    /// Stops downloading and serving a release.
     package mutating func forget(_ manifest: Digest) {
         seeder.remove(manifest)
         fetches[manifest] = nil

@@ -20,13 +20,11 @@ package struct DiskWatch: Sendable {
     package enum Outcome: Sendable {
         case accepted
         case refused
-        /// No file can be created.
         case noInodes
         /// The probe failed for a reason that is not the disk's.
         case inconclusive
     }
 
-    /// What the database is doing at a tick.
     package struct Activity: Sendable {
         /// The number of write and sync calls that have returned.
         package var completedWrites: Int = 0

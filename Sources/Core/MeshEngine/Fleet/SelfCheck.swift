@@ -24,12 +24,13 @@ struct SelfCheck {
     private var isBackupOverdue: Bool?
     private var isRecordExpiryFailing: Bool = false
     private var isFileContentMissing: Bool = false
-    /// The detailed results of the health assessment. Health codes, in contrast, are bare flags.
+    /// The issues that `IssueReporter` has posted. The report carries them beside its health codes.
     private var issues: [ReportedIssue] = []
+    /// Delays the first report until `issues` is set, or a restarted server would seem healthy.
     private var awaitsIssues: Bool = false
     /// Whether the server's health has changed since the last report.
     var isReportDue: Bool = false
-    /// Whether a central server reported more records than this one had at the last count.
+    /// Whether a central server has reported more records than this one stores.
     private(set) var isBehindCentre: Bool = false
     private(set) var lag: LagWatch = LagWatch()
     /// The store's latest counts, which a report repeats while the disk gives no newer ones.
@@ -100,7 +101,7 @@ struct SelfCheck {
         lag.observe(own: stored.records, reported: central.merging(local) { max($0, $1) }, now: now)
         let isCorrupt: Bool = corruption.check(
             stored, links: links, progress: progress, membership: membership, now: now, &out)
-        // Stop waiting for `issues` at the second count, so the first report is not held up long.
+        // The first report waits for `issues` only until this method is called a second time.
         if store != nil { awaitsIssues = false }
         store = (stored, isCorrupt)
     }

@@ -5,8 +5,10 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Compares this host's clock with its peers' clocks, and serves the time to them. A witness is a
-/// linked peer whose clock offset has been measured.
+/// Compares this host's clock with its peers' clocks, and serves the time to them.
+///
+/// The time flows from central servers to the servers linked to them (*relays*), and on to the rest
+/// of their sites. A *witness* is a linked peer whose clock offset has been measured.
 struct ClockMonitor {
     private(set) var host: HostClock = HostClock()
 
@@ -51,7 +53,7 @@ struct ClockMonitor {
         // waits up to `checkTimeout` for more sites before it reports a dispute.
         host.verdict.update(
             witnesses, isCentral: isCentral,
-            isComplete: isComplete(witnesses, links: links, membership: membership, now: now),
+            isComplete: hasWaitedEnough(witnesses, links: links, membership: membership, now: now),
             mayDispute: !isCentral
                 || now.since(host.peerClocksSince ?? now) >= HostClock.checkTimeout)
         host.isTimeSource =
@@ -74,9 +76,8 @@ struct ClockMonitor {
         out.send(.clock(UInt64(clamping: corrected)), to: link.id)
     }
 
-    /// Whether to stop waiting for peers' clocks. A site waits twice as long for a linked time
-    /// source, which may still be checking its own clock.
-    private func isComplete(
+    /// A site waits twice as long for a central server or relay, which may be checking its clock.
+    private func hasWaitedEnough(
         _ witnesses: [ClockVerdict.Witness], links: LinkTable, membership: Membership, now: Instant
     ) -> Bool {
         let waited: Duration = now.since(host.steadySince ?? now)

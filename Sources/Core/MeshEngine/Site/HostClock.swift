@@ -8,7 +8,6 @@ internal import MeshCore
 /// time most, and is used for health alarms and schedules. `correction` shifts the timestamps of
 /// records. It needs a majority of at least two peers, so that one wrong centre cannot move them.
 struct HostClock {
-    /// Clocks that differ by no more than this agree.
     static let tolerance = Duration.seconds(120)
     /// How long peers get to answer after a start, or after a jump of the clock.
     static let checkTimeout = Duration.seconds(15)
@@ -45,7 +44,6 @@ struct HostClock {
         }
     }
 
-    /// The wall time, extrapolated from the last reading; nil before the first.
     func wall(now: Instant) -> UInt64? {
         lastReading.map { $0.wall &+ UInt64(now.since($0.at).nanoseconds / 1_000_000) }
     }

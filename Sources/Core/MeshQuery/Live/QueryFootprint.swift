@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Decides whether a write can change the result of a live query. It may give false positives.
+/// Decides whether a write can change the result of a live query, by testing the record's old and
+/// new index rows against the query. It may give false positives.
 package struct QueryFootprint: Sendable {
     /// The extent of the current result, which can show that a write does not affect it.
     package struct Page: Sendable {
@@ -19,7 +20,7 @@ package struct QueryFootprint: Sendable {
     private static let workMax: Int = 10_000
 
     package let query: Query
-    /// The largest total `IndexChange.weight` of one update that is worth testing.
+    /// The largest index update that is worth testing, by the size of its rows (their `weight`).
     package let weightMax: Int
     /// By namespace, the statistics behind the query's warnings, such as how many prices are stored
     /// as text. Even a record that does not match the query can change them.
@@ -84,8 +85,9 @@ package struct QueryFootprint: Sendable {
         guard words.allSatisfy({ word in row.texts.contains { $0.containsBytes(word) } }) else {
             return .no
         }
-        let ceiling: RowMatcher.Verdict = query.text == nil && query.join == nil ? .yes : .maybe
-        return min(matcher.verdict(of: query.condition, on: row), ceiling)
+        // Only running the query can confirm a full-text match or a join.
+        let atBest: RowMatcher.Verdict = query.text == nil && query.join == nil ? .yes : .maybe
+        return min(matcher.verdict(of: query.condition, on: row), atBest)
     }
 
     /// A joined record that is not shown matters only when it starts or ceases to match.

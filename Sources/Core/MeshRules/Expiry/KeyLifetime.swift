@@ -35,7 +35,6 @@ package struct KeyLifetime: Sendable {
         (last, dot) = latest
     }
 
-    /// The longest time to live.
     var milliseconds: UInt64 { UInt64(lifetimes.map(\.seconds).max() ?? last.seconds) * 1000 }
 
     /// A hash of the encoded lifetimes. A renewal changes it, and so restarts the key's timer. A

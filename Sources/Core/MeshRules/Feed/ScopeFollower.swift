@@ -27,15 +27,16 @@ package struct ScopeSnapshot {
 /// Decides which events of one scope a connection to the change feed receives. An event carries
 /// either a log entry or a *state*, which is the merged value of a key.
 ///
-/// A consumer's cursor is a position in one server's feed, so after a failover it is replaced by
-/// the end of the local feed. The follower scans each log for the unread records up to that cursor,
-/// and then streams the feed. If this server lags and would send older states than the consumer
-/// has, it waits. After a timeout, or if the histories differ, it resends the whole scope (a
-/// *reset*). See the article `FeedProgress`.
+/// A consumer resumes with a *cursor*, a position in one server's feed, and with its `progress`,
+/// the sequence numbers that it has received of each log. Another server cannot use the cursor, so
+/// it starts at the end of its own feed. The follower then has up to three phases:
 ///
-/// For example, a log ends at 9 (`head.frontier`), but record 5 is corrupt. Only 1 to 4 can be sent
-/// without a gap (`head.delivered`), so the consumer's `frontier` stops at 4 while its
-/// `highestDelivered` reaches 9.
+/// 1. It waits while this server lags and would send older states than the consumer has.
+/// 2. It scans each log for the unread records before the new cursor.
+/// 3. It streams the feed from the cursor.
+///
+/// If the wait times out, or the consumer has read records that were revoked, forked or rolled
+/// back, the whole scope is sent again (a *reset*). See the article `FeedProgress`.
 package struct ScopeFollower: Sendable {
     /// How long to wait without progress for records that the consumer has and this server lacks.
     package static let timeout = Duration.seconds(60)
@@ -79,7 +80,7 @@ package struct ScopeFollower: Sendable {
 
     /// Whether `plan` must run again before the next entry of the feed is processed.
     ///
-    /// - Parameter dot: Nil for the notice that records of a key were removed.
+    /// - Parameter dot: The entry's record; nil if the entry reports a removal.
     package func needsPlan(before dot: Dot?) -> Bool {
         deadline != nil || dot.map { progress.isAheadOfServer(in: $0.author) } ?? true
     }
@@ -111,11 +112,10 @@ package struct ScopeFollower: Sendable {
         }
     }
 
-    /// Chooses between waiting, scanning, streaming and a reset.
     package mutating func plan(
         _ snapshot: ScopeSnapshot, at now: Duration, commitHash: (LogName, UInt64) throws -> Digest?
     ) rethrows -> [FeedItem] {
-        let cutoffs = progress.forgetRevokedLogs(in: scope, by: snapshot.revoked)
+        let revokedAfter = progress.forgetRevokedLogs(in: scope, by: snapshot.revoked)
         // If the consumer has more of this server's own log, this server was rolled back.
         let ownLogEnd =
             snapshot.heads.first { $0.log.author == snapshot.localAuthor }?.head.frontier ?? 0
@@ -123,12 +123,12 @@ package struct ScopeFollower: Sendable {
             try progress.compare(
                 with: snapshot.heads, declaredEnds: snapshot.declaredEnds, commitHash: commitHash)
             && progress.highestDelivered(of: snapshot.localAuthor) <= ownLogEnd
-        var items = cutoffs.map { FeedItem(retractionAfter: $0, in: scope) }
+        var items = revokedAfter.map { FeedItem(retractionAfter: $0, in: scope) }
         // A reset that this connection began continues, unless there is a new cause.
         let needsReset =
-            !cutoffs.isEmpty || !isSameHistory || progress.wouldRegress
+            !revokedAfter.isEmpty || !isSameHistory || progress.wouldRegress
             || (progress.isResetting && phase != .streaming)
-        if !cutoffs.isEmpty || !isSameHistory { progress.requireReset() }
+        if !revokedAfter.isEmpty || !isSameHistory { progress.requireReset() }
         let timeout = snapshot.heads.isEmpty ? Self.timeoutWhenEmpty : Self.timeout
         let until = deadline ?? now + timeout
         // Wait for missing records until the deadline, but for a repair as long as it takes.
@@ -202,6 +202,8 @@ package struct ScopeFollower: Sendable {
         if logsToScan.isEmpty { phase = .streaming }
     }
 
+    /// Advances the consumer's frontier, up to which it has received the log without a gap. It must
+    /// not pass a corrupt record or a fork, which is where `head.delivered` ends.
     private mutating func advanceScan(to sequence: UInt64, head: LogHead) {
         guard let author = logsToScan.last else { return }
         progress.advanceFrontier(
@@ -245,8 +247,8 @@ package struct ScopeFollower: Sendable {
     package mutating func streamRemoval(
         of key: RecordKey, leaving versions: [StoredVersion]?
     ) -> FeedItem? {
-        // Removed log entries need no event. If their author was revoked, `plan` sends a
-        // retraction, and otherwise a repair will restore them.
+        // Removed log entries need no event. If their author was revoked, `plan` tells the consumer
+        // to discard them, and otherwise a repair will restore them.
         guard let versions, progress.hasStates, !versions.contains(where: { $0.merge == .log })
         else { return nil }
         guard deadline == nil else {

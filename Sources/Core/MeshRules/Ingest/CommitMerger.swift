@@ -9,14 +9,17 @@ internal import MeshTrust
 /// A record either becomes live, or is superseded by a stored version. Superseded records are
 /// stored too, under a quota (`UndoBucket`), because a revocation or a fork may remove their
 /// successor. If the peer's view proves to be outdated, `outcome.replies` gets what it lacks.
+///
+/// A log *forks* if its author reuses sequence numbers, because the machine was restored from a
+/// snapshot or a copy of it is running. Two records of that log can then be concurrent.
 struct CommitMerger {
     private let node: NodeID
     private let now: UInt64
     private let root: RootDocument
     private let ownCertificates: [Certificate]
-    /// The writer generations (one log per scope each) in which this process has written. It should
-    /// know all their records. The current one is left out after a clock jump: the machine may have
-    /// been restored from a snapshot, and then unknown records of that generation are expected.
+    /// Identifies the logs that this process has written, so that an unknown record in one suggests
+    /// a fork. The current generation is left out after a clock jump, which may mean a restore from
+    /// a snapshot. Peers are then expected to return records that this process has forgotten.
     private let ownGenerations: [WriterGeneration]
     /// This node's logs for which a peer has sent commits that directly follow the last stored one.
     private var continuedLogs: Set<LogName> = []
@@ -38,14 +41,14 @@ struct CommitMerger {
 
     /// - Parameters:
     ///   - stored: The same commit, if it is stored here, possibly with other records present.
-    ///   - isBehindFrontier: Whether the commit lies in the part of the log already known. The
+    ///   - isBehindFrontier: Whether the commit was sent individually, or this node is past it. The
     ///     sender is then told what supersedes its records.
     func merge(
         _ admitted: AdmittedCommit, into stored: StoredCommit?, isBehindFrontier: Bool,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
         let (commit, header) = (admitted.commit, admitted.commit.header)
-        // A row can outlive its commit, if that was corrupt.
+        // If the stored commit was corrupt, its records may still be here without it.
         var rows: [UInt64: StoredCommit.Row] = stored?.rows ?? work.rows(of: header)
         for (index, sequence) in commit.sequences.enumerated() {
             let id: Digest = admitted.recordHashes[index]
@@ -112,7 +115,7 @@ struct CommitMerger {
                     queueRewrite(old, of: scope, in: &work, followUps: &followUps)
                 }
                 work.supersede(old, in: scope, by: version.dot)
-                // If this node's log has forked, the other node may not have seen `old` at all.
+                // Check for a fork later: the writer may have seen another record with this dot.
                 if old.dot.author.node == node, version.dot.author.node != node {
                     followUps.forkLosses.trackSuperseded(
                         old, of: scope, replacedBy: version, now: now, in: work)
@@ -183,10 +186,7 @@ struct CommitMerger {
             : [.commits(scope, winner.author, containing: [1], withRecords: false), winningRecord]
     }
 
-    /// Whether the order of two dots in one log may not be causal.
-    ///
-    /// This happens if a record arrives in one of this process's generations, although the process
-    /// did not write it. The machine was then restored from a snapshot, or a copy of it is running.
+    /// Whether two records may lie on different branches of a fork in this process's own log.
     private func mayBeConcurrent(arriving dot: Dot, with other: Dot, in scope: Scope) -> Bool {
         dot.author.node == node && other.author == dot.author
             && ownGenerations.contains(dot.author.generation)

@@ -55,7 +55,7 @@ struct VersionWithAttempts {
 /// A server reasserts only its own writes. A record's `part` is its field name, or empty for the
 /// whole object. See the design in `Documentation/Internals/Retries.md`.
 struct VersionRepair {
-    /// The time limit of `arrivedLate`. After it, clients may rely on the value that they read.
+    /// How long timestamps alone can undo a late attempt. After that, clients may rely on it.
     static let restoreWindowMilliseconds: UInt64 = 600_000
 
     /// A record to write, and the versions that it is meant to supersede.
@@ -93,20 +93,22 @@ struct VersionRepair {
             + plans.filter { !$0.version.stored.record.part.isEmpty }
         return wholeFirst.compactMap { reassert($0.version, over: $0.stale) }
             + localVersions.filter { $0.isLive && $0.stored.record.part.isEmpty }.flatMap(
-                tombstones)
+                fieldDeletions)
     }
 
     /// Whether `version` is later than the request behind `duplicate`. It normally is if its author
     /// had seen any attempt of that request.
-    private func isLater(_ version: VersionWithAttempts, _ duplicate: VersionWithAttempts) -> Bool {
+    private func isLater(_ version: VersionWithAttempts, than duplicate: VersionWithAttempts)
+        -> Bool
+    {
         if version.isSameWrite(as: duplicate) { return false }
         // Use the original record's version vector (`context`) if that record is still retained,
         // because a reassertion's vector covers more than the client had seen.
         let seen = (original(of: version) ?? version.stored).record.context
-        let startDots =
+        let attemptDots =
             (duplicate.attempts?.startDots ?? [])
             + (duplicate.reassertion.map { [$0.original.dot] } ?? [])
-        let hasSeenRequest = startDots.contains {
+        let hasSeenRequest = attemptDots.contains {
             generations.precedes($0, version.write.dot) || seen.covers($0, generations: generations)
         }
         guard hasSeenRequest else { return false }
@@ -144,11 +146,11 @@ struct VersionRepair {
                 other.stored.merge == .fields && other.stored.record.part.isEmpty
                 && other.stored.record.kind == .put && record.kind == .put
             return other.isLive && other.stored.merge == version.stored.merge && !isObjectMarker
-                && other.stored.record.part == record.part && isLater(version, other)
+                && other.stored.record.part == record.part && isLater(version, than: other)
         }
     }
 
-    /// The stale retries that superseded a version; empty if anything else did too.
+    /// The stale retries that overwrote `version`; empty if a legitimate write overwrote it too.
     private func staleOverwriters(of version: VersionWithAttempts) -> [VersionWithAttempts] {
         var stale: [VersionWithAttempts] = []
         for other in versions
@@ -156,11 +158,12 @@ struct VersionRepair {
             version.stored.mergeInput, generations: generations)
         {
             if other.isSameWrite(as: version) { return [] }
-            if isLater(version, other) || arrivedLate(other, after: version) {
+            if isLater(version, than: other) || arrivedLate(other, after: version) {
                 stale.append(other)
                 continue
             }
-            // Ignore a reassertion that covers `version` only because it superseded a stale retry.
+            // A reassertion inherits the version vectors of the stale retries that it replaces, so
+            // it can cover `version` by accident. That does not count as a legitimate overwrite.
             guard let reassertion = other.reassertion, original(of: other) != nil,
                 !reassertion.staleWrites.contains(where: { $0.dot == version.write.dot })
             else { return [] }
@@ -178,18 +181,18 @@ struct VersionRepair {
 
     /// Deletes the stale fields of an object that was deleted or created again, one by one.
     /// Reasserting the whole object would also supersede other fields by the same author.
-    private func tombstones(under whole: VersionWithAttempts) -> [Correction] {
+    private func fieldDeletions(for object: VersionWithAttempts) -> [Correction] {
         let fields = versions.filter { $0.isLive && !$0.stored.record.part.isEmpty }
         return Dictionary(grouping: fields, by: \.stored.record.part)
             .sorted { $0.key.lexicographicallyPrecedes($1.key) }
             .compactMap { part, siblings in
                 guard siblings.contains(where: { $0.stored.record.kind == .put }),
                     siblings.allSatisfy({
-                        $0.stored.merge == whole.stored.merge && isLater(whole, $0)
+                        $0.stored.merge == object.stored.merge && isLater(object, than: $0)
                     }
                     )
                 else { return nil }
-                return correction(of: whole, kind: .delete, part: part, body: [], over: siblings)
+                return correction(of: object, kind: .delete, part: part, body: [], over: siblings)
             }
     }
 
@@ -204,16 +207,16 @@ struct VersionRepair {
             of: version.write, depth: depth + 1,
             superseding: stale.prefix(Reassertion.staleWritesMax).map(\.write))
         let source = version.stored.record
-        let isRepeat = part == source.part
-        let replaced = (isRepeat ? stale + [version] : stale).map(\.stored)
+        let isSamePart = part == source.part
+        let replaced = (isSamePart ? stale + [version] : stale).map(\.stored)
         let dots = Set(replaced.map(\.dot))
         let context = Context(replaced.flatMap { $0.record.context.dots + [$0.dot] })
         let record = Record(
             kind: kind, stamp: source.stamp, key: source.key, part: part,
             context: context.truncated(keeping: dots),
-            contentType: isRepeat ? source.contentType : "",
+            contentType: isSamePart ? source.contentType : "",
             body: body,
-            extensions: (isRepeat ? source.extensions : .none).setting(reassertion.field))
+            extensions: (isSamePart ? source.extensions : .none).setting(reassertion.field))
         let duplicateDots = versions.filter { $0.isSameWrite(as: version) }.map(\.stored.dot)
         return Correction(
             record: record, merge: version.stored.merge, supersedes: dots.union(duplicateDots),

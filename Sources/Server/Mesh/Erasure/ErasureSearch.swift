@@ -7,11 +7,13 @@ internal import MeshRules
 internal import MeshStore
 
 /// Previews an erasure: finds the stored versions of the selected keys, tombstones included.
+///
+/// An erasure destroys the versions written before a given time. A writer's clock may be ahead, so
+/// it also destroys those up to a *cutoff*: a sequence number in that writer's log.
 struct ErasureSearch {
     private static let examplesMax = 10
     private static let keysPerRead = 500
-    /// The maximum number of cutoffs that are added only as a precaution (see `CutoffCollector`).
-    private static let optionalCutoffsMax = 64
+    private static let precautionaryCutoffsMax = 64
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -110,23 +112,21 @@ struct ErasureSearch {
         }
     }
 
-    /// Collects a cutoff for each writer's log. An erasure covers records up to a time or up to
-    /// these cutoffs, so it also reaches records whose writer's clock was ahead.
     private struct CutoffCollector {
         /// A version stamped after this may be newer than the erasure, so it requires a cutoff.
         let cutoffNeededAfter: UInt64
         private var required: [Author: UInt64] = [:]
-        /// Logs that may hold superseded versions, whose timestamps are not at hand.
-        private var related: [Author: UInt64] = [:]
+        /// Also covers the versions that the matches superseded, whose timestamps are unknown.
+        private var highestSeen: [Author: UInt64] = [:]
 
         init(cutoffNeededAfter: UInt64) { self.cutoffNeededAfter = cutoffNeededAfter }
 
         mutating func add(_ version: RecordVersion) {
             for dot in version.record.context.dots + [version.dot] {
-                related[dot.author] = max(related[dot.author] ?? 0, dot.sequence)
+                highestSeen[dot.author] = max(highestSeen[dot.author] ?? 0, dot.sequence)
             }
             guard version.record.stamp.milliseconds > cutoffNeededAfter else { return }
-            required[version.dot.author] = related[version.dot.author]
+            required[version.dot.author] = highestSeen[version.dot.author]
         }
 
         /// Returns the required cutoffs, and as many precautionary ones as fit.
@@ -142,16 +142,16 @@ struct ErasureSearch {
                     "more than \(Erasure.cutoffsMax) writers have matching versions from the last minute or the future; select fewer keys"
                 )
             }
-            let nodes = Set(related.keys.map(\.node))
+            let nodes = Set(highestSeen.keys.map(\.node))
             let logsOfSameNodes = heads.filter {
                 nodes.contains($0.log.author.node) && $0.head.frontier > 0
             }
-            let optional =
-                related.map { Dot(author: $0, sequence: $1) }.sorted()
+            let precautionary =
+                highestSeen.map { Dot(author: $0, sequence: $1) }.sorted()
                 + logsOfSameNodes.map { Dot(author: $0.log.author, sequence: $0.head.frontier) }
             let all: [Dot] =
                 required.map { Dot(author: $0, sequence: $1) }
-                + optional.prefix(ErasureSearch.optionalCutoffsMax) + futureDated
+                + precautionary.prefix(ErasureSearch.precautionaryCutoffsMax) + futureDated
             return Context(Array(all.prefix(Erasure.cutoffsMax))).dots
         }
     }

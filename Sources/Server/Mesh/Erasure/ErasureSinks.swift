@@ -6,9 +6,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Finds the sinks (connectors that export records to external systems) that may have exported a
-/// scope, and reads which erasures they have confirmed. A sink confirms erasures by writing a
-/// *receipt* record. An instance caches what it reads, so use it for only one request.
+/// Finds the sinks that may have exported a scope, and reads which erasures they have confirmed.
+///
+/// A sink exports records to an external system. The process that runs it, a *bridge*, keeps the
+/// sink's status in a *state namespace*, along with a *receipt* that counts the applied erasures.
+/// An instance of this class caches what it reads, so use it for only one request.
 final class ErasureSinks {
     struct SinkProgress {
         let name: String
@@ -49,6 +51,7 @@ final class ErasureSinks {
                     stateIfUnconfirmed: isServed ? unconfirmedState : .former)
                 if var receipt = try receipt(of: sink, for: scope, in: stateScope) {
                     let unconfirmedCount: Int = receipt.reconcile(with: erasures).count
+                    // The IDs are listed newest first, and a sink confirms the oldest first.
                     sinkProgress.confirmed = Set(erasures.ids.dropFirst(unconfirmedCount))
                 }
                 // Read refusals last. A bridge writes them before the receipt, so none is missed.

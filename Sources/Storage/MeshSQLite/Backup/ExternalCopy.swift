@@ -35,7 +35,6 @@ enum ExternalCopy {
         try writeChecksums(files.database)
     }
 
-    /// Throws unless the file is a complete and consistent database of a supported schema.
     static func check(_ path: String) throws {
         try checkHeader(path)
         let result: String?

@@ -4,11 +4,11 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshSQL
 
-/// Fills `DeletedRanges`, the table that lets key listings skip deleted keys, in the background.
+/// Fills the table `tombstone_run` in the background. It lets listings skip ranges of deleted keys.
 ///
-/// The table goes stale if a rebuild or an older release writes records without updating it. To
-/// detect this, the saved progress is tagged with two numbers that every start changes (`lease` and
-/// `incarnation`). This release renews the tag as it starts, and an older one leaves a mismatch.
+/// A rebuild or an older meshd writes records without updating the table. To detect that, the saved
+/// progress includes `processTag`, which changes at every start. A meshd that maintains the table
+/// saves the new tag as it starts, so an outdated tag means that the table is stale.
 struct DeletedRangeBackfill {
     private static let metadataKey = "tombstone runs"
     private static let rowsPerTransaction = 1024

@@ -20,7 +20,6 @@ final class SQLiteChanges {
     private(set) var verifiedRows: VerifiedRows = VerifiedRows()
     /// The counts of live records that were saved last, by scope.
     private var liveCounts: [Int64: Int64] = [:]
-    /// The bytes of the records that this transaction has inserted.
     var insertedBytes: Int = 0
     let trust: TrustDirectory
     let cipher: RowCipher
@@ -295,7 +294,6 @@ final class SQLiteChanges {
         return removed.count
     }
 
-    /// Updates the counts for a removed row and, if it was live, the feed and the dirty leaves.
     private func didRemove(_ row: Row, _ db: Database) throws {
         verifiedRows.remove(row.feedPosition)
         if let undoBucket = row.undoBucket {

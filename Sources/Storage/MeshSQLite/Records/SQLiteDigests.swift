@@ -5,8 +5,9 @@ internal import MeshReplication
 internal import MeshSQL
 internal import MeshStore
 
-/// The in-memory digests that anti-entropy compares: each scope's trie of log roots, and the Merkle
-/// tree nodes that are not stored yet. In the SQL, `life` is the author's writer generation.
+/// The in-memory digests that anti-entropy compares. Each log has a Merkle tree, and each scope a
+/// trie of those trees' roots. This holds the tries, and the tree nodes that are not stored yet. In
+/// the SQL, the columns `node` (a server) and `life` (its writer generation) identify an author.
 struct SQLiteDigests {
     /// Recomputing this many nodes costs less than a transaction that stores them.
     private static let unsavedNodesMax: Int = 16
@@ -34,7 +35,7 @@ struct SQLiteDigests {
             try apply(unsaved, db)
         }
         // Small changes stay in memory. Persist large ones, those left by an earlier process, and
-        // those of a removed log, whose dirty leaves would keep its author's row from deletion.
+        // those of a removed log. Its author cannot be deleted while `dirty` still refers to it.
         let isFirst: Bool = exchange(&changesSeen, with: changes) == nil
         let isLarge: Bool = max(dirtyCount, unsaved.hashes.count) > Self.unsavedNodesMax
         guard isFirst || isLarge || unsaved.logs.values.contains(where: { $0 == nil }) else {
@@ -74,7 +75,7 @@ struct SQLiteDigests {
             return true
         }
         scopes = states.mapValues { ComparedLogs($0) }
-        // A summary records where a node's old logs end, so that digests can omit the empty ones.
+        // A summary is a log that lists a server's finished logs. The trie omits the empty ones.
         for (scope, logs) in states where logs.contains(where: \.author.generation.isSummary) {
             for summary in try SQLiteLogs.summaries(in: scope, db) {
                 scopes[scope]?.set(summary: summary)

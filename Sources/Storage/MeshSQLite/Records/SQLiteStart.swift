@@ -56,7 +56,7 @@ enum SQLiteStart {
         if let owner = try Meta.get(db, "node"), owner != lease.start.node.array {
             throw StoreError.otherNode
         }
-        // Its progress is tagged with `lease` and `incarnation`, so save it again once they change.
+        // The backfill's progress is valid for one `lease` and `incarnation`, so carry it over.
         let backfill = try DeletedRangeBackfill(db) ?? DeletedRangeBackfill(resetting: db)
         try Meta.set(db, "node", value: lease.start.node.array)
         for (name, value) in [
@@ -84,8 +84,8 @@ enum SQLiteStart {
 
     /// Hashes the counter keys in idempotency entries, and returns whether it found any.
     ///
-    /// An old build (2662e05) named an increment's entry `NAME SCOPE KEY`, which would outlive the
-    /// key's erasure. The prefix is `+` if this server applied it, and `~` if another did.
+    /// Version 0.1.0 stored a counter's key in plain text, where it would survive an erasure. Such
+    /// names look like `+ID SCOPE KEY`, or start with `~` if another server applied the increment.
     static func migrateIdempotencyNames(_ db: Database) throws -> Bool {
         let space = UInt8(ascii: " ")
         let rows = try db.rows("SELECT number, name FROM idempotency WHERE name GLOB '[~+]* * *'") {

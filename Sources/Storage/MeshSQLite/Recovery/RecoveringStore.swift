@@ -127,7 +127,6 @@ package struct RecoveringStore: NodeStorage {
     /// Whether closing and reopening the store would rebuild it.
     package var needsRestart: Bool { corruption != nil && files.hasSpaceForRebuild }
 
-    /// Probes the disk, does bounded housekeeping, and checkpoints when that is due.
     package func maintain(isIdle: Bool) throws {
         probeDisk()
         records.invalidateFreeSpace()

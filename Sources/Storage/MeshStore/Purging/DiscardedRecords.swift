@@ -29,7 +29,6 @@ package struct DiscardedRecords {
         return all
     }
 
-    /// Deletes the records that fail `mayKeep` and, if the clock is trusted, the expired ones.
     package func prune(by conditions: PurgeConditions, using writer: StoreWriter) throws {
         try forEachPage { page, stored, records in
             var retained: [DiscardedRecord] = records.filter(mayKeep)
@@ -61,7 +60,6 @@ package struct DiscardedRecords {
         return min(DiscardArchive.retentionPeriod, .seconds(seconds))
     }
 
-    /// False if an operator has dropped the record's namespace or erased its key.
     private func mayKeep(_ record: DiscardedRecord) -> Bool {
         store.purging.droppedNamespaces[record.scope.namespace] == nil
             && store.purging.erasures[record.scope]?.covers(

@@ -5,11 +5,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Answers a site's `RelistRequest`s at a central server.
+/// Restores lost entries of the purge lists at a central server, when a site asks for that.
 ///
-/// Purge lists name the records that retention removes, and can be lost if their author is revoked.
-/// A site server then asks to have those records listed again, by writing a request into its site's
-/// `_status` scope. The centre lists what it can confirm, and answers by deleting the request.
+/// Purge lists name the obsolete records that all replicas remove. Revoking their author can void
+/// them, and the records could then return. So a site writes a `RelistRequest` ("purge claim") into
+/// its `_status` scope. The centre adds the records that it can verify, and deletes the request.
 struct RelistReview {
     /// Limits one run, so that a flood of requests from a stolen server cannot stall retention.
     private static let requestsPerRun: Int = 256
@@ -50,7 +50,7 @@ struct RelistReview {
         try writer.purges.write([WriteRequest(scope: statusScope, writes: [tombstone])])
     }
 
-    /// Lists the confirmed part of a request. Returns false if the rest cannot be decided yet.
+    /// Adds the verified records to the lists. Returns false if the rest cannot be decided yet.
     private func review(_ version: StoredVersion) throws -> Bool {
         let requester: NodeID = version.dot.author.node
         let request: RelistRequest? = store.attempt("read a purge claim") {
@@ -65,10 +65,10 @@ struct RelistReview {
         let lists: ScopePurgeLists = try writer.purges.purgeLists(of: request.scope)
         if request.dots.subtracting(lists.dots).isEmpty { return true }
 
-        // The requester may be compromised, so gather this server's own knowledge. A record is
-        // confirmed if the local history of the lists (the ledger) has it. After a central server's
-        // revocation, it also suffices that it is not stored here and its author is the requester,
-        // has left or is revoked.
+        // The requester may be compromised, so a record is accepted in only two cases:
+        // - This server's history of the purge lists (the ledger) has the record.
+        // - A central server was revoked, the record is not stored here, and its author is the
+        //   requester, has left or is revoked.
         let scan = try ScopeScan(request.scope, in: store, pause: pause)
         let ledger: PurgeLedger = try store.read {
             try StoredLedger(of: request.scope, in: $0).value

@@ -21,9 +21,9 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
             kind: .put, stamp: HybridTime(start), key: try RecordKey("cart"), context: .empty,
             contentType: "", body: [], extensions: Extensions(field.map { [$0] } ?? []))
         let author = Author(node: try node(UInt8(versions.count)), generation: WriterGeneration(1))
-        let held = RecordVersion(
+        let version = RecordVersion(
             dot: Dot(author: author, sequence: 1), id: .zero, record: record, merge: .register)
-        versions.append(StoredVersion(held, at: .beginning))
+        versions.append(StoredVersion(version, at: .beginning))
     }
     return KeyLifetime(versions)
 }
@@ -31,46 +31,50 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
 /// A timer counts down a key's time to live in milliseconds of the server's uptime. Downtime counts
 /// only between wall-clock readings that peers have confirmed, less a five-minute margin.
 @Suite struct `An expiry timer` {
+    /// Creates a timer, or updates `earlier`. `wallClock` is nil unless peers have confirmed it.
     private func timer(
-        _ key: KeyLifetime?, after earlier: ExpiryTimer? = nil, running: UInt64,
-        confirmed: UInt64? = nil
+        _ key: KeyLifetime?, after earlier: ExpiryTimer? = nil, uptime: UInt64,
+        wallClock: UInt64? = nil
     ) throws -> ExpiryTimer {
         let stored: ExpiryTimer? = try earlier.map { try ExpiryTimer(decoding: $0.encoded) }
         return ExpiryTimer(
             try #require(key), in: Scope(namespace: "carts", audience: .all), continuing: stored,
-            at: ExpiryTime(totalUptime: running, wallClock: confirmed))
+            at: ExpiryTime(totalUptime: uptime, wallClock: wallClock))
     }
 
     @Test func `uses the longest lifetime of concurrent versions, if all have one`() throws {
-        #expect(try timer(lifetime(10, 60), running: 500).nextCheck == 60_500)
+        #expect(try timer(lifetime(10, 60), uptime: 500).nextCheck == 60_500)
         #expect(try lifetime(10, nil) == nil)
     }
 
     @Test func `starts again only for a renewal`() throws {
-        let first: ExpiryTimer = try timer(lifetime(60), running: 0)
-        #expect(try timer(lifetime(60), after: first, running: 9000).nextCheck == 60_000)
-        #expect(try timer(lifetime(60, start: 2), after: first, running: 9000).nextCheck == 69_000)
+        let first: ExpiryTimer = try timer(lifetime(60), uptime: 0)
+        #expect(try timer(lifetime(60), after: first, uptime: 9000).nextCheck == 60_000)
+        #expect(try timer(lifetime(60, start: 2), after: first, uptime: 9000).nextCheck == 69_000)
     }
 
     @Test func `counts downtime between two confirmed readings with a margin`() throws {
         let key: KeyLifetime? = try lifetime(60)
-        let undated: ExpiryTimer = try timer(key, running: 0)
-        let dated: ExpiryTimer = try timer(
-            key, after: undated, running: 10_000, confirmed: 9_000_000)
+        let withoutClock: ExpiryTimer = try timer(key, uptime: 0)
+        let withClock: ExpiryTimer = try timer(
+            key, after: withoutClock, uptime: 10_000, wallClock: 9_000_000)
         // At the first confirmed reading, 50 s were left. With the margin of 300 s, the key is due
         // 350 s later by the wall clock. Until then the timer keeps its original wake-up time.
         #expect(
-            try timer(key, after: dated, running: 11_000, confirmed: 9_349_999).nextCheck == 60_000)
+            try timer(key, after: withClock, uptime: 11_000, wallClock: 9_349_999).nextCheck
+                == 60_000)
         #expect(
-            try timer(key, after: dated, running: 11_000, confirmed: 9_350_000).nextCheck == 11_000)
+            try timer(key, after: withClock, uptime: 11_000, wallClock: 9_350_000).nextCheck
+                == 11_000)
     }
 }
 
 /// Servers take turns of five seconds to delete an expired key, so that usually only one does.
 @Suite struct `The turn to expire a key` {
-    /// The first second at which server 5 expires a key that server 9 of the site wrote.
-    private func turn(at site: String, shop: [ExpiryTurns.Peer]?) throws -> Int? {
-        let peers: [String: [ExpiryTurns.Peer]] = shop.map { ["shop": $0] } ?? [:]
+    /// Returns how many seconds after its deadline a key may be deleted by server 5, which is in
+    /// `site`; nil if not within 1,000 seconds. Server 9 of the site "shop" wrote the key.
+    private func turn(at site: String, shopPeers: [ExpiryTurns.Peer]?) throws -> Int? {
+        let peers: [String: [ExpiryTurns.Peer]] = shopPeers.map { ["shop": $0] } ?? [:]
         let turns = ExpiryTurns(of: try node(5), at: site, uptime: .seconds(100), peers: peers)
         let writer: NodeID = try node(9)
         return (0..<1000).first {
@@ -86,16 +90,16 @@ private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLif
 
     @Test func `passes from the writer to its neighbours in turn`() throws {
         // The writer (9) and the lower ID (1) go before server 5, and take five seconds each.
-        #expect(try turn(at: "shop", shop: [peer(9), peer(1), peer(7)]) == 10)
-        #expect(try turn(at: "shop", shop: [peer(9, isAlive: false), peer(7)]) == 0)
+        #expect(try turn(at: "shop", shopPeers: [peer(9), peer(1), peer(7)]) == 10)
+        #expect(try turn(at: "shop", shopPeers: [peer(9, isAlive: false), peer(7)]) == 0)
     }
 
     @Test func `falls to the centre only if the site is in sync or gone`() throws {
         // A site that has not synchronised since the deadline may have renewed the key. If it has
         // synchronised, the centre gives it 60 s to delete the key itself.
-        #expect(try turn(at: "hq", shop: [peer(9)]) == nil)
-        #expect(try turn(at: "hq", shop: [peer(9, synced: .seconds(2000))]) == nil)
-        #expect(try turn(at: "hq", shop: [peer(9, synced: .seconds(1))]) == 60)
-        #expect(try turn(at: "hq", shop: nil) == 0)
+        #expect(try turn(at: "hq", shopPeers: [peer(9)]) == nil)
+        #expect(try turn(at: "hq", shopPeers: [peer(9, synced: .seconds(2000))]) == nil)
+        #expect(try turn(at: "hq", shopPeers: [peer(9, synced: .seconds(1))]) == 60)
+        #expect(try turn(at: "hq", shopPeers: nil) == 0)
     }
 }

@@ -5,7 +5,7 @@ internal import MeshAPI
 /// The OpenAPI schemas of the responses that operators and monitoring tools read.
 ///
 /// The field `trouble` always lists health issues: as lines of text in `Status` and `Peers`, as
-/// codes in `Peer`, and as objects in `Site`.
+/// codes in `Peer`, and as objects in `Site`. `missing` lists the shards that did not respond.
 enum FleetSchemas {
     static let status: Schema = {
         let scope: Schema = .object(
@@ -147,6 +147,7 @@ enum FleetSchemas {
                 ], optional: ["issues": issues]))
     }()
 
+    /// The response to a diagnostic request that is forwarded to another server.
     static let inquiryResult: Schema = ["anyOf": [status, diagnosis, discovery, logLines]]
 
     private static let logLines: Schema = .named(
