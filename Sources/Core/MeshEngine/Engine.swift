@@ -46,6 +46,8 @@ package struct Engine {
     private var acknowledger: Acknowledger
     private var ackResponder: AckResponder
     private var delivery: DeliveryTracker = DeliveryTracker()
+    /// Asks peers for what a write needs: `rights` (a share of a bounded counter) to be applied, or
+    /// a `fence` (their promise never to apply it) to be refused for good.
     private var negotiator: WriteNegotiator
 
     // Health.
@@ -94,7 +96,7 @@ package struct Engine {
         route(input, now)
         for effect in membership.takeEffects() { perform(effect, now) }
         let effects: [Effect] = out.takeEffects()
-        // Keep-alive tracks every send, and the gateway every ingest, whichever part emitted it.
+        // Show each sent message to `keepAlive`, and each request to store commits to `gateway`.
         for effect in effects {
             keepAlive.observe(effect, sender: replicator.sender)
             if case .ingest = effect { gateway.ingestSubmitted() }
@@ -201,7 +203,8 @@ package struct Engine {
             try negotiator.receive(
                 message, on: link, routes: routes, roster: roster, selfCheck: selfCheck,
                 tracker: &replicator.counterSync, now: now, &out)
-        // With an empty confirmation, the gateway signals that its WAN link is busy but working.
+        // `delivered` says how far the centre has stored some logs. The gateway sends an empty one
+        // to signal that its WAN link is busy but working.
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
             gateway.receiveBusySignal(from: link.node, now: now)
         case .delivered(let positions):
@@ -557,7 +560,7 @@ package struct Engine {
             reportGossip.memberChanged(node, to: state)
             updateShards(after: node, now)
             negotiator.memberChanged(node, in: membership, roster: roster, shards: shards, &out)
-            // The link need not wait for its own timeout.
+            // Close the link to an unreachable member now, instead of waiting for it to time out.
             if state == .away, let link = links.link(to: node) { out.close(link, .peerUnreachable) }
         }
     }
@@ -689,7 +692,7 @@ extension Engine {
         return credentials.isOverLimit ? "certificates" : nil
     }
 
-    /// The linked peers that leave a ping unanswered.
+    /// The linked peers that have not answered a ping in time.
     package func overdue(at now: Instant) -> Set<NodeID> {
         Set(links.unordered.filter { keepAlive.isOverdue($0.id, now: now) }.map(\.node))
     }

@@ -23,7 +23,8 @@ package struct RevokedCommits: Sendable {
     package let commits: [CommitHeader]
     /// The log's last header, if it is revoked too.
     package let lastHeader: CommitHeader?
-    /// What remains of the headers that prove the log's length or a fork; nil if none is revoked.
+    /// Signed headers are stored as evidence of a log's length or of a fork. These are the ones
+    /// that stay valid; nil if all do.
     package let validEvidence: [SignedHeader]?
 
     package init(commits: [CommitHeader], lastHeader: CommitHeader?, validEvidence: [SignedHeader]?)
@@ -55,7 +56,6 @@ package enum CorruptItem: Hashable, Sendable {
     case commit(LogName, ClosedRange<UInt64>)
     case head(LogName)
 
-    /// The affected log; nil if it is unknown.
     package var log: LogName? {
         switch self {
         case .record(let log, _), .commit(let log, _), .head(let log): log
@@ -134,7 +134,7 @@ package struct ReadResults: Sendable {
     package var commitGaps: [LogName: [CommitGap]] = [:]
     /// Certificates, the newest first.
     package var certificates: [NodeID: [Certificate]] = [:]
-    /// The logs of nodes, with their frontiers.
+    /// Each node's logs, with their last sequence numbers.
     package var allLogsOfNodes: [NodeID: [LogName: UInt64]] = [:]
     package var emptyLogs: Set<LogName> = []
     /// An inventory may span several records, and is absent until all of them have arrived.
@@ -153,8 +153,8 @@ package struct ReadResults: Sendable {
     /// Shows how far back retries are recognised. It is nil until the store has had to evict an
     /// idempotency entry of this server's own clients.
     package var oldestIdempotencyEntry: IdempotencyEntry?
-    /// For a losing commit, the offsets of the records that are retained for its author. For a
-    /// record that this node has rewritten, the set is empty.
+    /// For a commit that lost a fork, the offsets of the records that are kept for its author to
+    /// write again. For a record that this node has written again, the set is empty.
     package var losingCommits: [Digest: Set<Int>] = [:]
     /// All known revocations. Always read.
     package var revokedLogs = RevokedLogs()
@@ -165,12 +165,12 @@ package struct ReadResults: Sendable {
 
 /// The stored response to a request with an idempotency key, which is replayed to a retry.
 package struct IdempotencyEntry: Sendable {
-    /// Begins the names of entries that were derived from a neighbouring server's records.
+    /// Prefixes the name of an entry for a request that a neighbouring server applied.
     package static let neighbourPrefix = "~"
 
     package let requestHash: Digest
     package let receipts: [Receipt]
-    /// Nil for an entry that release 0.1.0 stored, or that was derived from its records.
+    /// Nil if version 0.1.0 stored the entry, or wrote the records from which it was built.
     package let attempts: RequestAttempts?
 
     package init(requestHash: Digest, receipts: [Receipt], attempts: RequestAttempts? = nil) {

@@ -20,7 +20,7 @@ struct Workspace {
     private(set) var logGrowth: LogGrowth = LogGrowth()
     var counts: RuleCounts = RuleCounts()
     var cache: RuleCache = RuleCache()
-    /// The incidents, such as forks, that this transaction has found for the operator.
+    /// Incidents to report to the operator, such as a fork (two commits at one log position).
     var findings: Findings = Findings()
     private var bucketFinder: UndoBucket.Finder = UndoBucket.Finder()
     private var purgeLists: [KeyName: PurgeList] = [:]
@@ -64,7 +64,7 @@ struct Workspace {
     var commitGaps: [LogName: [CommitGap]] { loaded.commitGaps }
     var supersededByRange: [LogName: [ScopedVersion]] { loaded.supersededByRange }
     var supersededOfNode: [NodeLogsID: [ScopedVersion]] { loaded.supersededOfNode }
-    /// Every log of the requested nodes, with its last sequence number.
+    /// Every log of the requested nodes, with its last sequence number (its `frontier`).
     var allLogsOfNodes: [NodeID: [LogName: UInt64]] { loaded.allLogsOfNodes }
     var emptyLogs: Set<LogName> { loaded.emptyLogs }
     var revokedCommits: [LogName: RevokedCommits] { loaded.revokedCommits }
@@ -108,14 +108,14 @@ struct Workspace {
 
     func metadata(_ name: String) -> [UInt8]? { loaded.metadata[name] }
 
-    /// When the oldest remaining idempotency entry of this server's clients originated. Earlier
-    /// entries have been evicted. It is nil if none has been evicted yet.
+    /// The time of the oldest request from this server's clients that still has an idempotency
+    /// entry. It is nil if no entry has been evicted yet.
     var entriesEvictedBefore: HybridTime? { loaded.oldestIdempotencyEntry?.attempts?.firstStamp }
 
     /// Whether the commit or record with this hash lost to another with the same sequence numbers.
     func hasLostFork(_ hash: Digest) -> Bool { loaded.losingCommits[hash] != nil }
 
-    /// A losing commit is kept until its author can rewrite it. Returns the kept records' offsets.
+    /// Which records of a commit that lost a fork are kept for its author to write again.
     func retainedOffsets(of losingCommit: Digest) -> Set<Int> {
         loaded.losingCommits[losingCommit] ?? []
     }
@@ -135,7 +135,7 @@ struct Workspace {
         of log: LogName, in range: ClosedRange<UInt64>
     ) -> [(version: RecordVersion, isLive: Bool)] {
         guard let bySequence = records[log] else { return [] }
-        // A commit's range is short, and asked for again for each commit of a message.
+        // Iterate over whichever is smaller: this runs for each commit, usually with a short range.
         if range.upperBound - range.lowerBound < UInt64(bySequence.count) {
             return range.compactMap { bySequence[$0] }
         }
@@ -180,7 +180,7 @@ struct Workspace {
 
     // MARK: Changes
 
-    /// Reserves capacity for a peer's commits, because growing moves every large element.
+    /// Reserves capacity for a peer's commits, to avoid reallocating arrays of large elements.
     mutating func reserve(commits: Int, records count: Int, in log: LogName) {
         if changes.isEmpty { changes.reserveCapacity(commits + 2 * count + 1) }
         if records[log]?.isEmpty == true { records[log]?.reserveCapacity(count) }
@@ -299,7 +299,7 @@ struct Workspace {
             return nil
         }
         let isEarlier = forkStart < head.forkStart ?? .max
-        // The frontier does not count as evidence, because the last commit may lose the fork.
+        // Compare with the evidence, not the log's end, because the last commit may lose the fork.
         guard isEarlier || evidence.through > head.evidence?.through ?? 0 else { return nil }
         head.addEvidence(evidence)
         updateLoadedHead(log, head)

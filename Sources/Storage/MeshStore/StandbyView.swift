@@ -6,16 +6,17 @@ package import MeshRules
 package import MeshTrust
 internal import Synchronization
 
-/// A store whose lease another process holds. Its methods block on the database.
+/// A standby server's access to the database that the active server writes. Its methods block.
 package protocol StandbyStore: Sendable {
     /// Runs `body` on one snapshot. Snapshots are taken one after the other.
     func read<T>(_ body: (any RecordSnapshot, FeedEnd) throws -> T) throws -> T
 
     func scopes() throws -> [Scope]
 
-    /// The newest root document, which the standby's directory may not have yet.
+    /// The newest list of the mesh's trusted keys. The standby's own copy on disk may be older.
     func root() throws -> RootDocument
 
+    /// For each namespace, a value that changes whenever records have been permanently erased.
     func erasureMarks() throws -> ErasureMarks
 
     /// Tells the active server that this host's files no longer contain the erased records.
@@ -39,12 +40,12 @@ package struct FeedEnd: Equatable, Sendable {
 /// Lets a standby process read the active server's records, to build its query index. A view lasts
 /// for one epoch of the change feed, within which the feed only grows.
 ///
-/// After a takeover or a restore, reads throw `StoreError.unavailable`. The reader then opens a
-/// new view, and asks it whether its position is still part of the history.
+/// A failover or a restore starts a new epoch, and reads then throw `StoreError.unavailable`. The
+/// caller opens a new view, and calls `resume` to learn whether its feed position is still valid.
 package final class StandbyView: IndexSource {
     package let epoch: [UInt8]
     private let store: any StandbyStore
-    /// Fixed, because a new root document restarts the active server, which begins another epoch.
+    /// Read only once: a change restarts the active server, which ends this view's epoch.
     private let root: RootDocument
     private let end: Mutex<FeedPosition>
     private let failure: Mutex<StoreError?> = Mutex(nil)

@@ -11,9 +11,13 @@ import Testing
 
 @testable import MeshEngine
 
-/// A site's server tracks how far the centre has stored each of the site's logs, to report its
-/// backlog. Servers exchange these positions in `delivered` messages, which serve both as polls and
-/// as confirmations. `write` is one record that the server `own` has written.
+/// A site's server tracks how far the central servers (the centre) have stored each of the site's
+/// logs, to report its backlog. It polls a peer by sending a `delivered` message with the last
+/// confirmed position that it knows, at first 0. A peer that knows a later position replies with
+/// that, in a message of the same kind.
+///
+/// Neighbours are servers of the same site, and the gateway is the one that links to the centre.
+/// `write` is one record that the server under test, `own`, has written.
 @Suite struct `Records that await the centre's confirmation` {
     private let mesh: TestMesh
     private let own: Certificate
@@ -33,7 +37,7 @@ import Testing
         Instant(nanoseconds: Int64(seconds) * 1_000_000_000)
     }
 
-    private func count(_ harness: EngineHarness) -> UInt64? {
+    private func unconfirmedCount(_ harness: EngineHarness) -> UInt64? {
         harness.engine.unsent(now: harness.now).map { PendingRecords(sum: $0.values).count }
     }
 
@@ -41,7 +45,7 @@ import Testing
         LinkMessage.delivered([write.log: position]).encoded
     }
 
-    private func positions(_ effects: [Effect], to link: LinkID) -> [UInt64] {
+    private func sentPositions(_ effects: [Effect], to link: LinkID) -> [UInt64] {
         effects.sent.compactMap { id, message in
             guard id == link, case .delivered(let positions) = message else { return nil }
             return positions[write.log]
@@ -87,16 +91,16 @@ import Testing
 
     @Test func `are confirmed by the centre, which the gateway tells its neighbours`() throws {
         var harness = EngineHarness(own)
-        let (far, _) = harness.link(centre, dialled: true, wireVersion: 2)
-        let (near, _) = harness.link(neighbour, dialled: true, wireVersion: 2)
+        let (wanLink, _) = harness.link(centre, dialled: true, wireVersion: 2)
+        let (lanLink, _) = harness.link(neighbour, dialled: true, wireVersion: 2)
         // A record of a built-in namespace, such as `_ask`, does not count as backlog.
         _ = harness.step(.committed([write, try mesh.message(own, in: Scope("_ask@site/s1")!)]))
-        #expect(count(harness) == 1)
-        #expect(positions(harness.wait(0.2), to: far) == [0])
-        #expect(positions(harness.step(.message(far, delivered(1))), to: near) == [1])
-        #expect(count(harness) == 0)
-        #expect(positions(harness.step(.message(near, delivered(0))), to: near) == [1])
-        #expect(positions(harness.wait(2), to: far).isEmpty)
+        #expect(unconfirmedCount(harness) == 1)
+        #expect(sentPositions(harness.wait(0.2), to: wanLink) == [0])
+        #expect(sentPositions(harness.step(.message(wanLink, delivered(1))), to: lanLink) == [1])
+        #expect(unconfirmedCount(harness) == 0)
+        #expect(sentPositions(harness.step(.message(lanLink, delivered(0))), to: lanLink) == [1])
+        #expect(sentPositions(harness.wait(2), to: wanLink).isEmpty)
     }
 
     @Test func `are polled at neighbours other than the gateway only when late`() throws {
@@ -108,8 +112,8 @@ import Testing
         let gateway: NodeID = harness.engine.membership.gateway
         let late: [Effect] = harness.wait(1.4)
         for (node, id) in links {
-            #expect(positions(early, to: id).isEmpty == (node != gateway))
-            #expect(!positions(late, to: id).isEmpty)
+            #expect(sentPositions(early, to: id).isEmpty == (node != gateway))
+            #expect(!sentPositions(late, to: id).isEmpty)
         }
     }
 
@@ -118,8 +122,8 @@ import Testing
         let stored = StoredDelivery(write.log, confirmed: 2, frontier: 5, age: .seconds(200))
         _ = harness.step(.restoredConfirmations([stored]))
         _ = harness.wait(0.2)
-        let (near, _) = harness.link(neighbour, dialled: true, wireVersion: 2)
-        #expect(positions(harness.wait(0.2), to: near) == [2])
+        let (lanLink, _) = harness.link(neighbour, dialled: true, wireVersion: 2)
+        #expect(sentPositions(harness.wait(0.2), to: lanLink) == [2])
     }
 
     @Test func `are not confirmed by a server of another site`() {
@@ -130,7 +134,7 @@ import Testing
         _ = harness.step(
             .restoredConfirmations([.init(shared, confirmed: 2, frontier: 5, age: .zero)]))
         _ = harness.step(.message(id, LinkMessage.delivered([shared: 5]).encoded))
-        #expect(count(harness) == 3)
+        #expect(unconfirmedCount(harness) == 3)
     }
 
     @Test func `are confirmed only after the centre has stored them`() {
@@ -139,11 +143,11 @@ import Testing
         var outcome = IngestOutcome()
         outcome.refusal = .unavailable
         _ = harness.ingest(id, write, outcome)
-        #expect(positions(harness.step(.message(id, delivered(0))), to: id).isEmpty)
+        #expect(sentPositions(harness.step(.message(id, delivered(0))), to: id).isEmpty)
         outcome = IngestOutcome()
         (outcome.frontier, outcome.hasAdvanced) = (1, true)
         _ = harness.ingest(id, write, outcome)
-        #expect(positions(harness.step(.message(id, delivered(0))), to: id) == [1])
+        #expect(sentPositions(harness.step(.message(id, delivered(0))), to: id) == [1])
     }
 
     /// Version 1 of the wire protocol has no `delivered` message. An anti-entropy round that finds
@@ -154,11 +158,11 @@ import Testing
         let (id, _) = harness.link(centre, dialled: false)
         let earlier = try harness.beginRound(on: id)
         _ = harness.step(.committed([write]))
-        #expect(positions(harness.wait(1), to: id).isEmpty)
+        #expect(sentPositions(harness.wait(1), to: id).isEmpty)
         harness.finish(earlier, on: id, peerLacks: 0)
-        #expect(count(harness) == 1)
+        #expect(unconfirmedCount(harness) == 1)
         harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 0)
-        #expect(count(harness) == 0)
+        #expect(unconfirmedCount(harness) == 0)
     }
 
     @Test func `are not confirmed by a malformed message`() {

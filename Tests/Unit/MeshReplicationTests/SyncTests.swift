@@ -17,6 +17,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
 ///
 /// A *turn* is one message. A round opens with a *summary*, which is one hash over the scopes. A
 /// log's *frontier* is its last sequence number, and its *tag* is a short hash of its name.
+/// Receiving a message gives a `reply`, and `streams`: the records that must be sent to the peer.
 @Suite struct `An anti-entropy message` {
     @Test func `survives an encoding round trip`() throws {
         let leaf = SyncPart.LeafEntry(leaf: 70, bits: LeafBits(0xff00_ff00_ff00_ff00))
@@ -52,7 +53,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     }
 
     @Test func `is refused if it claims four billion entries`() {
-        // The tag of `leaves`, a scope index, a six-byte log tag, and the count as a varint.
+        // The type byte of `leaves`, a scope index, a six-byte log tag, and the count as a varint.
         let bytes: [UInt8] = [7, 0, 1, 2, 3, 4, 5, 6, 0xff, 0xff, 0xff, 0xff, 0x0f]
         #expect(throws: WireError.self) { try SyncMessage(decoding: bytes) }
     }
@@ -97,13 +98,13 @@ private struct ManyScopes: RecordIndex {
             ManyScopes(count: 10_000, ahead: nil), ManyScopes(count: 10_000, ahead: 4321)
         )
         var differing: [Scope] = []
-        var windows = 1
+        var subsetCount = 1
         var round = 0
-        while round < windows {
+        while round < subsetCount {
             var first = SyncSession(role: .initiator, salt: Salt([1]), round: round) { _ in true }
             var second = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
             let answer = try second.receive(try first.begin(mine), theirs)
-            windows = answer.subsetCount
+            subsetCount = answer.subsetCount
             let reply = try first.receive(try SyncMessage(decoding: answer.reply.encoded), mine)
             if !reply.isInSync {
                 let outcome = try second.receive(reply.reply, theirs)
@@ -112,12 +113,13 @@ private struct ManyScopes: RecordIndex {
             round += 1
         }
         // Each round covers one subset of about 2,048 scopes.
-        #expect(windows == 5)
+        #expect(subsetCount == 5)
         #expect(differing == [Scope("orders@site/s4321")!])
     }
 }
 
 @Suite struct `Anti-entropy with a hostile peer` {
+    /// Returns a responder in the middle of a round, and the tag of its only log.
     private func session() throws -> (SyncSession, UInt64) {
         let salt = Salt([1])
         var session = SyncSession(role: .responder, salt: salt) { _ in true }
@@ -134,9 +136,9 @@ private struct ManyScopes: RecordIndex {
     }
 
     @Test(arguments: [false, true])
-    func `skips the Merkle descent in scopes for which it is disabled`(isPaused: Bool) throws {
+    func `skips the Merkle descent in scopes for which it is disabled`(isDisabled: Bool) throws {
         var (session, tag) = try session()
-        if isPaused { session.frontierOnlyScopes = [Scope("menu@all")!] }
+        if isDisabled { session.frontierOnlyScopes = [Scope("menu@all")!] }
         let log = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isPaused: false)
         let node = SyncPart.SubtreeEntry(index: 0, children: [UInt64](repeating: 7, count: 16))
         let leaf = SyncPart.LeafEntry(leaf: 0, bits: LeafBits(3))
@@ -146,7 +148,8 @@ private struct ManyScopes: RecordIndex {
             .leaves(scope: 0, author: tag, [leaf]),
         ] {
             #expect(
-                try session.receive(SyncMessage([part]), OneLog()).reply.parts.isEmpty == isPaused)
+                try session.receive(SyncMessage([part]), OneLog()).reply.parts.isEmpty == isDisabled
+            )
         }
         let behind = SyncPart.AuthorEntry(tag: tag, frontier: 10, hash: 9, isPaused: false)
         let turn = SyncMessage([.authors(scope: 0, path: .root, isResponse: false, [behind])])

@@ -14,8 +14,11 @@ private let prices = Scope("prices@site/s1")!
 private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
 
 /// A log forks if its author signs two commits with the same sequence numbers, as a clone or an
-/// attacker can. The lower hash must win everywhere, and the loser's records must not be lost. A
-/// `run` is a message that extends a log, and a `fill` supplies commits before its end.
+/// attacker can. The lower hash must win everywhere, and the loser's records must not be lost.
+///
+/// `PeerWriter` signs commits as another server would. Its `run` builds a message that appends
+/// commits to the receiver's copy of the log. Its `fill` builds one that delivers commits without
+/// moving the log's end. `reconcile` syncs two stores, and returns nil if they fail to converge.
 @Suite struct `A forked log` {
     private let mesh: TestMesh
     private let centre: Store
@@ -49,15 +52,16 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     }
 
     @Test(.enabled(if: runsSlowTests), arguments: 0..<8)
-    func `converges on servers that receive its branches in different orders`(run: Int) async throws
+    func `converges on servers that receive its branches in different orders`(trial: Int)
+        async throws
     {
-        let attacker = PeerWriter(mesh.identity("liar"), generation: UInt64(run) + 1)
+        let attacker = PeerWriter(mesh.identity("liar"), generation: UInt64(trial) + 1)
         let branches = [
             try branch(attacker, "one", [2, 3, 1, 4]),
             try branch(attacker, "other", [1, 4, 2, 3]),
             try branch(attacker, "third", [5, 5]),
         ]
-        var generator = SeededGenerator(seed: UInt64(run))
+        var generator = SeededGenerator(seed: UInt64(trial))
         let stores = [try await store("a"), try await store("b"), try await store("c")]
         for (index, store) in stores.enumerated() {
             try store.reader.certificates.add(attacker.identity.certificate)
@@ -122,21 +126,21 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     @Test func `restores what the losing commit superseded, and reports it in the feed`()
         async throws
     {
-        let till = PeerWriter(mesh.identity("till"))
+        let origin = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
-        try store.reader.certificates.add(till.identity.certificate)
+        try store.reader.certificates.add(origin.identity.certificate)
         let old = try #require(try await store.put(prices, "tea", "old").dot)
-        let losingCommit = till.commit(
-            prices, [try till.record("tea", seen: [old]), try till.record("new")])
+        let losingCommit = origin.commit(
+            prices, [try origin.record("tea", seen: [old]), try origin.record("new")])
         var (winner, attempt) = (losingCommit, 0)
         while winner.header.id(in: mesh.root.meshID) >= losingCommit.header.id(in: mesh.root.meshID)
         {
             attempt += 1
-            winner = till.commit(prices, [try till.record("other", "\(attempt)")])
+            winner = origin.commit(prices, [try origin.record("other", "\(attempt)")])
         }
-        _ = try await store.receive(till.run([losingCommit]))
+        _ = try await store.receive(origin.run([losingCommit]))
         let position = store.reader.lastPosition
-        _ = try await store.receive(till.fill([winner]))
+        _ = try await store.receive(origin.fill([winner]))
         #expect(try store.values(prices, "tea") == ["old"] && store.values(prices, "new") == [])
         let changedKeys = try store.reader.changes(after: position, limit: 10).changes.map(
             \.key.description)
@@ -146,31 +150,31 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     /// A machine was cloned with its memory, and both copies wrote for a day before they synced.
     @Test(.enabled(if: runsSlowTests))
     func `retains every record of two long branches`() async throws {
-        let till = PeerWriter(mesh.identity("till"))
+        let origin = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
-        try store.reader.certificates.add(till.identity.certificate)
+        try store.reader.certificates.add(origin.identity.certificate)
         let count = 900
         var keys: Set<String> = []
         for name in ["one", "other"] {
             var (commits, previous): ([Commit], Digest?) = ([], nil)
             for index in 1...UInt64(count) {
-                let record = try till.record("\(name)/\(index)")
+                let record = try origin.record("\(name)/\(index)")
                 keys.insert("\(name)/\(index)")
                 commits.append(
-                    till.commit(prices, [record], first: index, previous: previous))
+                    origin.commit(prices, [record], first: index, previous: previous))
                 previous = commits.last?.header.id(in: mesh.root.meshID)
             }
-            for commit in commits { _ = try await store.receive(till.fill([commit])) }
+            for commit in commits { _ = try await store.receive(origin.fill([commit])) }
             for start in stride(from: 0, to: count, by: 300) {
                 let part = Array(commits[start..<start + 300])
-                _ = try await store.receive(till.run(part, after: UInt64(start)))
+                _ = try await store.receive(origin.run(part, after: UInt64(start)))
             }
         }
         var storedKeys = Set(
             try store.reader.list(prices, prefix: [], after: nil, limit: 2 * count).map(
                 \.key.description))
         #expect(storedKeys.count >= count)
-        var request: StreamRequest? = .losers(of: till.author.node)
+        var request: StreamRequest? = .losers(of: origin.author.node)
         while let next = request {
             let chunk = try store.reader.streams.next(next)
             for record in chunk.messages.flatMap(\.commits).flatMap(\.records) {
@@ -181,39 +185,40 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         #expect(storedKeys == keys)
     }
 
-    /// The lower commit hash wins a fork, and each run has different hashes.
+    /// The lower commit hash wins a fork, and each trial has different hashes.
     @Test(.enabled(if: runsSlowTests), arguments: 0..<6)
-    func `has each live record of a losing commit rewritten by its author`(run: Int) async throws {
+    func `has each live record of a losing commit rewritten by its author`(trial: Int) async throws
+    {
         let identity = mesh.identity("till")
-        var till = try mesh.store(identity)
-        #expect(try await till.reconcile(with: centre) != nil)
-        try await till.put(prices, "stand", "1")
-        #expect(try await till.reconcile(with: centre) != nil)
+        var origin = try mesh.store(identity)
+        #expect(try await origin.reconcile(with: centre) != nil)
+        try await origin.put(prices, "stand", "1")
+        #expect(try await origin.reconcile(with: centre) != nil)
         // Take a snapshot of the server's memory and disk.
-        let memory = till.resumedState
-        till.close()
+        let memory = origin.resumedState
+        origin.close()
         let path = mesh.path(identity)
         try FileManager.default.copyItem(atPath: path, toPath: path + ".kept")
-        till = try mesh.store(identity, resumedState: memory)
-        let position = till.reader.lastPosition
+        origin = try mesh.store(identity, resumedState: memory)
+        let position = origin.reader.lastPosition
         // The centre supersedes one record of this commit, so that only two stay live.
         let batch = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [7]) }
-        _ = try await till.writer.write(WriteRequest(scope: prices, writes: batch))
-        #expect(try await till.reconcile(with: centre) != nil)
+        _ = try await origin.writer.write(WriteRequest(scope: prices, writes: batch))
+        #expect(try await origin.reconcile(with: centre) != nil)
         try await centre.put(prices, "x", "replaced at the centre")
-        let cursor = till.reader.lastPosition
-        till.close()
+        let cursor = origin.reader.lastPosition
+        origin.close()
         // Restore the snapshot, so that the next writes reuse sequence numbers.
         for suffix in ["", "-wal", "-shm"] {
             try? FileManager.default.removeItem(atPath: path + suffix)
         }
         try FileManager.default.moveItem(atPath: path + ".kept", toPath: path)
-        till = try mesh.store(identity, resumedState: memory)
-        try await till.put(prices, "a", "second history")
-        try await till.put(prices, "b", "second history")
-        for _ in 0..<3 { _ = try await till.reconcile(with: centre) }
-        #expect(try await till.reconcile(with: centre) != nil)
-        for store in [till, centre] {
+        origin = try mesh.store(identity, resumedState: memory)
+        try await origin.put(prices, "a", "second history")
+        try await origin.put(prices, "b", "second history")
+        for _ in 0..<3 { _ = try await origin.reconcile(with: centre) }
+        #expect(try await origin.reconcile(with: centre) != nil)
+        for store in [origin, centre] {
             #expect(try store.values(prices, "x") == ["replaced at the centre"])
             for key in ["y", "z"] { #expect(Set(try store.values(prices, key)) == ["\u{7}"]) }
             for key in ["a", "b"] {
@@ -222,7 +227,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         }
         // A feed consumer that read the first branch has to resync.
         #expect(position < cursor)
-        #expect(till.reader.epoch != memory.epoch)
-        #expect(try till.reader.resume(cursor, of: memory.epoch) == nil)
+        #expect(origin.reader.epoch != memory.epoch)
+        #expect(try origin.reader.resume(cursor, of: memory.epoch) == nil)
     }
 }

@@ -10,10 +10,13 @@ import MeshTrust
 import Synchronization
 import Testing
 
-/// Revoking a stolen server (`thief`) removes its logs. But the policies, erasures and revocations
-/// of application tokens in those logs must stay in force. Each server therefore saves them in its
-/// local state, and its `Republisher` writes them again or copies them to other sites. A central
-/// server signs (endorses) the copies of token revocations.
+/// Revoking a stolen server (`thief`) removes every record that it wrote. But three kinds of record
+/// must stay in force: namespace policies, erasures (orders to destroy data), and revocations of
+/// application tokens. Each server therefore saves them in its local state, and its `Republisher`
+/// writes them again if they vanish. It also copies them to other sites, as a backup.
+///
+/// A token's revocation is a record with an empty value, so reading it gives "" if it exists and
+/// nil if not. A copy of it is accepted only if a central server has signed (endorsed) the copy.
 @Suite struct `Permanent records` {
     private let mesh: TestMesh
     private let tokens = Scope(namespace: AppToken.namespace, audience: .site("s1"))
@@ -68,23 +71,25 @@ import Testing
         defer { thief.close() }
         var store = try mesh.store(identity)
         // A stolen server revokes a real token and one of its own, and is then revoked itself.
-        let (honest, junk) = (token("pos"), token("junk"))
-        try await write(honest.key, honest.encoded, in: tokens, at: store)
-        try await write(junk.key, junk.encoded, in: tokens, at: thief)
-        for one in [honest, junk] { try await write(one.revocationKey, in: tokens, at: thief) }
+        let (realToken, thiefToken) = (token("pos"), token("junk"))
+        try await write(realToken.key, realToken.encoded, in: tokens, at: store)
+        try await write(thiefToken.key, thiefToken.encoded, in: tokens, at: thief)
+        for one in [realToken, thiefToken] {
+            try await write(one.revocationKey, in: tokens, at: thief)
+        }
         _ = try await store.reconcile(with: thief)
         republish(Republisher(writer: store.writer), store)
         try await revokeServer(thief, at: store)
-        #expect(try store.text(tokens, honest.revocationKey) == nil)
+        #expect(try store.text(tokens, realToken.revocationKey) == nil)
         store.close()
 
         store = try mesh.store(identity)
         defer { store.close() }
         store.reader.permanentRecords.loadCopiesAndSaved()
-        #expect(try store.reader.permanentRecords.revokes(honest, in: tokens))
+        #expect(try store.reader.permanentRecords.revokes(realToken, in: tokens))
         republish(Republisher(writer: store.writer), store)
-        #expect(try store.text(tokens, honest.revocationKey) == "")
-        #expect(try store.text(tokens, junk.revocationKey) == nil)
+        #expect(try store.text(tokens, realToken.revocationKey) == "")
+        #expect(try store.text(tokens, thiefToken.revocationKey) == nil)
         // Only the real token's revocation is still remembered.
         #expect(try store.reader.localState.all(.permanent).count == 1)
     }
@@ -171,13 +176,13 @@ import Testing
         }
         defer { for centre in centres { centre.close() } }
         let (first, second, successor) = (centres[0], centres[1], centres[2])
-        let (identity, pos) = (mesh.identity("w", site: "s2"), token("pos"))
+        let (identity, appToken) = (mesh.identity("w", site: "s2"), token("pos"))
         var siteServer = try mesh.store(identity)
         for centre in centres { try centre.reader.certificates.add(identity.certificate) }
         // The first central server revokes a token of s1 and copies that to s2. The peers see that
         // the copy exists, so their republishers write nothing.
-        try await write(pos.key, pos.encoded, in: tokens, at: first)
-        try await write(pos.revocationKey, in: tokens, at: first)
+        try await write(appToken.key, appToken.encoded, in: tokens, at: first)
+        try await write(appToken.revocationKey, in: tokens, at: first)
         republish(Republisher(writer: first.writer), first)
         for peer in [second, siteServer] {
             _ = try await peer.reconcile(with: first)
@@ -198,13 +203,14 @@ import Testing
         let republisher = Republisher(writer: siteServer.writer)
         for time: Int64 in [0, 10] { republish(republisher, siteServer, atSecond: time) }
         _ = try await successor.reconcile(with: siteServer)
-        // The endorser is revoked, so the successor republishes only once it knows the token.
+        // The server that signed the copy is revoked, and could have invented the token. So the new
+        // central server rewrites the token's revocation only once it has the token itself.
         let atSuccessor = Republisher(writer: successor.writer)
         republish(atSuccessor, successor)
-        #expect(try successor.text(tokens, pos.revocationKey) == nil)
-        try await write(pos.key, pos.encoded, in: tokens, at: successor)
+        #expect(try successor.text(tokens, appToken.revocationKey) == nil)
+        try await write(appToken.key, appToken.encoded, in: tokens, at: successor)
         republish(atSuccessor, successor)
-        #expect(try successor.text(tokens, pos.revocationKey) == "")
+        #expect(try successor.text(tokens, appToken.revocationKey) == "")
     }
 
     @Test func `are limited per endorsing server, across all sites`() throws {

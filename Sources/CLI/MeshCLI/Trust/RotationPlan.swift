@@ -29,6 +29,7 @@ struct RotationPlan {
 
     let role: KeysCommand.Rotate.Role
     let root: RootDocument
+    /// The tickets (signed permits to join the mesh) that the operator's key directory has issued.
     let issued: [IssuedTicket]
     /// Whether to keep every valid certificate that the server reports (`--all`).
     let keepsAll: Bool
@@ -69,7 +70,7 @@ struct RotationPlan {
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
             }
-            // Superseded changes are kept too: they authorise what a site wrote while in a group.
+            // Keep old changes of site groups too: they authorise what former members once wrote.
             let fleet: FleetState = try await FleetOverview.state(at: shards.home, root: root)
             for change in fleet.changes.map(\.value) {
                 keep(
@@ -154,7 +155,7 @@ struct RotationPlan {
         )
     }
 
-    /// An approval stays valid exactly if its ticket does.
+    /// Keeps the operator's signed approval of a new server exactly if its ticket is kept.
     private mutating func linkApproval(_ approval: Digest, to ticket: Digest) {
         if allowlist.contains(ticket) {
             allowlist.insert(approval)
@@ -163,10 +164,9 @@ struct RotationPlan {
         }
     }
 
-    /// Keeps all valid policies, even superseded ones. One with a retention period still authorises
-    /// earlier purges, and the latest valid one applies again if its successor is excluded. This
-    /// reads the raw records, because `/v1/namespaces` omits policies that differ only in their
-    /// options.
+    /// Keeps all valid namespace policies. A superseded policy still authorises past purges under
+    /// its retention period, and applies again if its successors are excluded. This reads the raw
+    /// records, because `/v1/namespaces` omits policies that differ only in their options.
     private mutating func collectPolicies(_ client: NodeClient) async throws {
         var after: String?
         repeat {

@@ -25,7 +25,6 @@ struct ReleaseDownload {
     /// For each chunk that can be sent as a patch: the consecutive changed chunks that include it
     /// (`run`), and the chunks of the old release against which they are patched (`base`).
     var bases: [Int: (run: [Int], base: [Int])] = [:]
-    /// The chunks that have arrived since the last announcement to peers.
     var unannounced: [Int] = []
     var storedBytes: UInt64 = 0
 

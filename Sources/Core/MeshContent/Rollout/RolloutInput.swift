@@ -133,7 +133,6 @@ package struct RolloutSettings: Sendable {
     package let keep: Int
     /// How long a server that is ready waits for the other servers of its site.
     package let peerTimeout: Duration
-    /// Whether the site has a health check for new releases.
     package let hasProbe: Bool
 
     package init(keep: Int, peerTimeout: Duration, hasProbe: Bool) {

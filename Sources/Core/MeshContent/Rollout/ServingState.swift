@@ -47,7 +47,6 @@ struct ServingState: Sendable {
     /// Whether an older server version, which wrote no fallback marker, began the pending probe.
     var lacksFallbackMarker: Bool { probe != nil && fallback == nil }
 
-    /// Supplies the fallback when `lacksFallbackMarker` is true.
     mutating func assume(fallback: ReleaseNumber?) { self.fallback = fallback }
 
     mutating func activate(_ release: Release) -> [RolloutEffect] {

@@ -45,7 +45,6 @@ struct DeliveryLedger {
     /// When the oldest unconfirmed record arrived.
     var oldest: Instant? { unsent.values.compactMap { $0.first?.since }.min() }
 
-    /// The logs with a record that has waited at least this long.
     func logs(waiting age: Duration, now: Instant) -> [LogName] {
         unsent.compactMap { log, segments in
             segments.first.flatMap { now.since($0.since) >= age ? log : nil }

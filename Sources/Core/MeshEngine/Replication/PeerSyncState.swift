@@ -13,14 +13,14 @@ package struct PeerSyncState: Sendable, Equatable {
     /// The records that the last round found missing and that have not been sent since; nil if
     /// there is no count yet.
     package private(set) var missing: UInt64?
-    /// The records for the peer that arrived here while it had no link, as of `updatingBacklog`.
+    /// The records that the peer has missed while disconnected. `updatingBacklog` computes it.
     package private(set) var offlineBacklog: UInt64 = 0
     /// This server's record totals when the peer's last link ended; nil while the peer is linked.
-    private var snapshot: ScopeTotals.Snapshot?
+    private var totalsAtDisconnect: ScopeTotals.Snapshot?
     /// The backlog from earlier disconnections, until a round includes it in `missing`.
     private var earlierBacklog: UInt64 = 0
     private var disconnectedAt: Instant?
-    /// Whether a message of the current round has replaced the count of earlier rounds.
+    /// Each round counts from scratch. This is true once the current one has reset `missing`.
     private var hasResetForRound: Bool = false
     /// Whether later messages of the round may add to the count.
     var isPartial: Bool = false
@@ -44,9 +44,9 @@ package struct PeerSyncState: Sendable, Equatable {
     mutating func compared(_ outcome: SyncSession.Outcome, as role: SyncSession.Role) {
         let isLast: Bool = !outcome.asksForFrontiers
         guard outcome.theyLack > 0 || isLast else { return }
-        // A responder's replies omit the logs that it cannot store at present. An initiator that
-        // finds nothing missing therefore believes that only if nothing was missing before. A round
-        // over only a subset of the scopes gives no total at all.
+        // Restart the count at 0, or at nil (unknown) if the round compares only some scopes. It is
+        // also unknown if we began the round and find nothing missing, unless the peer was already
+        // up to date. The peer's replies omit logs that it cannot store now, which may hide a gap.
         let isCountReliable: Bool =
             outcome.theyLack > 0 || role == .responder || (missing == 0 && earlierBacklog == 0)
         if !hasResetForRound { missing = isCountReliable && outcome.subsetCount == 1 ? 0 : nil }
@@ -67,11 +67,11 @@ package struct PeerSyncState: Sendable, Equatable {
 
     mutating func linkUp(at totals: ScopeTotals) {
         earlierBacklog = updatingBacklog(from: totals).offlineBacklog
-        snapshot = nil
+        totalsAtDisconnect = nil
     }
 
     mutating func linkDown(at totals: ScopeTotals, unconfirmed: UInt64, now: Instant) {
-        snapshot = totals.snapshot(for: certificate)
+        totalsAtDisconnect = totals.snapshot(for: certificate)
         disconnectedAt = now
         addMissing(unconfirmed)
     }
@@ -83,7 +83,7 @@ package struct PeerSyncState: Sendable, Equatable {
 
     func updatingBacklog(from totals: ScopeTotals) -> PeerSyncState {
         var updated = self
-        let count = snapshot.map { totals.count(since: $0, for: certificate) } ?? 0
+        let count = totalsAtDisconnect.map { totals.count(since: $0, for: certificate) } ?? 0
         let (sum, overflow) = earlierBacklog.addingReportingOverflow(count)
         updated.offlineBacklog = overflow ? .max : sum
         return updated

@@ -16,8 +16,8 @@ struct RightsBroker {
         let number: UInt64
     }
 
-    /// If two servers need the same rights, the one with the lower node ID delays its transfer this
-    /// long. Otherwise each would hand the rights back before its own write could use them.
+    /// If two servers ask each other for rights, the one with the lower node ID waits this long to
+    /// give them. Otherwise each would hand the rights back before its own write could use them.
     private static let tieBreakDelay: Duration = .milliseconds(150)
     /// How long a routed request (one relayed by other servers) is remembered, to drop duplicates.
     private static let routedPeriod: Duration = .seconds(1)
@@ -30,7 +30,8 @@ struct RightsBroker {
     /// The number of each peer's requests that are delayed, or queued for a store transaction.
     private var openRequests: [LinkID: Int] = [:]
     private var delayed: [(until: Instant, link: LinkID, request: RightsRequest)] = []
-    /// The writes that wait while this server catches up, or while another may hold its rights.
+    /// Writes that wait because this server may not use its rights yet: it is still fetching
+    /// records that it lacks, or another server may have taken the rights over.
     private var parked: [RightsSearch.WaitingWrite] = []
     private var seenRouted: [RequestID: (at: Instant, link: LinkID)] = [:]
     private var routedCounts: [LinkID: Int] = [:]
@@ -81,7 +82,7 @@ struct RightsBroker {
         let due: [RightsSearch.WaitingWrite] = parked.filter { !mustWait($0) || $0.isExpired(now) }
         parked = parked.filter { mustWait($0) && !$0.isExpired(now) }
         for write in due {
-            // Naming any holder makes the write retry, so name this server. Nil ends its search.
+            // The write is retried if `from` is non-nil, so pass this server as a placeholder.
             let thisServer = CounterRights.Holder(
                 shortID: CounterCell.Transfer.shortID(of: routes.links.own.node), amount: 0)
             out.emit(.rightsSearchEnded(write.number, from: mustWait(write) ? nil : thisServer))
@@ -158,7 +159,8 @@ struct RightsBroker {
         var request: RoutedRightsMessage
         do { request = try RoutedRightsMessage(decoding: bytes) } catch { throw .malformed(error) }
         let (own, scope) = (routes.links.own, request.message.scope)
-        // No revocation undoes a transfer, so a stolen server must not name arbitrary receivers.
+        // A non-central peer of another site may request rights only for its own site. It could be
+        // stolen, and revoking it would not undo the transfers.
         let mayNameReceiver: Bool =
             link.isSameSite || link.isCentral
             || routes.membership.site(of: request.receiver) == link.site

@@ -115,7 +115,6 @@ package struct Presence: Hashable, Sendable {
         signature = try reader.signature()
     }
 
-    /// Whether the node itself signed this, for this mesh.
     package func isAuthentic(in mesh: MeshID) -> Bool {
         let body = Self.body(
             node, version, status: status, wan: wan, priority: priority, port: port)

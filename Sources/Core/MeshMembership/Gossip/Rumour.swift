@@ -44,7 +44,6 @@ package enum Rumour: Hashable, Sendable {
         case .presence(let presence, let address):
             tag = .presence
             fields.append(presence.encoded)
-            // An address that is too long is omitted.
             let text = address.map { Array($0.description.utf8) } ?? []
             fields.short(text.count <= MembershipSpecification.addressBytesMax ? text : [])
         case .suspect(let node, let version, let accuser):

@@ -80,14 +80,12 @@ package struct ReportTable: Sendable {
     }
 
     private var entries: [NodeID: Entry] = [:]
-    /// The servers whose newest report has not been saved.
     private var unsaved: Set<NodeID> = []
     private var isSaveDue = false
     private var nextSave: Instant
     private var newest: Sample?
     private var earlier: Sample?
     private var nextSample: Instant
-    /// This server's latest report, and when it was issued.
     package private(set) var own: (report: ServerReport, at: Instant)?
     /// The highest version that this server is known to have used, in any of its processes.
     private var version = Presence.Version(incarnation: 0, counter: 0)

@@ -123,7 +123,6 @@ package struct ServerReport: Hashable, Sendable {
     private static let healthCodesMax = 32
     private static let formatVersion: UInt8 = 1
 
-    /// The server that signed the report.
     package let node: NodeID
     package let version: Presence.Version
     package let content: Content
@@ -222,7 +221,6 @@ package struct ServerReport: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// Whether the node itself signed this, for this mesh.
     package func isAuthentic(in mesh: MeshID) -> Bool {
         VerifyingKey(node).verify(
             signature, of: Self.body(node, version, content: content), for: .report, in: mesh)

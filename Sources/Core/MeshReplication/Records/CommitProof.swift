@@ -206,7 +206,6 @@ package struct CommitProof: Hashable, Sendable {
 }
 
 extension CommitProof {
-    /// Creates a proof without any records, which consists of the root alone.
     package init(noneOf header: CommitHeader) {
         self.init(present: [Bool](repeating: false, count: header.count), absent: [header.root])
     }

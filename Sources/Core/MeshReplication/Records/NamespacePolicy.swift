@@ -19,7 +19,6 @@ package struct PolicyID: Hashable, Comparable, Sendable {
 }
 
 extension PolicyID: CustomStringConvertible {
-    /// Eight hexadecimal digits.
     package var description: String { String(hash.description.prefix(8)) }
 }
 
@@ -187,7 +186,6 @@ package struct NamespacePolicy: Hashable, Sendable {
         }
     }
 
-    /// Whether the audience rule allows a scope.
     package func has(_ scope: Scope) -> Bool {
         switch (audience, scope.audience) {
         case (.all, .all), (.site, .site), (.each, _): true

@@ -32,8 +32,7 @@ enum RecordRescue {
         followUps: inout FollowUps
     ) {
         let live: [RecordVersion] = work.liveRecords(of: header.log, in: header.range)
-        // Even with nothing to rescue, the fork shows that the node has reused sequence numbers. It
-        // moves to a new writer generation, which has new logs.
+        // Even with nothing to rescue, the node has reused sequence numbers, so start new logs.
         guard let merge = live.first?.merge else {
             return localAuthor.ensureNewGeneration(in: &work)
         }
@@ -62,15 +61,16 @@ enum RecordRescue {
             localAuthor: &localAuthor, in: &work, followUps: &followUps)
     }
 
-    /// Queues the records, and begins a new writer generation if the fork affects the current one.
+    /// Queues the records. If the fork affects the node's current log, this also begins a new
+    /// *generation*: a new author ID for the node, whose logs start empty.
     private static func queue(
         _ records: [LosingRecord], of header: CommitHeader, merge: MergeKind,
         localAuthor: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
         let current: Author = localAuthor.current
-        // Several peers may return the same record, and it must be rewritten only once. So its hash
-        // is stored. The message is nil, because the author has nobody to forward the commit to.
+        // Store each record's hash, so that it is rewritten once even if several peers return it.
+        // The commit itself is not stored (nil): only other nodes keep it, to send it back here.
         for (id, sequence, record) in records where !work.hasLostFork(id) {
             work.change(.storeLosingCommit(id, of: current.node, nil))
             followUps.add(
@@ -81,9 +81,9 @@ enum RecordRescue {
         }
         let forkedAncestor: LineageEntry? = work.head(LogName(scope: header.scope, author: current))
             .lineage.first { $0.generation == header.author.generation }
-        // A new write implicitly follows all of the current log, and the earlier logs in that log's
-        // lineage. It must not claim to follow both branches of a fork. So switch to new logs if
-        // the current log has forked, or if its lineage includes the forked log up to the fork.
+        // A write counts as causally after all earlier records of its log, and after the older logs
+        // that its log lists (`lineage`). It must not count as after both branches of a fork. So
+        // start new logs if the current one has forked, or lists the forked log as far as the fork.
         // (The defaults make the comparison false if there is no such ancestor or no known fork.)
         if header.author == current
             || forkedAncestor?.through ?? 0 >= work.head(header.log).forkStart ?? .max

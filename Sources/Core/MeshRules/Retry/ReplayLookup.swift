@@ -14,14 +14,12 @@ internal import MeshTrust
 /// A malicious neighbour could put a client's idempotency key on unrelated records to fake a
 /// success. A neighbour's records therefore count only if their content matches the request too.
 struct ReplayLookup {
-    /// A neighbour's record that proves when it applied a request.
+    /// Which neighbour applied a request and when, according to one of the request's records.
     private typealias Attempt = (author: Author, stamp: HybridTime)
 
     private let missingRecords: MissingRecords
 
     init(missingRecords: MissingRecords) { self.missingRecords = missingRecords }
-
-    // MARK: Requests
 
     /// The receipts that this server returned before, unless corruption has destroyed the writes.
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
@@ -41,7 +39,7 @@ struct ReplayLookup {
 
     /// For each part of a request, its receipts if a neighbour's records show that it was applied.
     func neighbourReceipts(for parts: [RequestPart], in work: Workspace) -> [[Receipt]?] {
-        let recorded: [[Receipt]?] = parts.map { recordedReceipts(for: $0, in: work) }
+        let recorded: [[Receipt]?] = parts.map { neighbourEntryReceipts(for: $0, in: work) }
         if recorded.allSatisfy({ $0 == nil }) { return recorded }
         let attempts: [Attempt] = zip(parts, recorded).flatMap { part, receipts in
             self.attempts(of: part, receipts: receipts ?? [], in: work)
@@ -52,8 +50,10 @@ struct ReplayLookup {
         }
     }
 
-    /// Refuses a request that this server has promised never to apply (a fence). If some server has
-    /// applied it, then not all servers made that promise, and it is void.
+    /// Throws if the request is *fenced*: this server has promised never to apply it.
+    ///
+    /// Servers collect such promises before telling a client that its request has definitely
+    /// failed. If one has applied the request, that answer was never given, so the fence is void.
     func checkFence(of parts: [RequestPart], in work: Workspace) throws(WriteRefusal) {
         guard let identity = parts.first?.identity,
             let reason = FenceTable.reason(against: identity, in: work),
@@ -62,11 +62,11 @@ struct ReplayLookup {
         throw .fenced(reason)
     }
 
-    /// Turns a refusal into an unknown outcome if records in transit could contradict it.
+    /// Reports an unknown outcome instead of a refusal that records in transit could disprove.
     ///
-    /// `.floor` refuses a decrement of a counter that must not go below zero. The counter may only
-    /// seem too low while this server catches up. Any condition may also fail merely because
-    /// another server has applied this very request, and some of its records have arrived.
+    /// `.floor` means that a decrement could take a counter below zero, but the value may only seem
+    /// too low while this server lacks records. A condition such as "the key must not exist" may
+    /// fail only because another server applied this same request, and part of it has arrived.
     func downgradeIfUncertain(
         _ refusal: WriteRefusal, of parts: [RequestPart], rights: RightsDirectory,
         in work: Workspace
@@ -93,7 +93,7 @@ struct ReplayLookup {
             if work.idempotencyEntry(part.entryKeys.own)?.requestHash == identity.contentHash {
                 return true
             }
-            if recordedReceipts(for: part, in: work) != nil { return true }
+            if neighbourEntryReceipts(for: part, in: work) != nil { return true }
             for index in part.writes.indices {
                 guard let increment = part.increment(at: index) else { continue }
                 if receipt(for: increment, in: work) != nil {
@@ -134,7 +134,7 @@ struct ReplayLookup {
         return nil
     }
 
-    private func recordedReceipts(for part: RequestPart, in work: Workspace) -> [Receipt]? {
+    private func neighbourEntryReceipts(for part: RequestPart, in work: Workspace) -> [Receipt]? {
         guard let identity = part.identity,
             let entry = work.idempotencyEntry(part.entryKeys.neighbours),
             entry.receipts.count == part.requestWriteCount,
@@ -143,7 +143,8 @@ struct ReplayLookup {
         else { return nil }
         return zip(part.writes, entry.receipts[part.start...]).map { write, receipt in
             guard write.series != nil, receipt.number == nil else { return receipt }
-            // Release 0.2.0 stored the entry without the number that the record carries.
+            // The write asked for a serial number, which version 0.2.0 did not save in the entry.
+            // Read it from the record instead.
             let version: RecordVersion? = work.liveVersions(write.key, in: part.scope).first {
                 $0.dot == receipt.dot
             }
@@ -199,7 +200,8 @@ struct ReplayLookup {
         _ increment: KeyedIncrement, by counter: CounterView, in work: Workspace
     ) throws(WriteRefusal) -> Bool {
         let entries: [IdempotencyEntry] = entries(for: increment, in: work)
-        if Self.dot(counting: increment.value, among: counter.active, entries: entries) != nil {
+        if Self.cellDot(including: increment.value, among: counter.active, entries: entries) != nil
+        {
             return true
         }
         guard entries.isEmpty else { throw .idempotencyMismatch }
@@ -212,13 +214,13 @@ struct ReplayLookup {
     func receipt(for increment: KeyedIncrement, in work: Workspace) -> Receipt? {
         let live: [RecordVersion] = work.liveVersions(increment.counter)
         let entries: [IdempotencyEntry] = entries(for: increment, in: work)
-        return Self.dot(counting: increment.value, among: live, entries: entries).map {
+        return Self.cellDot(including: increment.value, among: live, entries: entries).map {
             Self.receipt(forCellAt: $0, among: live)
         }
     }
 
-    private static func dot(
-        counting increment: Increment, among live: [RecordVersion], entries: [IdempotencyEntry]
+    private static func cellDot(
+        including increment: Increment, among live: [RecordVersion], entries: [IdempotencyEntry]
     ) -> Dot? {
         live.first { $0.cell?.lists(increment) ?? false }?.dot
             ?? entries.first { $0.requestHash == IncrementEntries.hash(increment) }?.receipts.first?

@@ -94,7 +94,7 @@ struct LogWriter {
         of scope: Scope, under policy: PolicyID, merge: MergeKind, in work: inout Workspace,
         followUps: inout FollowUps
     ) -> Dot {
-        // A variable that held the draft would make each append copy all its records.
+        // Access drafts by index. A second reference to one would trigger copy-on-write on append.
         if let index = draftIndex(of: scope) { return drafts[index].nextDot }
         let dot: Dot = author.dotAfterHead(of: scope, in: work)
         var inherits: [LineageEntry] = []
@@ -151,7 +151,8 @@ struct LogWriter {
         followUps.handleSystemRecord(record, of: scope, root: root, in: &work)
     }
 
-    /// Whether a superseded version must still be sent, so that peers can detect a retry of it.
+    /// A version that is overwritten within its own commit is normally not sent to peers. Returns
+    /// true if they need it anyway, to recognise a client's retry of the request that wrote it.
     private static func isNeededForRetries(
         _ version: RecordVersion, supersededBy record: Record
     ) -> Bool {
@@ -186,7 +187,7 @@ struct LogWriter {
         committed.append(draft.message(of: commit))
     }
 
-    /// Signs a commit that only lists a lineage, so that logs without live records can be deleted.
+    /// Signs a commit that only repeats old logs' lineage, which lets the empty ones be deleted.
     private mutating func sign(
         summary header: CommitHeader, in work: inout Workspace, followUps: inout FollowUps
     ) {

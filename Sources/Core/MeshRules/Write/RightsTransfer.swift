@@ -6,9 +6,9 @@ internal import MeshTrust
 
 /// Gives other servers some of this node's rights to a bounded counter.
 ///
-/// A server's rights are the amount that it may subtract without coordination. Each server writes
-/// its own record of the counter, called a cell, and the giver records a transfer there. See "A
-/// floor" in the article `CounterFormat`.
+/// The counter must not go below zero, so its value is divided among the servers as *rights*: the
+/// amount that each may subtract without coordination. Each server writes its own record of the
+/// counter, called a cell, and the giver records a transfer there. See the article `CounterFormat`.
 struct RightsTransfer {
     private let admission: WriteAdmission
     private let cellWriter: CellWriter
@@ -22,7 +22,7 @@ struct RightsTransfer {
         cellWriter = CellWriter(missingRecords: input.missingRecords, erasures: context.erasures)
         fleet = context.fleet
         directory = input.rightsDirectory
-        // The spare generation serves only as a fresh random number.
+        // Any fresh random number would do, and `spareGeneration` is one.
         nonce = input.spareGeneration.value
     }
 
@@ -59,8 +59,8 @@ struct RightsTransfer {
             directory.spread(in: scope, under: policy.policy).isOutsideSite(request.receiver)
             ? min(wanted, spendable)
             : CounterRights.transferAmount(requested: wanted, of: spendable)
-        // If a server has overdrawn its rights, the others cover its debt. A transfer can shift
-        // that burden to the receiver, so add enough for it to still gain the granted amount.
+        // One server's negative balance is deducted from the others' rights. If part of this
+        // transfer would go to cover such a debt, add that part, so the receiver gains `granted`.
         // Bounded: each term is below 2^53, so the sum fits in an Int64.
         let amount: Int64 = granted + rights.debtCompensation(from: ownNode, to: request.receiver)
         let transfer = CounterCell.Transfer(

@@ -11,8 +11,9 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// Works out which holders of a scope have confirmed each erasure (a signed order to destroy
-/// records). Holders are servers, and sinks: connectors that export records to external systems.
+/// Reports who has carried out each erasure (a signed order to destroy records in one scope). The
+/// *holders* of a scope's data are servers, and sinks: connectors that export it to external
+/// systems. A server confirms erasures by writing a replicated record, its *receipt*.
 struct ErasureHolders {
     struct Server {
         let certificate: Certificate
@@ -20,8 +21,8 @@ struct ErasureHolders {
         let isMember: Bool
         /// Whether its version is too old to replicate erasures.
         let cannotErase: Bool
-        /// Whether its release misses the erasures of scopes that it no longer replicates, and
-        /// leaves the chunks of erased files on disk.
+        /// Whether it runs version 0.2.0. That version does not erase in scopes that the server has
+        /// stopped replicating, and leaves the chunks of erased files on disk.
         let erasesPartially: Bool
 
         func isTooOld(for scope: Scope) -> Bool {
@@ -91,8 +92,8 @@ struct ErasureHolders {
     }
 
     /// The first wire version that replicates erasures.
-    private static let wireVersion: UInt8 = 3
-    private static let partiallyErasingRelease: String = "0.2.0"
+    private static let wireVersionMin: UInt8 = 3
+    private static let partiallyErasingVersion: String = "0.2.0"
 
     private let store: StoreReader
     private let shards: ShardService
@@ -106,13 +107,13 @@ struct ErasureHolders {
         sinks = ErasureSinks(sources.store)
         servers = fleet.servers.map { server in
             let report = fleet.engineState.reports.all[server.facts.id]?.report
-            // A report without a version comes from an older program.
+            // Old servers omit the wire version from their health reports, so assume version 1.
             let version = server.link?.wireVersion ?? report.map { $0.content.wireVersion ?? 1 }
-            let program: String? = server.link?.version ?? report?.content.softwareVersion
+            let software: String? = server.link?.version ?? report?.content.softwareVersion
             return Server(
                 certificate: server.certificate, isMember: server.facts.isMember,
-                cannotErase: version ?? Self.wireVersion < Self.wireVersion,
-                erasesPartially: program == Self.partiallyErasingRelease)
+                cannotErase: version ?? Self.wireVersionMin < Self.wireVersionMin,
+                erasesPartially: software == Self.partiallyErasingVersion)
         }
         certificatesByNode = Dictionary(grouping: try store.certificates.all(), by: \.node)
     }
@@ -132,8 +133,8 @@ struct ErasureHolders {
             }
             return fleet.hasLostAccess(scope, history: Certificate.newestFirst(history))
         }
-        // Each shard of the centre gets receipts only from its own servers and the sites that it
-        // serves. So if all shards store the scope, this shard reports on only those servers.
+        // If every shard of the centre stores the scope (`soleSite` is nil), list only this shard's
+        // servers and the sites that it serves, because it gets receipts from no others.
         guard shards.needsOtherShards, scope.soleSite(appSite: store.defaultSite) == nil else {
             return all
         }

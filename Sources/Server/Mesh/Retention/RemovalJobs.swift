@@ -9,13 +9,13 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// Runs the background jobs that remove records: TTL expiry, retention and erasure. Each needs a
-/// task of its own on the reader threads.
+/// Runs the background jobs that remove records: TTL expiry, retention and erasure. Each job is a
+/// long-running loop, so start it in its own task, on the store's pool of reader threads.
 struct RemovalJobs: Sendable {
     private static let interval: Duration = .seconds(1)
     /// How often a server with expiry timers checks whether the centre has confirmed its time.
     private static let clockInterval: Duration = .seconds(5)
-    /// A shorter failure of expiry, such as a busy moment, is no health issue.
+    /// How long expiry must keep failing before that is reported as a health issue.
     private static let failureGrace: Duration = .seconds(3)
     private static let saveDescription: String = "save the progress of expiry"
 
@@ -53,7 +53,7 @@ struct RemovalJobs: Sendable {
         store.attempt(Self.saveDescription) { try expirer.saveProgress(isStopping: true) }
     }
 
-    /// Works for one interval at most, so that the snapshot of the engine stays fresh.
+    /// Deletes expired keys. It stops after one `interval`, before its view of the peers is stale.
     private func runRound(_ expirer: inout Expirer) async throws {
         let snapshot: NodeSnapshot = await engine.snapshot()
         // A node that stops has an empty snapshot.
@@ -62,6 +62,7 @@ struct RemovalJobs: Sendable {
         let isTrusted = reading.isCheckedByCentre || store.identity.certificate.ticket.isCentral
         expirer.confirmedClock =
             isTrusted && reading.status == .confirmed ? (reading.wall, reading.at) : nil
+        // Servers take turns at an expired key, so that usually only one writes a tombstone.
         let turns = ExpiryTurns(
             of: store, members: snapshot.members, syncStates: snapshot.syncStates,
             uptime: clock.uptime, now: snapshot.at)
@@ -88,8 +89,8 @@ struct RemovalJobs: Sendable {
     /// Carries out an operator's orders to erase keys, and confirms them in replicated receipts.
     func runErasures(scrubbing files: FileScrub) async {
         var job = ErasureJob(writer: writer)
-        // This host may have taken over a shared database from another one. Its own query index may
-        // then still contain what that host erased, so publish no receipt until it is scrubbed.
+        // After a failover on a shared database, this host's local query index may still contain
+        // what the previous host erased. So publish no receipt until the index is scrubbed.
         job.withholdsReceipts = true
         await scheduler.run(every: Self.interval, .backoff(limit: .seconds(60))) {
             await store.attempt("scrub the query index") {

@@ -9,9 +9,10 @@ internal import MeshTrust
 
 /// Implements `RecordSnapshot`, which documents these reads, on one PostgreSQL transaction.
 ///
-/// A record is *live* until another supersedes it. It then gets values in `gone` (the feed position
-/// of that event) and `share` (the quota that retains it). Both are NULL for a live record, and a
-/// query tests the one that suits its index. `arrival` is the record's own feed position.
+/// A record is *live* until another supersedes it. The old row is kept, with `gone` set to the
+/// change-feed position of that event and `share` to the quota that it counts against. Both are
+/// NULL while it is live, so a query tests whichever suits its index. `arrival` is the record's own
+/// feed position.
 final class PostgresSnapshot: RecordSnapshot {
     private let session: Session
     private let revoked: RevokedLogs
@@ -109,10 +110,10 @@ final class PostgresSnapshot: RecordSnapshot {
 
     // MARK: Logs
 
-    /// Omits what anti-entropy no longer needs: summarised logs without live records. It also omits
-    /// the summaries themselves, which are logs that only record where a node's old logs end.
+    /// Returns the heads of a scope's logs, except for two kinds: *summaries*, which only list
+    /// where a node's old logs end, and the listed logs that have no live record left to sync.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
-        let pending = logs.evidence(where: within(scope))
+        let evidenceQuery = logs.evidence(where: within(scope))
         let headRows = try logs.headRows(where: "\(within(scope)) ORDER BY number DESC").get()
         let generations = ScopeGenerations(
             summaries: headRows.filter(\.log.author.generation.isSummary).map(\.signed.header))
@@ -120,7 +121,7 @@ final class PostgresSnapshot: RecordSnapshot {
             generations.isSummarised($0.log.author, through: $0.head.frontier)
         }
         let emptyLogs = try records.emptyLogs(among: summarised.map(\.log), liveOnly: true).get()
-        let evidence = try pending.get()
+        let evidence = try evidenceQuery.get()
         return headRows.filter {
             !$0.log.author.generation.isSummary && !emptyLogs.contains($0.log)
         }
@@ -161,7 +162,7 @@ final class PostgresSnapshot: RecordSnapshot {
 
     /// How many records each scope has ever had, including those of deleted logs.
     func knownCounts() throws -> [Scope: UInt64] {
-        let pending = summaries(in: nil)
+        let summaryQuery = summaries(in: nil)
         var ends: [Scope: [Dot]] = [:]
         for row in try session.rows(
             "SELECT scope, author, frontier FROM \(session.logs) l WHERE store = \(store)")
@@ -169,7 +170,7 @@ final class PostgresSnapshot: RecordSnapshot {
             let log = try row.log()
             ends[log.scope, default: []].append(Dot(author: log.author, sequence: row.unsigned(2)))
         }
-        let summaries = Dictionary(grouping: try pending.get(), by: \.scope)
+        let summaries = Dictionary(grouping: try summaryQuery.get(), by: \.scope)
         return ends.reduce(into: [:]) { counts, entry in
             let count = ComparedLogs.knownCount(
                 ends: entry.value, summaries: summaries[entry.key] ?? [])

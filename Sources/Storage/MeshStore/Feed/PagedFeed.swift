@@ -6,7 +6,8 @@ package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-/// Reads the change feed for one connection, one snapshot per page.
+/// Reads the change feed for one connection, one database snapshot per page. The feed lists changes
+/// in order of arrival. Records are grouped into scopes, each with one log per author.
 ///
 /// There are two kinds of consumer. One stores only a cursor, and receives the changes in feed
 /// order. The other also stores its progress in each log, and gets a `ScopeFollower` per scope.
@@ -16,7 +17,6 @@ internal import Synchronization
 /// The cost of a page depends on its content, not on the number of scopes. After an error the value
 /// is unusable, and the consumer resumes from its stored progress.
 package struct PagedFeed: Sendable {
-    /// Why the connection has to end.
     package enum Interruption: Error {
         /// A repair has restarted the feed.
         case newEpoch
@@ -26,7 +26,6 @@ package struct PagedFeed: Sendable {
         case outrun
     }
 
-    /// The events of one snapshot.
     package struct Page: Sendable {
         /// Bounds the time in one snapshot and the size of a progress update.
         private static let workMax = 4000
@@ -81,7 +80,7 @@ package struct PagedFeed: Sendable {
     private var followers: [Scope: ScopeFollower] = [:]
     /// Scopes that the connection has not looked at yet, the next one last.
     private var scopesToPlan: [Scope] = []
-    /// The cursor does not move during a scan.
+    /// The scope whose logs are being read directly. The feed `position` stands still meanwhile.
     private var scopeBeingScanned: Scope?
     private var waitingScopes: Set<Scope> = []
     /// Scopes whose progress is advanced to the ends of their logs once the feed is exhausted.
@@ -140,7 +139,8 @@ package struct PagedFeed: Sendable {
         for scope in Set(storedScopes).union(subscription.scopes.keys).sorted(by: >) {
             let fingerprint = filter.includesScope(scope) ? filter.fingerprint(scope) : nil
             var progress = subscription.scopes[scope] ?? ScopeProgress(filterHash: fingerprint ?? 0)
-            // A scope without progress is newer than the cursor, unless the filter was widened.
+            // The consumer has no progress for this scope. Either the scope was created after the
+            // cursor, or the consumer has widened its filter. Only the latter is an initial load.
             if let cursor = subscription.cursor, subscription.scopes[scope] == nil {
                 progress.isPastInitialLoad =
                     try cursorValidity != .valid
@@ -222,7 +222,7 @@ package struct PagedFeed: Sendable {
                     scope, skippingExisting: skipsExisting, into: &page, from: snapshot, at: now)
                 if scopesToPlan.isEmpty { skipsExisting = false }
             } else if try stream(into: &page, from: snapshot, at: now) {
-                // There are many cursor-only consumers, so each gets a thread for one batch only.
+                // Stop after one batch, so that the many cursor-only consumers share the threads.
                 if cursorOnlyStart != nil { return }
             } else if let scope = waitingScopes.filter({ followers[$0]?.deadline ?? now <= now })
                 .min()
@@ -424,8 +424,8 @@ package struct PagedFeed: Sendable {
 extension FeedEntry {
     var parts: (scope: Scope, key: RecordKey, version: StoredVersion?) {
         switch self {
-        case .added(let scope, let held, let position):
-            (scope, held.record.key, StoredVersion(held, at: position))
+        case .added(let scope, let version, let position):
+            (scope, version.record.key, StoredVersion(version, at: position))
         case .removed(let name, _): (name.scope, name.key, nil)
         }
     }

@@ -4,8 +4,9 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 
-/// Applies a scope's purge lists, which name the records that retention removes, to this server's
-/// rows. `PurgeRule` decides whether to delete a row or to hide it, which can be undone.
+/// Removes the records on a scope's purge lists, in which the central servers name obsolete
+/// records. A list could be forged, so a row may first be hidden, which can be undone, instead of
+/// deleted. `PurgeRule` decides which. The changes go to the store's writer in batches (jobs).
 struct PurgeSweep {
     private typealias Step = (row: StoredRow, action: PurgeRule.Action)
 
@@ -21,7 +22,7 @@ struct PurgeSweep {
     let lists: ScopePurgeLists
     let scan: ScopeScan
 
-    /// - Parameter onLiveValues: Receives the listed values that are live, before any is hidden.
+    /// - Parameter onLiveValues: Is told which current values are listed, before any is hidden.
     /// - Returns: False if a listed record stays live, such as a log entry that is still too young
     ///   by this server's clock.
     func run(
@@ -68,7 +69,7 @@ struct PurgeSweep {
         return isComplete
     }
 
-    /// Returns at least one part, which may be empty.
+    /// Splits the steps into batches of about `bytesPerJob`. No steps give one empty batch.
     private static func split(_ steps: [Step]) -> [[Step]] {
         var (parts, byteCount): ([[Step]], Int) = ([[]], 0)
         for step in steps {
@@ -83,7 +84,7 @@ struct PurgeSweep {
     }
 
     /// Restores the hidden rows that are no longer listed, because the list's author was revoked.
-    /// Values in `blocklist`, which this server still treats as purged, stay hidden.
+    /// Values in `blocklist` stay hidden: they are known to be obsolete, or may be listed again.
     func restoreUnlisted(except blocklist: DotSet) throws {
         // A hidden row is stored as if a record of a placeholder author had superseded it.
         let placeholderLog = LogName(scope: scope, author: PurgeJob.placeholderSuccessor.author)
