@@ -89,7 +89,7 @@ struct Meshd: ParsableCommand {
         }
         var needsJoin: Bool = false
         do {
-            let settings: Settings = try await source.read()
+            let settings: Settings = try source.read()
             if showSettings { return print(settings.given.listing, terminator: "") }
             #if DEBUG
                 if !check, !ChildProcess.isChild {
@@ -98,7 +98,7 @@ struct Meshd: ParsableCommand {
             #endif
             if dev {
                 guard !settings.explicit.contains("store.url") else {
-                    throw SettingsError(description: "store.url cannot be used with --dev")
+                    throw SettingsError("store.url cannot be used with --dev")
                 }
                 let layout: DevLayout? = example == .shop ? .shop : nodes.map(DevLayout.oneSite)
                 return try await DevMesh(source: source, settings: settings).run(layout)

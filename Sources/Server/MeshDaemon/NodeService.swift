@@ -20,10 +20,8 @@ struct NodeService {
             // Wait for every task, including the node, so that acknowledged writes are on disk.
             do { try await tasks.next() } catch is CancellationError {}
             tasks.cancelAll()
-            while true {
-                do {
-                    guard try await tasks.next() != nil else { break }
-                } catch is CancellationError {}
+            while !tasks.isEmpty {
+                do { try await tasks.next() } catch is CancellationError {}
             }
         }
     }

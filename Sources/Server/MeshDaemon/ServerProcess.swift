@@ -55,8 +55,7 @@ struct ServerProcess {
         let key = try await Unlocking.key(
             settings.mesh, known: KeyHandover.take(), logger: logger
         ) {
-            StandardStream.errors.write(
-                "meshd: locked; waiting for a server that holds the encryption key\n".utf8)
+            report("locked; waiting for a server that holds the encryption key")
             ServiceManager.notifyWaiting("locked: waiting for the encryption key")
         } whileLocked: { [api = settings.api] lock in
             await LockedAPIServer(lock: lock, configuration: api, logger: logger).run()
@@ -86,7 +85,7 @@ struct ServerProcess {
         }
         defer {
             checking.cancel()
-            watch?.cancel()
+            watch.cancel()
             reloading?.cancel()
         }
         try await service.run()

@@ -37,20 +37,15 @@ package enum ServiceManager {
     /// Feeds the watchdog while the node responds and its disk has not hung for long.
     ///
     /// - Parameter probe: waits for the engine, and returns how long the disk has been stalled.
-    static func watch(_ probe: @escaping @Sendable () async -> Duration) -> Task<Void, Never>? {
+    static func watch(_ probe: @escaping @Sendable () async -> Duration) -> Task<Void, Never> {
         whileLocked.withLock { $0.take()?.cancel() }
-        guard watchdogPeriod != nil else { return nil }
         return Task { await feedWatchdog(after: probe) }
     }
 
-    private static var watchdogPeriod: Duration? {
-        let text = ProcessInfo.processInfo.environment["WATCHDOG_USEC"]
-        guard let limit = text.flatMap({ Int64($0) }), limit > 0 else { return nil }
-        return .microseconds(limit)
-    }
-
     private static func feedWatchdog(after probe: @Sendable () async -> Duration) async {
-        guard let period = watchdogPeriod else { return }
+        let text: String? = ProcessInfo.processInfo.environment["WATCHDOG_USEC"]
+        guard let limit = text.flatMap({ Int64($0) }), limit > 0 else { return }
+        let period: Duration = .microseconds(limit)
         while !Task.isCancelled {
             if await probe() < period * toleratedStallPeriods { notify("WATCHDOG=1") }
             try? await Task.sleep(for: period / 3)

@@ -56,6 +56,23 @@ public struct APIConfiguration: Sendable {
     /// Creates the default configuration.
     public init(adminSocket: String) { self.adminSocket = adminSocket }
 
+    package var scheme: String { tls == nil ? "http://" : "https://" }
+
+    /// Where an audience is served over TCP; nil if it is not.
+    func endpoint(for audience: APIHandler.Audience) -> Endpoint? {
+        let text: String? =
+            switch audience {
+            case .operators: nil
+            case .apps: listen
+            case .content: contentListen
+            case .monitors: metricsListen
+            }
+        guard let address = text.flatMap({ Address($0) }) else { return nil }
+        // Until the host has an IPv4 address, `localhost` resolves only to IPv6.
+        let host: String = address.bareHost == "localhost" ? "127.0.0.1" : address.bareHost
+        return .tcp(host: host, port: Int(address.port))
+    }
+
     /// Why the configuration is invalid; nil if it is valid.
     public var refusal: String? {
         for origin in origins where !Self.isOrigin(origin) {
@@ -159,20 +176,12 @@ public struct APIServer: Sendable {
             } else {
                 tasks.addTask(executorPreference: node.disk.readers) { await watcher.withdraw() }
             }
-            for (listen, audience) in [
-                (configuration.listen, APIHandler.Audience.apps),
-                (configuration.contentListen, .content),
-                (configuration.metricsListen, .monitors),
-            ] {
-                guard let address = listen.flatMap({ Address($0) }) else { continue }
-                let (host, port) = (address.bareHost, Int(address.port))
-                // Until the host has an IPv4 address, `localhost` resolves only to IPv6.
-                let bindHost = host == "localhost" ? "127.0.0.1" : host
+            for audience: APIHandler.Audience in [.apps, .content, .monitors] {
+                guard let endpoint = configuration.endpoint(for: audience) else { continue }
                 tasks.addTask {
                     // The metrics port neither receives nor reveals secrets.
                     let tls = audience == .monitors ? nil : tls
-                    try await serve(
-                        .tcp(host: bindHost, port: port), audience, tls: tls, ready: ready)
+                    try await serve(endpoint, audience, tls: tls, ready: ready)
                 }
             }
             // The first failure, such as a port in use, stops all listeners.

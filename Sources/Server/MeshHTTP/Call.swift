@@ -42,9 +42,8 @@ struct Call: Sendable {
         }
     }
 
-    /// A Boolean parameter whose default is true.
-    func flag(_ name: String, code: ErrorCode) throws -> Bool {
-        let text: String = request.parameter(name) ?? "true"
+    func flag(_ name: String, default fallback: Bool = true, code: ErrorCode) throws -> Bool {
+        guard let text = request.parameter(name) else { return fallback }
         guard let flag = Bool(text) else {
             throw Problem(code, "\(name) must be 'true' or 'false', not '\(text)'")
         }
@@ -66,9 +65,9 @@ struct Call: Sendable {
     }
 
     /// Decodes the rest of a path as the name of a server, scope or address.
-    static func decodeSubject(_ text: String) throws -> String {
-        guard let subject = text.percentDecoded else {
-            throw Problem(.badSubject, "'\(text)' has a malformed percent escape")
+    func subject() throws -> String {
+        guard let subject = lastPathVariable.percentDecoded else {
+            throw Problem(.badSubject, "'\(lastPathVariable)' has a malformed percent escape")
         }
         return subject
     }

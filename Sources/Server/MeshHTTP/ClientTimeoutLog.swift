@@ -33,10 +33,7 @@ final class ClientTimeoutLog: Sendable {
 
     private func endPeriod() async {
         try? await Task.sleep(for: Self.period)
-        let omitted = countInPeriod.withLock { count in
-            defer { count = 0 }
-            return count - Self.linesPerPeriod
-        }
+        let omitted: Int = countInPeriod.withLock { exchange(&$0, with: 0) } - Self.linesPerPeriod
         guard omitted > 0 else { return }
         logger.log(
             .clientTimedOut, "Closed more HTTP connections for lack of progress",

@@ -40,7 +40,6 @@ struct OwnAddresses: Sendable {
     }
 
     func url(of host: String) -> String {
-        (configuration.tls == nil ? "http://" : "https://")
-            + (host.contains(":") ? "[\(host)]" : host) + ":\(listen?.port ?? 0)"
+        configuration.scheme + (host.contains(":") ? "[\(host)]" : host) + ":\(listen?.port ?? 0)"
     }
 }

@@ -129,7 +129,7 @@ final class Resources: Sendable {
     var caller: CallerResource {
         CallerResource(meshName: node.meshName, ticket: ticket, configuration: configuration)
     }
-    var activity: ActivityResource { ActivityResource(activity: node.activity) }
+    var activity: ActivityService { node.activity }
     var servers: ServerResource {
         ServerResource(siteDirectory: node.siteDirectory, control: node.control)
     }

@@ -23,6 +23,10 @@ extension Response {
         Response(status: .ok, headers: [.contentType: type], body: .bytes(ByteBuffer(string: text)))
     }
 
+    static func binary(_ bytes: [UInt8], type: String = "application/octet-stream") -> Response {
+        Response(status: .ok, headers: [.contentType: type], body: .bytes(ByteBuffer(bytes: bytes)))
+    }
+
     static func json(
         _ value: some Encodable, status: HTTPResponseStatus = .ok, headers: Fields = [:]
     ) throws -> Response {

@@ -15,7 +15,7 @@ struct SiteOrigins {
 
     let configuration: APIConfiguration
 
-    private var scheme: String { configuration.tls == nil ? "http://" : "https://" }
+    private var scheme: String { configuration.scheme }
     private var apiListener: Address? { configuration.listen.flatMap { Address($0) } }
     private var contentListener: Address? { configuration.contentListen.flatMap { Address($0) } }
 

@@ -3,7 +3,6 @@
 internal import Glibc
 internal import Logging
 internal import Mesh
-internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshTLS
 internal import NIOCore
@@ -16,20 +15,13 @@ struct StartupListeners: Sendable {
 
     /// Serves until the task is cancelled, or returns at once if the endpoint is not configured.
     func serve(_ audience: APIHandler.Audience, with handler: some RequestHandler) async throws {
-        let listen: String?
-        switch audience {
-        case .operators: return try await serveSocket(with: handler)
-        case .apps: listen = configuration.listen
-        case .content: listen = configuration.contentListen
-        case .monitors: listen = configuration.metricsListen
-        }
-        guard let address = listen.flatMap({ Address($0) }) else { return }
+        if audience == .operators { return try await serveSocket(with: handler) }
+        guard let endpoint = configuration.endpoint(for: audience) else { return }
         if let refusal = configuration.refusal { throw APIError(reason: refusal) }
-        let host: String = address.bareHost == "localhost" ? "127.0.0.1" : address.bareHost
         let server = HTTPServer(
             name: "meshd", handler: handler, executor: globalConcurrentExecutor,
             connections: limits.connections, encryption: try encryption(for: audience))
-        try await server.run(on: .tcp(host: host, port: Int(address.port))) {}
+        try await server.run(on: endpoint) {}
     }
 
     private func encryption(for audience: APIHandler.Audience) throws -> HTTPServer.Encryption? {

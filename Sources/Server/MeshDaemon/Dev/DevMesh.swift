@@ -16,7 +16,7 @@ struct DevMesh {
 
     func run(_ wanted: DevLayout?) async throws {
         guard settings.joinTicket == nil else {
-            throw SettingsError(description: "--dev creates its own mesh; remove join.ticket")
+            throw SettingsError("--dev creates its own mesh; remove join.ticket")
         }
         let registry = DevRegistry()
         let directory: DevDirectory = try registry.register(
@@ -28,14 +28,14 @@ struct DevMesh {
             $1.setting.traits.contains(.perNode)
         }
         if count > 1, let key = perNode.keys.min() {
-            throw SettingsError(description: "\(key) cannot be set for more than one server")
+            throw SettingsError("\(key) cannot be set for more than one server")
         }
         let nodes: [DevNode] = try DevNode.plan(
             layout, in: directory, source: source, settings: settings)
         let summary: String = summary(nodes, layout: layout, directory: directory)
         if layout == .shop {
             for key in ShopExample.reservedSettings where settings.explicit.contains(key) {
-                throw SettingsError(description: "\(key) cannot be set with --example")
+                throw SettingsError("\(key) cannot be set with --example")
             }
             return try await ShopExample(nodes: nodes, directory: directory, summary: summary).run()
         }
@@ -45,7 +45,7 @@ struct DevMesh {
             return try await supervisor.run { banner + supervisor.failoverCommands }
         }
         let own: SettingsSource = nodes[0].source
-        try await ServerProcess(source: own, settings: try await own.read()).run {
+        try await ServerProcess(source: own, settings: try own.read()).run {
             StandardStream.output.write(banner.utf8)
         }
     }

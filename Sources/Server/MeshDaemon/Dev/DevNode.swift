@@ -37,7 +37,7 @@ struct DevNode: Sendable {
                 http =
                     try (try? http.on(port: isTaken ? 0 : next).probe()) ?? http.on(port: 0).probe()
             }
-            let url: String = (settings.api.tls == nil ? "http://" : "https://") + http.localAddress
+            let url: String = settings.api.scheme + http.localAddress
             let seeds: [DevNode] = nodes.filter { [server.site, layout.centre].contains($0.site) }
             let defaults: [String: String] = [
                 "discovery.enabled": "false", "store.volatile": "true", "log.level": "warning",
@@ -59,7 +59,7 @@ struct DevNode: Sendable {
     private static func firstListeners(_ settings: Settings) throws -> (Listener, Listener) {
         let listeners: [Listener] = Listener.all(in: settings)
         guard let http = listeners.first(where: { $0.setting == "http.listen" }) else {
-            throw SettingsError(description: "http.listen cannot be 'none' with --dev")
+            throw SettingsError("http.listen cannot be 'none' with --dev")
         }
         do { try http.probe() } catch {
             throw SetupError("\(error) (choose another with --http-listen 127.0.0.1:PORT)")

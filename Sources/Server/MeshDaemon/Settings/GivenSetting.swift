@@ -17,8 +17,7 @@ struct GivenSetting {
 
     static func setting(named key: String, origin: String) throws(SettingsError) -> Setting {
         guard let setting = Setting.byKey[key] else {
-            throw SettingsError(
-                description: "\(origin): unknown setting '\(key)' (see meshd --help)")
+            throw SettingsError("\(origin): unknown setting '\(key)' (see meshd --help)")
         }
         return setting
     }
@@ -31,8 +30,7 @@ struct GivenSetting {
         switch setting.kind {
         case .text:
             guard !word.prefix(1).contains(where: Self.typographicQuotes.contains) else {
-                throw SettingsError(
-                    description: "\(origin): \(key) is in typographic quotes; use \" or none")
+                throw SettingsError("\(origin): \(key) is in typographic quotes; use \" or none")
             }
             value = .text(text)
         case .number: value = Int(word.replacing(/\.0+$/, with: "")).map { .number($0) }
@@ -43,8 +41,7 @@ struct GivenSetting {
             return
         }
         guard let value else {
-            throw SettingsError(
-                description: "\(origin): \(key) must be \(setting.kind.rawValue), not '\(text)'")
+            throw SettingsError("\(origin): \(key) must be \(setting.kind.rawValue), not '\(text)'")
         }
         self.init(setting, value: value, origin: origin)
     }
@@ -62,8 +59,7 @@ struct GivenSetting {
             let isIPv6 = item.contains(/\[[0-9A-Fa-f]*:[0-9A-Fa-f.]*:[^\[\]]*\]/)
             guard !hasSyntax, !hasBrackets || isIPv6 else {
                 throw SettingsError(
-                    description:
-                        "\(origin): \(setting.key): '\(item)' is not a single item; separate items with commas"
+                    "\(origin): \(setting.key): '\(item)' is not a single item; separate items with commas"
                 )
             }
         }

@@ -29,8 +29,7 @@ struct GivenSettings {
         for setting in settings {
             if let first = source.updateValue(setting, forKey: setting.key) {
                 throw SettingsError(
-                    description:
-                        "\(setting.origin): \(setting.key) is already set at \(first.origin)")
+                    "\(setting.origin): \(setting.key) is already set at \(first.origin)")
             }
         }
         byKey.merge(source) { higher, _ in higher }
@@ -40,7 +39,7 @@ struct GivenSettings {
     func locating(_ error: SettingsError) -> SettingsError {
         let words = error.description.split { $0.isWhitespace || ":,;()".contains($0) }
         guard let setting = words.lazy.compactMap({ byKey[String($0)] }).first else { return error }
-        return SettingsError(description: "\(setting.origin): \(error)")
+        return SettingsError("\(setting.origin): \(error)")
     }
 
     var listing: String {

@@ -74,7 +74,7 @@ struct Setting: Sendable {
             unwrap: { if case .number(let number) = $0 { number } else { nil } },
             apply: { settings, number in
                 guard range.contains(number) else {
-                    throw SettingsError(description: "\(key) must be \(expected), not \(number)")
+                    throw SettingsError("\(key) must be \(expected), not \(number)")
                 }
                 try apply(&settings, number)
             })

@@ -8,6 +8,8 @@ import MeshHTTP
 /// An invalid configuration. The message names the file and line, if there is one.
 struct SettingsError: Error, CustomStringConvertible {
     let description: String
+
+    init(_ description: String) { self.description = description }
 }
 
 /// The validated configuration of a node. Each `Setting` writes its value here.
@@ -66,10 +68,9 @@ struct Settings {
             !["0.0.0.0", "::"].contains(Address(api.listen ?? "")?.bareHost)
         {
             throw SettingsError(
-                description:
-                    "site.address requires http.listen to be 0.0.0.0:PORT, so that the API is served on the shared address"
+                "site.address requires http.listen to be 0.0.0.0:PORT, so that the API is served on the shared address"
             )
         }
-        if let refusal = api.refusal { throw SettingsError(description: refusal) }
+        if let refusal = api.refusal { throw SettingsError(refusal) }
     }
 }

@@ -22,26 +22,24 @@ struct SettingsFile {
     }
 
     private func text() throws(SettingsError) -> String {
-        let data: Data
-        do {
-            data = Data(try SystemFile(path).read(upTo: Self.byteCountMax + 1))
-        } catch {
-            throw SettingsError(description: "\(path): the file is missing or cannot be read")
+        let data: [UInt8]
+        do { data = try SystemFile(path).read(upTo: Self.byteCountMax + 1) } catch {
+            throw SettingsError("\(path): the file is missing or cannot be read")
         }
         guard data.count <= Self.byteCountMax else {
-            throw SettingsError(description: "\(path): the file is larger than 1 MiB")
+            throw SettingsError("\(path): the file is larger than 1 MiB")
         }
         let isJSON = path.hasSuffix(".json")
-        let text = SettingsText.decode(Array(data), isJSON: isJSON)
+        let text = SettingsText.decode(data, isJSON: isJSON)
         if isJSON, text.allSatisfy(\.isWhitespace) {
-            throw SettingsError(description: "\(path): the file is empty; write {} for no settings")
+            throw SettingsError("\(path): the file is empty; write {} for no settings")
         }
         return text
     }
 
     private func documents(in text: String) throws(SettingsError) -> [YAMLNode] {
         do { return try SettingsText.documents(in: text) } catch {
-            throw SettingsError(description: "\(path):\(error.line): \(error.reason)")
+            throw SettingsError("\(path):\(error.line): \(error.reason)")
         }
     }
 
@@ -75,8 +73,7 @@ struct SettingsFile {
             guard let scalar = node.scalar, !node.isNull else {
                 let found = node.isNull ? "empty" : node.mapping == nil ? "a list" : "a map"
                 let expected = kind == .list ? "a list of texts" : kind.rawValue
-                throw SettingsError(
-                    description: "\(origin): \(key) must be \(expected), not \(found)")
+                throw SettingsError("\(origin): \(key) must be \(expected), not \(found)")
             }
             if let flaw = SettingsText.flaw(of: scalar) { throw error(at: node, "\(key) \(flaw)") }
             return scalar.style == .quoted ? scalar.string : scalar.string.stripped
@@ -91,6 +88,6 @@ struct SettingsFile {
     private func origin(of node: YAMLNode) -> String { "\(path):\(node.line)" }
 
     private func error(at node: YAMLNode, _ reason: String) -> SettingsError {
-        SettingsError(description: "\(origin(of: node)): \(reason)")
+        SettingsError("\(origin(of: node)): \(reason)")
     }
 }

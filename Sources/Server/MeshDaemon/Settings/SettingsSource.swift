@@ -9,7 +9,7 @@ struct SettingsSource: Sendable {
     var flags: [String: String]
     let postgres: StoreFactory?
 
-    func read() async throws -> Settings {
+    func read() throws -> Settings {
         try Settings(
             file: file, environment: ProcessInfo.processInfo.environment, flags: flags,
             postgres: postgres)

@@ -26,8 +26,7 @@ struct CallerResource: Sendable {
         view.operator = call.access.operatorRight.map { $0 == .write ? "act" : "view" }
         view.sharesOrigin = configuration.contentListen == nil
         if call.access.isAdmin {
-            let scheme = configuration.tls == nil ? "http://" : "https://"
-            view.listenUrl = configuration.listen.map { scheme + $0 }
+            view.listenUrl = configuration.listen.map { configuration.scheme + $0 }
         }
         return try .json(view)
     }

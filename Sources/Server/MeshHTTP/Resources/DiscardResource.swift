@@ -23,7 +23,7 @@ enum DiscardResource {
                 let export: DiscardTransfer.Body = try await DiscardTransfer(api.fleet.service)
                     .export(
                         call.request.parameter("incident") ?? "", namespace: call.name,
-                        from: try Call.decodeSubject(call.lastPathVariable))
+                        from: try call.subject())
                 return Response(
                     status: .ok,
                     headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],

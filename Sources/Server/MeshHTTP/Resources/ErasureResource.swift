@@ -21,12 +21,6 @@ struct ErasureResource: Sendable {
         let (view, isNew) = try await service.submit(call.request.body)
         return try .json(view, status: isNew ? .created : .ok)
     }
-
-    func list() async throws -> Response { try .json(try await service.list()) }
-
-    func get(_ call: Call) async throws -> Response {
-        try .json(try await service.status(of: call.name))
-    }
 }
 
 extension ErasureResource {
@@ -56,14 +50,14 @@ extension ErasureResource {
             permission: .operatorGrant(.read),
             placement: .allShards { try await ErasureMerger(gather: $0).list() },
             responses: [.json(200, "The erasures.", schema: ErasureSchemas.erasures)],
-            handler: .task { api, _ in try await api.erasures.list() }),
+            handler: .task { api, _ in try .json(try await api.erasures.service.list()) }),
         Route(
             .GET, "/v1/erasures/\(erasureID)",
             summary: "Show which servers have carried out an erasure.",
             permission: .operatorGrant(.read),
             placement: .allShards { try await ErasureMerger(gather: $0).status() },
             responses: [.json(200, "The erasure.", schema: ErasureSchemas.erasure)],
-            handler: .task { try await $0.erasures.get($1) }),
+            handler: .task { try .json(try await $0.erasures.service.status(of: $1.name)) }),
     ]
 
     private static let erasureID = PathVariable(

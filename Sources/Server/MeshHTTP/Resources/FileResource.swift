@@ -58,7 +58,9 @@ extension FileResource {
             summary: "Store a file of up to 64 MiB, with any media type.",
             permission: .authenticated, placement: .site,
             parameters: recordRoute(.PUT).parameters,
-            body: .stream(limit: BodyLimit(bytes: FileHead.sizeMax)),
+            body: RequestBody(
+                content: ["application/octet-stream": .bytes],
+                limit: BodyLimit(bytes: FileHead.sizeMax, isStreamed: true)),
             responses: recordRoute(.PUT).responses,
             handler: .task { try await $0.files.put($1) }),
         Route(

@@ -13,8 +13,6 @@ struct FleetResource: Sendable {
     let control: NodeControl
     let service: FleetService
 
-    func status() async throws -> Response { try .json(try await service.statusView()) }
-
     func peers(_ call: Call) async throws -> Response {
         let view = try await service.peers(of: try Call.site(call.request.parameter("site")))
         return .json { view.write(to: &$0) }
@@ -25,10 +23,8 @@ struct FleetResource: Sendable {
         return .json { view.write(to: &$0) }
     }
 
-    func discovery() async throws -> Response { try .json(try await service.discovery()) }
-
     func diagnose(_ call: Call) async throws -> Response {
-        try .json(try await service.why(try Call.decodeSubject(call.lastPathVariable)))
+        try .json(try await service.why(try call.subject()))
     }
 
     func digests(_ call: Call) throws -> Response {
@@ -37,14 +33,14 @@ struct FleetResource: Sendable {
 
     func queryRemote(_ call: Call) async throws -> Response {
         let reply = try await service.inquiries.ask(
-            try Call.decodeSubject(call.lastPathVariable),
+            try call.subject(),
             topic: call.request.parameter("question") ?? "status",
             subject: call.request.parameter("subject"))
         return Response(relaying: reply)
     }
 
     func server(_ call: Call) async throws -> Certificate {
-        try await service.certificate(of: try Call.decodeSubject(call.lastPathVariable))
+        try await service.certificate(of: try call.subject())
     }
 
     func sync() -> Response {
@@ -119,13 +115,13 @@ extension FleetResource {
             summary: "Get the state and health of this server.",
             permission: .readsMeshNamespace, placement: .local,
             responses: [.ok(FleetSchemas.status)],
-            build: { api, _ in try await api.fleet.status() }),
+            build: { api, _ in try .json(try await api.fleet.service.statusView()) }),
         Route(
             .GET, "/v1/discovery",
             summary: "Get the state of peer discovery.",
             permission: .operatorGrant(.read), placement: .local, disk: .respondsDespiteFailure,
             responses: [.ok(FleetSchemas.discovery)],
-            handler: .task { api, _ in try await api.fleet.discovery() }),
+            handler: .task { api, _ in try .json(try await api.fleet.service.discovery()) }),
         Route(
             .GET, "/v1/why/\(rest: subject)",
             summary: "Explain why a server, scope or address is not in sync.",

@@ -6,7 +6,6 @@ internal import MeshContent
 internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication
-internal import NIOCore
 internal import NIOHTTP1
 
 /// The routes under `/v1/content` that read, upload and remove signed releases, manifests and
@@ -22,7 +21,7 @@ struct ReleaseResource {
         guard let signed = try await content.latest(call.name) else {
             throw Problem.notFound("there is no channel '\(call.name)'")
         }
-        return Self.binary(signed.encoded)
+        return .binary(signed.encoded)
     }
 
     func release(_ call: Call) async throws -> Response {
@@ -30,14 +29,14 @@ struct ReleaseResource {
         guard let signed = try await content.release(number, of: call.name) else {
             throw Problem.notFound("this server has no release \(number) of '\(call.name)'")
         }
-        return Self.binary(signed.encoded)
+        return .binary(signed.encoded)
     }
 
     func manifest(_ call: Call) async throws -> Response {
         guard let id = Self.digest(call.name), let bytes = try await content.manifest(id) else {
             throw Problem.notFound("this server has no manifest \(call.name)")
         }
-        return Self.binary(bytes)
+        return .binary(bytes)
     }
 
     func chunks(_ call: Call) async throws -> Response {
@@ -47,7 +46,7 @@ struct ReleaseResource {
                 "this server lacks some of these chunks, or they exceed \(ContentService.transferBytesMax) bytes"
             )
         }
-        return Self.binary(bytes)
+        return .binary(bytes)
     }
 
     func begin(_ call: Call) async throws -> Response {
@@ -79,10 +78,7 @@ struct ReleaseResource {
     }
 
     func prune(_ call: Call) async throws -> Response {
-        let text = call.request.parameter("dry_run") ?? "false"
-        guard let isDryRun = Bool(text) else {
-            throw Problem(.badQuery, "dry_run must be 'true' or 'false', not '\(text)'")
-        }
+        let isDryRun: Bool = try call.flag("dry_run", default: false, code: .badQuery)
         let removed = try await content.prune(call.name, isDryRun: isDryRun).map {
             PruneView.Removal(release: "\($0.release.number)", freedBytes: $0.freedBytes)
         }
@@ -114,12 +110,6 @@ struct ReleaseResource {
             return ends[0]..<ends[1]
         }
         return (manifest, ranges)
-    }
-
-    private static func binary(_ bytes: [UInt8]) -> Response {
-        Response(
-            status: .ok, headers: [.contentType: "application/octet-stream"],
-            body: .bytes(ByteBuffer(bytes: bytes)))
     }
 }
 

@@ -29,7 +29,7 @@ struct RightsResource: Sendable {
 
     /// Releases the rights of the server that the path names. The centre relays this to its site.
     func release(_ call: Call) async throws -> Response {
-        let server: String = try Call.decodeSubject(call.lastPathVariable)
+        let server: String = try call.subject()
         if let reply = try await remote.release(server) { return Response(relaying: reply) }
         return try .json(try await service.release(server))
     }

@@ -3,7 +3,6 @@
 internal import Mesh
 internal import MeshHTTPServer
 internal import MeshQuery
-internal import NIOCore
 internal import NIOHTTP1
 
 /// `/v1/schemas`: the JSON Schema that a namespace's values must match.
@@ -12,9 +11,7 @@ struct SchemaResource: Sendable {
 
     func get(_ call: Call) throws -> Response {
         let document = try schemas.document(of: call.name, as: call.access)
-        return Response(
-            status: .ok, headers: [.contentType: ValueSchema.contentType],
-            body: .bytes(ByteBuffer(bytes: document)))
+        return .binary(document, type: ValueSchema.contentType)
     }
 
     func put(_ call: Call) async throws -> Response {

@@ -40,8 +40,6 @@ struct TokenResource: Sendable {
         return Self.setCookie(secret, seconds: seconds)
     }
 
-    func endSession() -> Response { Self.setCookie("", seconds: 0) }
-
     private static func setCookie(_ secret: String, seconds: UInt64) -> Response {
         let cookie =
             "\(Gatekeeper.cookie)=\(secret); Path=/; Max-Age=\(seconds); HttpOnly; SameSite=Strict"
@@ -62,7 +60,7 @@ extension TokenResource {
             summary: "Clear the session cookie.",
             permission: .authenticated, placement: .local, traits: [.unaudited],
             responses: [.done],
-            handler: .inline { api, _ in .now(api.tokens.endSession()) }),
+            handler: .inline { _, _ in .now(setCookie("", seconds: 0)) }),
         Route(
             .GET, "/v1/tokens",
             summary: "List the tokens of a site, without their secrets.",

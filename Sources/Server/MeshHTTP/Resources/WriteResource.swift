@@ -14,7 +14,6 @@ final class WriteResource: Sendable {
     let files: FileService
     let acknowledgements: AcknowledgementResource
     let sites: KnownSites
-    var isLegacy: Bool { acknowledgements.isLegacy }
 
     init(
         writer: RecordWriter, files: FileService, acknowledgements: AcknowledgementResource,
@@ -36,8 +35,6 @@ final class WriteResource: Sendable {
                     try parse(put, call), try MeshWriteOptions(call), as: call.access))
         }
     }
-
-    func delete(_ call: Call) throws -> HandlerResult { try write(.delete, call) }
 
     /// Applies a JSON merge patch (RFC 5789 and RFC 7396).
     func patch(_ call: Call) throws -> HandlerResult {
@@ -99,7 +96,7 @@ final class WriteResource: Sendable {
     private func prepareBatch(_ call: Call) throws -> (
         write: PreparedWrite, isNumbered: Bool, warning: String?
     ) {
-        let batch = try BatchReader.read(call.request.body, isLegacy: isLegacy)
+        let batch = try BatchReader.read(call.request.body, isLegacy: acknowledgements.isLegacy)
         var options = try MeshWriteOptions(call)
         options.site = batch.site ?? options.site
         let prepared = try writer.prepare(
@@ -224,7 +221,7 @@ extension WriteResource {
             permission: .authenticated, placement: .site,
             parameters: keyParameters + [idempotencyKey, origin],
             responses: [written(200, "The key has no value now."), pending],
-            handler: .inline { try $0.writes.delete($1) }),
+            handler: .inline { try $0.writes.write(.delete, $1) }),
         Route(
             .PATCH, "/v1/records/\(.namespace)/\(rest: .key)",
             summary: "Update some fields of an object in a `fields` namespace.",

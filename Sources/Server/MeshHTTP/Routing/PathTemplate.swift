@@ -104,9 +104,9 @@ struct PathTemplate: Sendable, ExpressibleByStringInterpolation, CustomStringCon
 
     private static func decode(_ value: String) throws -> String {
         guard value.utf8.contains(UInt8(ascii: "%")) else { return value }
-        guard let bytes = PercentEncoding.decode(value[...]),
-            let text = String(validating: bytes, as: UTF8.self)
-        else { throw Problem(.badPath, "'\(value)' has a malformed percent escape") }
+        guard let text = value.percentDecoded else {
+            throw Problem(.badPath, "'\(value)' has a malformed percent escape")
+        }
         return text
     }
 }

@@ -16,13 +16,6 @@ struct RequestBody: Sendable {
         RequestBody(content: ["application/json": schema], limit: limit)
     }
 
-    /// A body of any type, which the handler reads from `Request.bodyReader` as it arrives.
-    static func stream(limit: BodyLimit) -> RequestBody {
-        RequestBody(
-            content: ["application/octet-stream": .bytes],
-            limit: BodyLimit(bytes: limit.bytes, isStreamed: true))
-    }
-
     static func binary(limit: BodyLimit = .document) -> RequestBody {
         RequestBody(content: ["application/octet-stream": .anything], limit: limit)
     }

@@ -116,10 +116,7 @@ struct ScatterGather: Sendable {
             return try await forwarder.local(call)
         }
         func site(_ entry: ScopesView.Entry) -> String {
-            guard case .site(let site) = Scope(entry.scope)?.audience else {
-                return resources.ticket.site
-            }
-            return site
+            ShardRequestRouter.site(inScope: entry.scope) ?? resources.ticket.site
         }
         let own: Set<String> = [resources.ticket.site, resources.ticket.defaultSite]
         let parts: Parts<ScopesView> = try await parts(ScopesView.self)

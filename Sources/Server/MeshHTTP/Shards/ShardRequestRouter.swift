@@ -63,9 +63,7 @@ struct ShardRequestRouter: Sendable {
         case .scope: return forward(call, toOwnerOf: Self.site(inScope: call.name))
         case .serverIfQualified:
             // The handler reports a malformed name.
-            guard (try? Call.decodeSubject(call.lastPathVariable))?.contains("/") == true else {
-                return nil
-            }
+            guard (try? call.subject())?.contains("/") == true else { return nil }
             return .later { try await routeByServer(call, .serverOrCentral) }
         case .server, .serverOrCentral, .diagnosis:
             return .later { try await routeByServer(call, route.placement) }
@@ -94,7 +92,7 @@ struct ShardRequestRouter: Sendable {
         return nil
     }
 
-    private static func site(inScope text: String) -> String? {
+    static func site(inScope text: String) -> String? {
         if case .site(let site) = Scope(text)?.audience { site } else { nil }
     }
 
@@ -141,7 +139,7 @@ struct ShardRequestRouter: Sendable {
     private func routeByServer(_ call: Call, _ placement: Placement) async throws -> Response {
         let isDiagnosis: Bool = if case .diagnosis = placement { true } else { false }
         let forwardsCentral: Bool = if case .serverOrCentral = placement { true } else { false }
-        let subject = try Call.decodeSubject(call.lastPathVariable)
+        let subject = try call.subject()
         let site: String?
         if subject.contains("@") {
             site = Self.site(inScope: subject)

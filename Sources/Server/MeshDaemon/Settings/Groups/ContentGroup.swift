@@ -32,8 +32,7 @@ enum ContentGroup: SettingGroup {
                 "The limit for content downloads from other sites, in KiB/s. Default: 0 (unlimited)."
         ) { settings, rate in
             guard (0...10_000_000).contains(rate) else {
-                throw SettingsError(
-                    description: "content.rate must be 1 to 10000000 KiB/s, or 0 for unlimited")
+                throw SettingsError("content.rate must be 1 to 10000000 KiB/s, or 0 for unlimited")
             }
             settings.mesh.content.bytesPerSecond = rate == 0 ? nil : rate << 10
         },
@@ -44,8 +43,7 @@ enum ContentGroup: SettingGroup {
             let ends: [String] = window.split(separator: "-").map(String.init)
             guard ends.count == 2, ends.allSatisfy(isTimeOfDay), ends[0] != ends[1] else {
                 throw SettingsError(
-                    description:
-                        "content.hours: '\(window)' is not a time window, such as 22:00-06:00")
+                    "content.hours: '\(window)' is not a time window, such as 22:00-06:00")
             }
             settings.mesh.content.hours = (ends[0], ends[1])
         },

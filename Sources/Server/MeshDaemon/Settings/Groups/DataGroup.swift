@@ -17,8 +17,7 @@ enum DataGroup: SettingGroup {
         .text("data", default: "/var/lib/mesh", help: "The data directory.") { settings, path in
             guard (1...pathBytesMax).contains(path.utf8.count) else {
                 throw SettingsError(
-                    description:
-                        "data: the path must have 1 to \(pathBytesMax) bytes, because the admin socket is created in it"
+                    "data: the path must have 1 to \(pathBytesMax) bytes, because the admin socket is created in it"
                 )
             }
             settings.mesh = MeshConfiguration(dataDirectory: path)

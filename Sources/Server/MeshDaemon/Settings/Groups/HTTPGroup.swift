@@ -22,8 +22,7 @@ enum HTTPGroup: SettingGroup {
             settings.api.hosts = names.map { $0.lowercased() }
             for host in settings.api.hosts where host.contains(/^[^\[:]*:[^:]*$|[\/*]/) {
                 throw SettingsError(
-                    description:
-                        "http.hosts: '\(host)' must be a name without scheme, port or wildcard")
+                    "http.hosts: '\(host)' must be a name without scheme, port or wildcard")
             }
         },
         .list(
@@ -52,8 +51,7 @@ enum HTTPGroup: SettingGroup {
         ) { settings, text in
             let mode: String = text.lowercased()
             guard ["open", "token"].contains(mode) else {
-                throw SettingsError(
-                    description: "http.loopback must be open or token, not '\(mode)'")
+                throw SettingsError("http.loopback must be open or token, not '\(mode)'")
             }
             settings.api.loopbackNeedsToken = mode == "token"
         },
@@ -81,8 +79,7 @@ enum HTTPGroup: SettingGroup {
         let given: Set<String> = settings.explicit
         settings.api.isListenExplicit = given.contains("http.listen")
         guard given.contains("http.tls.certificate") == given.contains("http.tls.key") else {
-            throw SettingsError(
-                description: "http.tls.certificate and http.tls.key must be set together")
+            throw SettingsError("http.tls.certificate and http.tls.key must be set together")
         }
     }
 }

@@ -11,7 +11,7 @@ enum LogGroup: SettingGroup {
         .text("log.level", default: "info", help: "The log level: \(levelNames).") {
             settings, text in
             guard let level = Logger.Level(rawValue: text.lowercased()) else {
-                throw SettingsError(description: "log.level must be \(levelNames), not '\(text)'")
+                throw SettingsError("log.level must be \(levelNames), not '\(text)'")
             }
             settings.logLevels.general = level
         },
@@ -30,8 +30,7 @@ enum LogGroup: SettingGroup {
                     let parts: String = LogCode.Subsystem.allCases.map(\.rawValue).joined(
                         separator: ", ")
                     throw SettingsError(
-                        description:
-                            "log.parts: '\(item)' is not PART=LEVEL, such as links=debug (the parts are \(parts))"
+                        "log.parts: '\(item)' is not PART=LEVEL, such as links=debug (the parts are \(parts))"
                     )
                 }
                 settings.logLevels.bySubsystem[part] = level
@@ -41,7 +40,7 @@ enum LogGroup: SettingGroup {
             settings, text in
             let format: String = text.lowercased()
             guard ["text", "json"].contains(format) else {
-                throw SettingsError(description: "log.format must be text or json, not '\(format)'")
+                throw SettingsError("log.format must be text or json, not '\(format)'")
             }
             settings.isJSONLog = format == "json"
         },

@@ -18,7 +18,7 @@ enum NetworkGroup: SettingGroup {
         ) { settings, text in
             guard let colon = text.lastIndex(of: ":"),
                 let port = Int(text[text.index(after: colon)...]), (0...65_535).contains(port)
-            else { throw SettingsError(description: "mesh.listen: '\(text)' is not HOST:PORT") }
+            else { throw SettingsError("mesh.listen: '\(text)' is not HOST:PORT") }
             settings.mesh.listenHost = text[..<colon].unbracketed
             settings.mesh.listenPort = port
         },
@@ -27,7 +27,7 @@ enum NetworkGroup: SettingGroup {
             help: "Peer addresses to connect to (HOST:PORT, comma-separated)."
         ) { settings, seeds in
             for seed in seeds where Address(seed) == nil {
-                throw SettingsError(description: "mesh.seeds: '\(seed)' is not HOST:PORT")
+                throw SettingsError("mesh.seeds: '\(seed)' is not HOST:PORT")
             }
             settings.mesh.seeds = seeds
         },
@@ -41,8 +41,7 @@ enum NetworkGroup: SettingGroup {
         ) { settings, url in
             if url.isEmpty { return }
             guard let proxy = HTTPProxy(url) else {
-                throw SettingsError(
-                    description: "mesh.proxy: expected http://[USER:PASSWORD@]HOST:PORT")
+                throw SettingsError("mesh.proxy: expected http://[USER:PASSWORD@]HOST:PORT")
             }
             settings.mesh.proxy = proxy
         },
@@ -75,8 +74,7 @@ enum NetworkGroup: SettingGroup {
         ) { settings, networks in
             for network in networks where IPNetwork(network) == nil {
                 throw SettingsError(
-                    description:
-                        "discovery.networks: '\(network)' is not a network in CIDR notation, such as 10.0.0.0/8"
+                    "discovery.networks: '\(network)' is not a network in CIDR notation, such as 10.0.0.0/8"
                 )
             }
             if !networks.isEmpty { settings.mesh.networks = networks.compactMap { IPNetwork($0) } }
@@ -112,8 +110,7 @@ enum NetworkGroup: SettingGroup {
             let address = String(text.split(separator: "/").first ?? "")
             guard IPAddress(address)?.bytes.count == 4 else {
                 throw SettingsError(
-                    description: "site.address: '\(text)' is not an IPv4 address, such as 10.1.2.50"
-                )
+                    "site.address: '\(text)' is not an IPv4 address, such as 10.1.2.50")
             }
             settings.mesh.siteAddress = address
         },
@@ -127,8 +124,7 @@ enum NetworkGroup: SettingGroup {
         .text(key, default: fallback, help: help) { settings, text in
             let isMulticast: Bool? = IPAddress(text).flatMap { IPNetwork(network)?.contains($0) }
             guard text.isEmpty || isMulticast == true else {
-                throw SettingsError(
-                    description: "\(key): '\(text)' is not a multicast address in \(network)")
+                throw SettingsError("\(key): '\(text)' is not a multicast address in \(network)")
             }
             try apply(&settings, text)
         }

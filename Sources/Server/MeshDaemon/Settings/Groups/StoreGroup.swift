@@ -49,17 +49,16 @@ enum StoreGroup: SettingGroup {
         if settings.database.url == nil,
             let key = dependents.first(where: settings.explicit.contains)
         {
-            throw SettingsError(description: "\(key) requires store.url")
+            throw SettingsError("\(key) requires store.url")
         }
         guard let url = settings.database.url else { return }
         guard let postgres = settings.postgres else {
             throw SettingsError(
-                description:
-                    "store.url: this meshd was built without PostgreSQL; install the package holdfast-postgres, or build it with: swift build -c release --traits TLS,Postgres"
+                "store.url: this meshd was built without PostgreSQL; install the package holdfast-postgres, or build it with: swift build -c release --traits TLS,Postgres"
             )
         }
         do { settings.store = try postgres(url, settings.database) } catch {
-            throw SettingsError(description: "\(error)")
+            throw SettingsError("\(error)")
         }
     }
 }
