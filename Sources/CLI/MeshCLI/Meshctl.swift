@@ -135,6 +135,8 @@ struct Failure: Error {
         self.code = code
     }
 
+    static func message(of error: any Error) -> String { Failure(of: error)?.message ?? "\(error)" }
+
     /// Translates a known error. Returns nil for others, such as usage errors, which ArgumentParser
     /// reports.
     init?(of error: any Error) {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import MeshIdentity
 import MeshSQLite
@@ -19,8 +18,7 @@ struct Downgrade: AsyncParsableCommand {
     @Option(help: "The data directory (default: $MESH_DATA or /var/lib/mesh).") var data: String?
 
     func run() async throws {
-        let path: String =
-            data ?? ProcessInfo.processInfo.environment["MESH_DATA"] ?? "/var/lib/mesh"
+        let path: String = Target.dataPath(data)
         umask(0o077)
         do {
             let (from, to) = try await asOwner(of: path) {

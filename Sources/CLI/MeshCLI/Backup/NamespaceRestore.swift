@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
-import Glibc
 import MeshBasics
 import MeshClient
 import MeshCore
@@ -176,10 +175,11 @@ struct NamespaceRestore {
 
     private func confirm(_ plan: RestorePlan) throws {
         if options.yes { return }
-        guard isatty(STDIN_FILENO) == 1 else {
-            throw Failure("nothing was written; add --yes to make \(Self.writes(plan.writeCount))")
+        guard Console.isInteractive else {
+            throw Failure(
+                "nothing was written; add --yes to make \(Console.count(plan.writeCount, "write"))")
         }
-        StandardStream.errors.write("make \(Self.writes(plan.writeCount))? [y/N] ".utf8)
+        StandardStream.errors.write("make \(Console.count(plan.writeCount, "write"))? [y/N] ".utf8)
         let response = readLine()?.stripped.lowercased()
         guard response == "y" || response == "yes" else {
             throw Failure("not confirmed; nothing was written")
@@ -188,7 +188,9 @@ struct NamespaceRestore {
 
     private func apply(_ plan: RestorePlan) async throws {
         var writer = PlanWriter(client: client, files: plan.files)
-        var outcome: String { "made \(writer.writtenCount) of \(Self.writes(plan.writeCount))" }
+        var outcome: String {
+            "made \(writer.writtenCount) of \(Console.count(plan.writeCount, "write"))"
+        }
         do {
             try await plan.forEachBatch {
                 try await writer.send($0)
@@ -201,10 +203,6 @@ struct NamespaceRestore {
         guard writer.refusedCount == 0 else {
             throw Failure("\(outcome); the server refused \(writer.refusedCount)")
         }
-        Console.line("restored '\(namespace)' with \(Self.writes(writer.writtenCount))")
-    }
-
-    private static func writes(_ count: Int) -> String {
-        count == 1 ? "1 write" : "\(count) writes"
+        Console.line("restored '\(namespace)' with \(Console.count(writer.writtenCount, "write"))")
     }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import MeshCore
 import MeshCrypto
@@ -49,8 +48,7 @@ struct RestoreCommand: AsyncParsableCommand {
         try Sodium.start()
         umask(0o077)
         let input = try BackupInput(path: file, passphraseFile: passphraseFile)
-        let data = connection.data ?? ProcessInfo.processInfo.environment["MESH_DATA"]
-        let directory = DataDirectory(data ?? Target.installedData)
+        let directory = DataDirectory(Target.dataPath(connection.data))
         do {
             if let namespace = values.namespace {
                 try await NamespaceRestore(

@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import FoundationEssentials
-import Glibc
 import MeshClient
 import MeshContent
 import MeshCore
@@ -119,7 +118,7 @@ struct Publish: AsyncParsableCommand {
         let release = Release(
             channel: channel, number: number, audience: audience, manifest: manifest,
             manifestBytes: UInt32(bytes.count), totalBytes: source.manifest.byteCount,
-            files: UInt32(source.manifest.files.count), created: Publication.now,
+            files: UInt32(source.manifest.files.count), created: SigningClock.now,
             message: message, activateAt: activateAt, stages: try stages(), holdSeconds: hold)
         if dryRun {
             try await printDryRun(client, source, latest: latest, release: release)
@@ -144,7 +143,7 @@ struct Publish: AsyncParsableCommand {
         Console.report(
             "warning: \(folder) \(state), so '\(channel)' will serve no content; pass --allow-empty if that is intended"
         )
-        guard !dryRun, isatty(STDIN_FILENO) == 1 else { return }
+        guard !dryRun, Console.isInteractive else { return }
         try Console.confirm(channel, given: nil, to: "publish an empty release")
     }
 
@@ -285,7 +284,7 @@ struct Rollback: AsyncParsableCommand {
         let rollback = Release(
             channel: channel, number: number, audience: audience,
             manifest: old.manifest, manifestBytes: old.manifestBytes, totalBytes: old.totalBytes,
-            files: old.files, created: Publication.now, message: "back to \(old.number)",
+            files: old.files, created: SigningClock.now, message: "back to \(old.number)",
             rollbackOf: old.number.version)
         let signer = ReleaseSigner(
             client: client, keys: folder, root: root, delegation: delegation, schedule: schedule)

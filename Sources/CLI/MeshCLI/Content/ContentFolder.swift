@@ -65,13 +65,10 @@ struct ContentFolder {
         _ root: String, _ path: String, read: inout UInt64, progress: (UInt64) -> Void
     ) throws -> Manifest.File {
         let fullPath = "\(root)/\(path)"
-        let handle = open(fullPath, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
-        guard handle >= 0 else {
-            throw Failure("cannot read \(fullPath): \(String(cString: strerror(errno)))")
-        }
-        defer { close(handle) }
+        let file = try OpenFile(
+            open(fullPath, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), name: fullPath, verb: "read")
         var status = stat()
-        fstat(handle, &status)
+        fstat(file.descriptor, &status)
         var chunks: [Manifest.Chunk] = []
         var buffer: [UInt8] = []
         var isAtEnd = false
@@ -80,7 +77,9 @@ struct ContentFolder {
             if !isAtEnd, buffer.count - start < ContentSpecification.chunkBytesMax {
                 buffer.removeFirst(start)
                 start = 0
-                isAtEnd = try !Self.fill(&buffer, handle, path: fullPath)
+                let more: [UInt8] = try file.read(4 << 20)
+                buffer += more
+                isAtEnd = more.isEmpty
             }
             guard start < buffer.count else { break }
             let length = buffer.withUnsafeBytes {
@@ -93,20 +92,6 @@ struct ContentFolder {
             progress(read)
         }
         return Manifest.File(path: path, isExecutable: status.st_mode & 0o100 != 0, chunks: chunks)
-    }
-
-    /// - Returns: false at the end of the file.
-    private static func fill(_ buffer: inout [UInt8], _ handle: CInt, path: String) throws -> Bool {
-        let size = 4 << 20
-        var failed = false
-        let more = [UInt8](unsafeUninitializedCapacity: size) { space, count in
-            let got = read(handle, space.baseAddress, size)
-            failed = got < 0
-            count = max(0, got)
-        }
-        if failed { throw Failure("cannot read \(path): \(String(cString: strerror(errno)))") }
-        buffer += more
-        return !more.isEmpty
     }
 
     /// Reads a chunk again and checks its hash, in case the file has changed since it was hashed.

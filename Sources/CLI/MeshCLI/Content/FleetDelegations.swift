@@ -44,7 +44,7 @@ struct FleetDelegations {
     static func reason(_ error: any Error, at shard: String) -> String {
         (error as? Problem)?.status == 403
             ? "partition \(shard) does not answer for its content here; upgrade it, or run this there"
-            : "cannot reach the content of partition \(shard): \(Failure(of: error)?.message ?? "\(error)")"
+            : "cannot reach the content of partition \(shard): \(Failure.message(of: error))"
     }
 
     private mutating func read(_ client: NodeClient, isConnectedShard: Bool) async throws {

@@ -59,8 +59,7 @@ struct FolderSnapshot {
                     continue
                 }
                 guard lstat("\(root)/\(path)", &status) == 0 else {
-                    throw Failure(
-                        "cannot read \(root)/\(path): \(String(cString: strerror(errno)))")
+                    throw Failure.system("read", "\(root)/\(path)")
                 }
                 switch status.st_mode & S_IFMT {
                 case S_IFDIR: folders.append(path)

@@ -78,14 +78,15 @@ struct Diff: AsyncParsableCommand {
         let newer = to ?? view.releases.last?.release
         let index = view.releases.firstIndex { $0.release == newer } ?? 0
         let older = from ?? (index > 0 ? view.releases[index - 1].release : nil)
-        let files = try await [older, newer].asyncMap { name -> [Manifest.File] in
+        func files(of name: String?) async throws -> [Manifest.File] {
             guard let name else { return [] }
             guard let release = view.releases.first(where: { $0.release == name }),
                 let bytes = try await client.manifest(release.manifest)
             else { throw Failure.filesGone(name) }
             return try Manifest(decoding: bytes).files
         }
-        for difference in FileDifference.all(from: files[0], to: files[1]) {
+        let (before, after) = (try await files(of: older), try await files(of: newer))
+        for difference in FileDifference.all(from: before, to: after) {
             let path: String = difference.path
             switch difference {
             case .added(let new): Console.line("+ \(path)  \(Console.size(new.byteCount))")
@@ -99,13 +100,5 @@ struct Diff: AsyncParsableCommand {
                 )
             }
         }
-    }
-}
-
-extension Array {
-    fileprivate func asyncMap<T>(_ body: (Element) async throws -> T) async throws -> [T] {
-        var result: [T] = []
-        for element in self { result.append(try await body(element)) }
-        return result
     }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
-import Glibc
 import MeshBasics
 import MeshContent
 import MeshCore
@@ -49,7 +48,7 @@ extension KeyDirectory {
 
     func delegation(_ channel: String) throws -> PublisherDelegation? {
         let file = "charter-\(channel)"
-        guard FileManager.default.fileExists(atPath: "\(path)/\(file)") else { return nil }
+        guard hasFile(file) else { return nil }
         var reader = WireReader(try read(file))
         do { return try PublisherDelegation(from: &reader, root: try root()) } catch {
             throw Failure("\(path)/\(file): \(error)")
@@ -70,7 +69,7 @@ extension KeyDirectory {
     ) throws -> ReleaseNumber {
         let name = "last-release-\(channel)"
         var last: ReleaseNumber?
-        if FileManager.default.fileExists(atPath: "\(path)/\(name)") {
+        if hasFile(name) {
             let text = String(decoding: try read(name), as: UTF8.self)
             last = ReleaseNumber(text.stripped)
             guard last != nil else {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import FoundationEssentials
 import MeshClient
 import MeshContent
 import MeshCore
@@ -9,8 +8,6 @@ import MeshTrust
 
 /// The steps that publishing commands share: fetching, verifying and uploading releases.
 enum Publication {
-    static var now: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
-
     static func latest(
         _ client: NodeClient, _ channel: String, root: RootDocument
     ) async throws -> SignedRelease? {

@@ -51,7 +51,7 @@ struct ReleaseSigner {
         result.number = ReleaseNumber(
             epoch: release.number.epoch, version: release.number.version + 1)
         result.audience = release.audience
-        result.created = Publication.now
+        result.created = SigningClock.now
         result.message = "back to \(old.number)"
         // A rollback must not reveal scheduled files early.
         if old.activateAt <= schedule.now { result.activateAt = "" }
@@ -91,7 +91,7 @@ struct ReleaseSigner {
                 _ = try await client.commitPublication(reissue.signed.encoded)
             } catch {
                 let lost = reissues[index...].map { "\($0.original)" }.joined(separator: ", ")
-                let cause = Failure(of: error)?.message ?? "\(error)"
+                let cause = Failure.message(of: error)
                 throw Failure(
                     "the new release is published, but the scheduled \(lost) could not be kept: \(cause); check 'meshctl content list' and schedule the files again"
                 )

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import Glibc
 import MeshClient
 
 /// What happens to scheduled releases that a new release would cancel.
@@ -41,7 +40,7 @@ struct ScheduleOptions: ParsableArguments {
                 plan.kept.append(release)
             } else if cancelScheduled {
                 plan.notes.append("cancels \(name)")
-            } else if isatty(STDIN_FILENO) == 1 {
+            } else if Console.isInteractive {
                 throw Failure(
                     """
                     this would cancel \(name); nothing was published

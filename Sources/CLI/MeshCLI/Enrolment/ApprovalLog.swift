@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
-import FoundationEssentials
 import MeshCore
 import MeshCrypto
 import MeshTrust
@@ -19,12 +17,12 @@ struct ApprovalLog {
         guard let approval = certificate.approval else { return }
         let ticket: Digest = Allowlist.entry(of: certificate.ticket.body, for: .ticket)
         let line: String = "\(ticket) \(Allowlist.entry(of: approval.body, for: .approval))\n"
-        try folder.write(try contents() + line.utf8, Self.file)
+        try folder.write(try folder.readOrEmpty(Self.file) + line.utf8, Self.file)
     }
 
     func byTicket() throws -> [Digest: [Digest]] {
         var approvals: [Digest: [Digest]] = [:]
-        let text: String = String(decoding: try contents(), as: UTF8.self)
+        let text: String = String(decoding: try folder.readOrEmpty(Self.file), as: UTF8.self)
         for (index, line) in text.split(separator: "\n").enumerated() {
             let hashes: [Digest] = line.split(separator: " ").compactMap { word in
                 Hex.decode(word).flatMap { Digest($0) }
@@ -37,10 +35,5 @@ struct ApprovalLog {
             approvals[hashes[0], default: []].append(hashes[1])
         }
         return approvals
-    }
-
-    private func contents() throws -> [UInt8] {
-        FileManager.default.fileExists(atPath: "\(folder.path)/\(Self.file)")
-            ? try folder.read(Self.file) : []
     }
 }

@@ -81,7 +81,7 @@ struct Approve: AsyncParsableCommand {
         Console.report("\(certificate.ticket.site)/\(certificate.ticket.node) is approved")
         do { try ApprovalLog(folder: folder).record(approved) } catch {
             Console.report(
-                "! cannot record the approval in \(folder.path) (\(Failure(of: error)?.message ?? "\(error)")); let the server reach the centre before you rotate the enrol key"
+                "! cannot record the approval in \(folder.path) (\(Failure.message(of: error))); let the server reach the centre before you rotate the enrol key"
             )
         }
     }

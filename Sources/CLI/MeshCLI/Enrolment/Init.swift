@@ -41,7 +41,7 @@ struct Init: ParsableCommand {
     func run() throws {
         let environment: [String: String] = ProcessInfo.processInfo.environment
         let folder = KeyDirectory(keys ?? environment["MESH_KEYS"] ?? "keys")
-        let directory = DataDirectory(data ?? environment["MESH_DATA"] ?? Target.installedData)
+        let directory = DataDirectory(Target.dataPath(data))
         try prepare(directory, keys: folder)
         let isEncrypted: Bool = noPassphrase ? false : try Passphrase.choose()
         let root: RootDocument = try folder.create(mesh: name, roots: 3, threshold: 2)

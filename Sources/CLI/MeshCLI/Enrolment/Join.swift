@@ -33,7 +33,7 @@ struct Join: ParsableCommand {
 
     func run() throws {
         try Sodium.start()
-        let directory = data ?? ProcessInfo.processInfo.environment["MESH_DATA"] ?? "/var/lib/mesh"
+        let directory = Target.dataPath(data)
         let bytes: [UInt8]
         if ticket == "-" {
             bytes = try SystemFile.standardInput.read()

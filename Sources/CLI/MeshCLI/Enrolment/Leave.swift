@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import Glibc
 import MeshClient
 
 struct Leave: AsyncParsableCommand {
@@ -61,7 +60,7 @@ struct Leave: AsyncParsableCommand {
         Console.report(
             "warning: this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left; export them first, then run 'meshctl incidents ack'"
         )
-        guard isatty(STDIN_FILENO) == 1 else { return }
+        guard Console.isInteractive else { return }
         try Console.confirm(own.node, given: nil, to: "leave without them")
     }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import MeshCrypto
 import MeshIdentity
@@ -24,9 +23,7 @@ struct Migrate: AsyncParsableCommand {
     @Flag(help: "Omit data that fails verification. Peers restore the records that they hold.")
     var skipInvalid = false
 
-    private var directory: String {
-        data ?? ProcessInfo.processInfo.environment["MESH_DATA"] ?? "/var/lib/mesh"
-    }
+    private var directory: String { Target.dataPath(data) }
 
     func run() async throws {
         try Sodium.start()

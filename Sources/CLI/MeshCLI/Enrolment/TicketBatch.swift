@@ -45,9 +45,7 @@ struct TicketBatch: ParsableCommand {
             return Console.report("all \(orders.count) tickets already exist in \(outDir)")
         }
         for site in Set(missing.map(\.site)) {
-            try FileManager.default.createDirectory(
-                atPath: "\(outDir)/\(site)", withIntermediateDirectories: true,
-                attributes: [.posixPermissions: 0o700])
+            try FileManager.default.createPrivateDirectory("\(outDir)/\(site)")
         }
         for (order, ticket) in zip(missing, try keys.folder().makeTickets(missing)) {
             try DataDirectory.write(Array(ticket.text.utf8), to: path(of: order), mode: 0o600)

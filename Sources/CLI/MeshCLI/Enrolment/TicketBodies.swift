@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
-import FoundationEssentials
 import MeshCore
 import MeshTrust
 
@@ -16,13 +14,14 @@ struct TicketBodies {
 
     func record(_ tickets: [Ticket]) throws {
         let added: String = tickets.map { Hex.encode($0.body) + "\n" }.joined()
-        try folder.write(try contents() + added.utf8, Self.file)
+        try folder.write(try folder.readOrEmpty(Self.file) + added.utf8, Self.file)
     }
 
     /// Tickets from an older version or from another copy of the directory are missing.
     func bySerial() throws -> [[UInt8]: Ticket] {
         var tickets: [[UInt8]: Ticket] = [:]
-        for (index, line) in try contents().split(separator: UInt8(ascii: "\n")).enumerated() {
+        let bytes: [UInt8] = try folder.readOrEmpty(Self.file)
+        for (index, line) in bytes.split(separator: UInt8(ascii: "\n")).enumerated() {
             guard let body = Hex.decode(String(decoding: line, as: UTF8.self)),
                 let ticket = try? Ticket(decodingBody: body)
             else {
@@ -33,10 +32,5 @@ struct TicketBodies {
             tickets[ticket.serial] = ticket
         }
         return tickets
-    }
-
-    private func contents() throws -> [UInt8] {
-        FileManager.default.fileExists(atPath: "\(folder.path)/\(Self.file)")
-            ? try folder.read(Self.file) : []
     }
 }

@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
-import FoundationEssentials
 import MeshCore
 import MeshTrust
 
@@ -16,22 +14,17 @@ struct TicketSeeds {
             ([Hex.encode($0.ticket.serial)] + $0.seeds).joined(separator: " ") + "\n"
         }
         guard !added.isEmpty else { return }
-        try folder.write(try contents() + added.joined().utf8, Self.file)
+        try folder.write(try folder.readOrEmpty(Self.file) + added.joined().utf8, Self.file)
     }
 
     /// The seed addresses for a server's replacement. The fleet-wide seeds come first. The seeds of
     /// the replaced server's ticket follow, in case the fleet-wide ones are not reachable yet.
     func inherited(from ticket: Ticket, fleet: FleetState) throws -> [String] {
         let serial = Hex.encode(ticket.serial)
-        let line = String(decoding: try contents(), as: UTF8.self).split(separator: "\n")
-            .first { $0.hasPrefix(serial + " ") }
+        let text: String = String(decoding: try folder.readOrEmpty(Self.file), as: UTF8.self)
+        let line = text.split(separator: "\n").first { $0.hasPrefix(serial + " ") }
         let current = fleet.seeds.map(\.description)
         let own = (line ?? "").split(separator: " ").dropFirst().map(String.init)
         return Array((current + own.filter { !current.contains($0) }).prefix(TicketFile.seedsMax))
-    }
-
-    private func contents() throws -> [UInt8] {
-        FileManager.default.fileExists(atPath: "\(folder.path)/\(Self.file)")
-            ? try folder.read(Self.file) : []
     }
 }

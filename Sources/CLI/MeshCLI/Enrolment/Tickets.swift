@@ -83,7 +83,7 @@ struct TicketCommand: AsyncParsableCommand {
             case .table, .wide:
                 let rows = shown.map { ticket in
                     [
-                        ticket.name, "\(ticket.site)/\(ticket.node)", Console.date(ticket.created),
+                        ticket.name, ticket.server, Console.date(ticket.created),
                         tickets.state(of: ticket).text,
                     ]
                 }
@@ -128,8 +128,8 @@ struct TicketCommand: AsyncParsableCommand {
             let issued = try await IssuedTickets(folder, client)
             let chosen = try olderThan.map { issued.unused(olderThan: $0) } ?? named(issued)
             for ticket in chosen {
-                let server = "\(ticket.site)/\(ticket.node)"
-                Console.line("\(ticket.name)  \(server), created \(Console.date(ticket.created))")
+                Console.line(
+                    "\(ticket.name)  \(ticket.server), created \(Console.date(ticket.created))")
             }
             guard !chosen.isEmpty else { return Console.report("no tickets to cancel") }
             Console.line(
@@ -231,7 +231,7 @@ struct IssuedTickets {
     }
 
     func unused(olderThan days: UInt64) -> [IssuedTicket] {
-        let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
+        let now = SigningClock.now
         let (age, overflows) = days.multipliedReportingOverflow(by: 86_400_000)
         guard !overflows, age <= now else { return [] }
         return all.filter { state(of: $0) == .unused && $0.created < now - age }
@@ -249,10 +249,7 @@ extension KeyDirectory {
     }
 
     func issuedTickets() throws -> [IssuedTicket] {
-        guard FileManager.default.fileExists(atPath: "\(path)/\(Self.ticketsFile)") else {
-            return []
-        }
-        let text = String(decoding: try read(Self.ticketsFile), as: UTF8.self)
+        let text = String(decoding: try readOrEmpty(Self.ticketsFile), as: UTF8.self)
         return try text.split(separator: "\n").enumerated().map { index, line in
             guard let ticket = IssuedTicket(line: line) else {
                 throw Failure(
@@ -266,7 +263,7 @@ extension KeyDirectory {
     /// Signs revocations of the tickets, with up to `Revocation.serialsMax` in each document.
     func cancel(_ tickets: [IssuedTicket], reason: String) throws -> [Revocation] {
         let (key, mesh) = try revokeKey()
-        let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
+        let now = SigningClock.now
         let batchSize = Revocation.serialsMax
         return stride(from: 0, to: tickets.count, by: batchSize).map { start in
             let batch = tickets[start..<min(start + batchSize, tickets.count)]

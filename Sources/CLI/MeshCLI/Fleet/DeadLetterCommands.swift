@@ -23,11 +23,7 @@ extension BridgeCommand {
             if let id { return try await printPayload(id, keys: keys) }
             try await output.show {
                 let letters = try await location.deadLetters(keys)
-                switch output.output {
-                case .json: try Console.json(["dead_letters": letters])
-                case .ndjson: for letter in letters { try Console.json(letter) }
-                case .name: for letter in letters { Console.line(letter.id) }
-                case .table, .wide:
+                try output.list(letters, json: ["dead_letters": letters], name: \.id) {
                     output.table(
                         ["ID", "FAILED", "SUBJECT", "REASON"],
                         letters.map { [$0.id, Console.date($0.failedMs), $0.subject, $0.reason] })

@@ -46,12 +46,7 @@ struct Sites: AsyncParsableCommand {
                 }
                 if output.isTable { return try await show(found, client) }
             }
-            switch output.output {
-            case .json: try Console.json(view)
-            case .ndjson: for entry in view.sites { try Console.json(entry) }
-            case .name: for entry in view.sites { Console.line(entry.site) }
-            case .table, .wide: show(view)
-            }
+            try output.list(view.sites, json: view, name: \.site) { show(view) }
             return view.sites.allSatisfy(\.isHealthy) && view.missing == nil
                 ? .success : ExitCode(2)
         }

@@ -42,11 +42,8 @@ struct IncidentsCommand: AsyncParsableCommand {
         func run() async throws {
             try await output.show {
                 let all: [IncidentView] = try await selection.incidents(withID: nil)
-                switch output.output {
-                case .json: try Console.json(IncidentsView(all))
-                case .ndjson: for incident in all { try Console.json(incident) }
-                case .name: for incident in all { Console.line(incident.id) }
-                case .table, .wide: IncidentsCommand.table(all, output)
+                try output.list(all, json: IncidentsView(all), name: \.id) {
+                    IncidentsCommand.table(all, output)
                 }
                 return all.contains { $0.acknowledged == nil } ? ExitCode(2) : .success
             }

@@ -70,11 +70,7 @@ struct Peers: AsyncParsableCommand {
     }
 
     private func show(_ view: PeersView) throws {
-        switch output.output {
-        case .json: try Console.json(view)
-        case .ndjson: for peer in view.peers { try Console.json(peer) }
-        case .name: for peer in view.peers { Console.line(peer.node) }
-        case .table, .wide:
+        try output.list(view.peers, json: view, name: \.node) {
             PeerTable(peers: view.peers, output: output)
                 .show(problems: view.trouble, issues: view.issues ?? [])
         }

@@ -40,12 +40,7 @@ struct PartitionCommand: AsyncParsableCommand {
                     view.partitions.removeAll { SiteRange($0.range)?.contains(site: site) != true }
                     view.uncovered.removeAll { SiteRange($0)?.contains(site: site) != true }
                 }
-                switch output.output {
-                case .json: try Console.json(view)
-                case .ndjson: for shard in view.partitions { try Console.json(shard) }
-                case .name: for shard in view.partitions { Console.line(shard.partition) }
-                case .table, .wide: show(view)
-                }
+                try output.list(view.partitions, json: view, name: \.partition) { show(view) }
                 let isHealthy =
                     view.uncovered.isEmpty && view.partitions.allSatisfy { $0.load != nil }
                 return isHealthy ? .success : ExitCode(2)
@@ -126,9 +121,7 @@ struct PartitionCommand: AsyncParsableCommand {
             if let taken = paths.first(where: FileManager.default.fileExists) {
                 throw Failure("\(taken) already exists; use that ticket, or cancel and remove it")
             }
-            try FileManager.default.createDirectory(
-                atPath: outDir, withIntermediateDirectories: true,
-                attributes: [.posixPermissions: 0o700])
+            try FileManager.default.createPrivateDirectory(outDir)
             let tickets = try folder.makeTickets(orders)
             for (index, ticket) in tickets.enumerated() {
                 try DataDirectory.write(Array(ticket.text.utf8), to: paths[index], mode: 0o600)

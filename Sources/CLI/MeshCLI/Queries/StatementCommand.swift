@@ -154,18 +154,13 @@ extension NamespaceCommand {
             let client = try connection.client()
             if remove { return try await client.removeSchema(of: name) }
             guard let file else { return Console.write(try await client.schema(of: name) + [10]) }
-            let bytes: Data
-            if file == "-" {
-                bytes = Data(try SystemFile.standardInput.read())
-            } else {
-                guard let data = FileManager.default.contents(atPath: file) else {
-                    throw Failure("cannot read \(file); check the path and its permissions")
-                }
-                bytes = data
-            }
-            guard isTrial else { return try await client.define(schema: Array(bytes), of: name) }
+            let bytes: [UInt8] =
+                file == "-"
+                ? try SystemFile.standardInput.read()
+                : Array(try FileManager.default.readFile(file))
+            guard isTrial else { return try await client.define(schema: bytes, of: name) }
             let schema: ValueSchema
-            do throws(QueryError) { schema = try ValueSchema(decoding: Array(bytes)) } catch {
+            do throws(QueryError) { schema = try ValueSchema(decoding: bytes) } catch {
                 throw Failure(error.description)
             }
             try await checkRecords(schema, client)
@@ -184,17 +179,15 @@ extension NamespaceCommand {
         private func checkRecords(_ schema: ValueSchema, _ client: NodeClient) async throws {
             var (count, refused) = (0, 0)
             for scope in try await NamespaceScopes.all(of: name, client).scopes {
-                var after: String?
-                repeat {
-                    let page = try await client.list(name, after: after, site: scope.siteName)
-                    for record in page.records where !record.deleted {
+                try await client.forEachPage(of: name, prefix: "", site: scope.siteName) {
+                    records in
+                    for record in records where !record.deleted {
                         count += 1
                         guard let why = violation(schema, record) else { continue }
                         refused += 1
                         Console.line("\(scope) \(record.key): \(why)")
                     }
-                    after = page.next
-                } while after != nil
+                }
             }
             Console.report("\(refused) of \(count) records would be rejected")
             if refused > 0 { throw ExitCode(2) }

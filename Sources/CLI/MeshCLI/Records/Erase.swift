@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import FoundationEssentials
-import Glibc
 import MeshAPI
 import MeshClient
 import MeshCore
@@ -57,7 +56,7 @@ struct Erase: AsyncParsableCommand {
         let client = try connection.client()
         let drafts = try await preview(client)
         if dryRun { return }
-        guard yes || isatty(STDIN_FILENO) == 1 else {
+        guard yes || Console.isInteractive else {
             throw Failure("no terminal to confirm on; give --yes. Nothing was erased", code: 64)
         }
         try Sodium.start()
@@ -181,7 +180,7 @@ struct Erase: AsyncParsableCommand {
     /// Returns the erasure's cutoff: the earlier clock, so that neither clock alone can erase
     /// future writes.
     private static func time(checkedAgainst server: UInt64) throws -> UInt64 {
-        let own = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
+        let own = SigningClock.now
         let skew = max(own, server) - min(own, server)
         guard skew <= ErasurePreview.clockSkewMsMax else {
             throw Failure(

@@ -37,7 +37,7 @@ struct ErasureReports {
             issued = Issued(
                 root: try folder.root(), tickets: try folder.issuedTickets(),
                 ticketsBySerial: try TicketBodies(folder: folder).bySerial())
-        } catch { warn(Failure(of: error)?.message ?? "\(error)") }
+        } catch { warn(Failure.message(of: error)) }
         guard let issued else { return }
         do {
             if try await client.minimalRoot().meshId == issued.root.meshID.description {

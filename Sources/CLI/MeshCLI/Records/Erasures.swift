@@ -48,11 +48,7 @@ struct Erasures: AsyncParsableCommand {
 
     private func show(_ found: ErasureList) throws -> ExitCode {
         let list: ErasuresView = found.view
-        switch output.output {
-        case .json: try Console.json(found)
-        case .ndjson: for view in list.erasures { try Console.json(view) }
-        case .name: for view in list.erasures { Console.line(view.id) }
-        case .table, .wide:
+        try output.list(list.erasures, json: found, name: \.id) {
             let rows = list.erasures.map {
                 [
                     $0.id, $0.scope, Console.date($0.beforeMs),

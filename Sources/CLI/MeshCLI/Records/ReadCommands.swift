@@ -81,11 +81,7 @@ struct List: AsyncParsableCommand {
     }
 
     private func show(_ rows: [RecordView]) throws {
-        switch output.output {
-        case .json: try Console.json(RecordsView(records: rows, next: nil))
-        case .ndjson: for row in rows { try Console.json(row) }
-        case .name: for row in rows { Console.line(row.key) }
-        case .table, .wide:
+        try output.list(rows, json: RecordsView(records: rows, next: nil), name: \.key) {
             let width = output.output == .wide ? 1000 : 60
             let lines: [[String]] = rows.map { row in
                 let value: String = (row.text ?? "(\(row.body.count) bytes)")

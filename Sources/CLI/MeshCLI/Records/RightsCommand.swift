@@ -37,11 +37,7 @@ struct RightsCommand: AsyncParsableCommand {
                     if let site { try await client.site(named: site) } else {
                         try await client.site()
                     }
-                switch output.output {
-                case .json: try Console.json(view)
-                case .ndjson: for server in view.servers { try Console.json(server) }
-                case .name: for server in view.servers { Console.line(server.server) }
-                case .table, .wide:
+                try output.list(view.servers, json: view, name: \.server) {
                     let rows: [[String]] = view.servers.map {
                         [$0.server, yesOrNo($0.reachable), yesOrNo($0.released), "\($0.stranded)"]
                     }
@@ -49,7 +45,7 @@ struct RightsCommand: AsyncParsableCommand {
                         ["SERVER", "REACHABLE", "RELEASED", "STRANDED"], rows,
                         noHeaders: output.noHeaders)
                 }
-                if output.output == .table || output.output == .wide { explain(view) }
+                if output.isTable { explain(view) }
                 if !view.complete { Console.report("warning: not all counters were examined") }
                 return view.servers.contains { $0.stranded > 0 } ? ExitCode(2) : .success
             }
@@ -98,11 +94,7 @@ struct RightsCommand: AsyncParsableCommand {
             let client = RightsClient(try connection.client())
             try await output.show {
                 let view = try await client.holders(of: key, in: namespace, site: place.site)
-                switch output.output {
-                case .json: try Console.json(view)
-                case .ndjson: for holder in view.holders { try Console.json(holder) }
-                case .name: for holder in view.holders { Console.line(holder.server) }
-                case .table, .wide:
+                try output.list(view.holders, json: view, name: \.server) {
                     let rows: [[String]] = view.holders.map {
                         [$0.server, "\($0.rights)", $0.reachable.map(yesOrNo) ?? "-"]
                     }

@@ -35,6 +35,18 @@ struct Output: ParsableArguments {
         }
     }
 
+    /// Prints items in the chosen format. `json` is the whole document for `-o json`.
+    func list<Item: Encodable>(
+        _ items: [Item], json: some Encodable, name: (Item) -> String, table: () -> Void
+    ) throws {
+        switch output {
+        case .json: try Console.json(json)
+        case .ndjson: for item in items { try Console.json(item) }
+        case .name: for item in items { Console.line(name(item)) }
+        case .table, .wide: table()
+        }
+    }
+
     /// Prints a table, which is shortened to fit a terminal unless the format is `wide`.
     ///
     /// - Parameters:

@@ -44,9 +44,7 @@ struct Contexts: Codable {
 
     func write() throws {
         let folder = DataDirectory.folder(of: Self.path)
-        try FileManager.default.createDirectory(
-            atPath: folder, withIntermediateDirectories: true,
-            attributes: [.posixPermissions: 0o700])
+        try FileManager.default.createPrivateDirectory(folder)
         try DataDirectory.write(Array(try MeshJSON.encode(self)), to: Self.path, mode: 0o600)
     }
 }

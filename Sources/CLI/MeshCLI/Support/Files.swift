@@ -94,6 +94,18 @@ func asOwner<T>(of directory: String, _ body: () async throws -> T) async throws
 }
 
 extension FileManager {
+    func createPrivateDirectory(_ path: String) throws {
+        try createDirectory(
+            atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+    }
+
+    func readFile(_ path: String) throws -> Data {
+        guard let data = contents(atPath: path) else {
+            throw Failure("cannot read \(path); check the path and its permissions")
+        }
+        return data
+    }
+
     /// The names in a directory; none if it does not exist.
     func names(in path: String) throws -> [String] {
         if access(path, F_OK) != 0, errno == ENOENT { return [] }

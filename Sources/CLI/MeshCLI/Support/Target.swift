@@ -14,6 +14,11 @@ enum Target {
 
     static let installedData: String = "/var/lib/mesh"
 
+    /// The data directory of a command that works on a server's files.
+    static func dataPath(_ flag: String?) -> String {
+        flag ?? ProcessInfo.processInfo.environment["MESH_DATA"] ?? installedData
+    }
+
     /// Chooses the server that a flag names, then `$MESH_URL`, then `$MESH_DATA`, then the default.
     ///
     /// - Parameter connection: the command's flags; nil for a command that has none.

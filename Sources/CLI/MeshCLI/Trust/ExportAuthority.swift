@@ -32,9 +32,7 @@ struct ExportAuthority: AsyncParsableCommand {
         let passphrase: [UInt8] =
             try passphraseFile.map(Passphrase.read) ?? Passphrase.promptTwice(for: "the copy")
         let encrypted: [UInt8] = try PassphraseBox.encrypt(key, under: passphrase)
-        try FileManager.default.createDirectory(
-            atPath: directory, withIntermediateDirectories: true,
-            attributes: [.posixPermissions: 0o700])
+        try FileManager.default.createPrivateDirectory(directory)
         try copy.write(encrypted, "tls.key")
         try copy.write(certificate, "tls.crt")
         Console.line("wrote \(directory)/tls.crt and \(directory)/tls.key")

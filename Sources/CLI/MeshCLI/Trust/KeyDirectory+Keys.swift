@@ -39,7 +39,7 @@ extension KeyDirectory {
         do {
             let first = MeshSecret(epoch: try reader.u32(), value: try reader.bytes32())
             try reader.finish()
-            if FileManager.default.fileExists(atPath: "\(path)/\(SecretHistory.file)") {
+            if hasFile(SecretHistory.file) {
                 changes = try SecretHistory.changes(in: readSecret(SecretHistory.file), root: root)
             }
             return MeshSecrets(first, changes: changes)

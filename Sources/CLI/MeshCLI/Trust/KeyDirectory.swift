@@ -26,11 +26,10 @@ struct KeyDirectory {
 
     func create(mesh name: String, roots: Int, threshold: UInt8) throws -> RootDocument {
         try Sodium.start()
-        try FileManager.default.createDirectory(
-            atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        try FileManager.default.createPrivateDirectory(path)
         let keys = try InitialKeys(
             name: name, roots: roots, threshold: threshold,
-            created: UInt64(max(0, Date().timeIntervalSince1970 * 1000)))
+            created: SigningClock.now)
         for (name, bytes) in keys.secretFiles { try writeSecret(bytes, name) }
         try write(keys.root.encoded, "root")
         return keys.root
@@ -50,6 +49,13 @@ struct KeyDirectory {
         }
         return Array(data)
     }
+
+    func hasFile(_ name: String) -> Bool {
+        FileManager.default.fileExists(atPath: "\(path)/\(name)")
+    }
+
+    /// Reads a list whose file is created with its first entry.
+    func readOrEmpty(_ name: String) throws -> [UInt8] { hasFile(name) ? try read(name) : [] }
 
     func signPolicy(
         _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel, retention: Retention

@@ -74,16 +74,12 @@ struct KeysCommand: AsyncParsableCommand {
                         in: folder.path, epoch: epoch, served: view.secretEpoch)
                     Console.line("! \(problem)")
                 }
-            } catch { Console.line("server:   unknown: \(Self.reason(error))") }
+            } catch { Console.line("server:   unknown: \(Failure.message(of: error))") }
         }
 
         /// Returns the result of `body`, or the message of its error.
         private static func text(_ body: () throws -> String) -> String {
-            do { return try body() } catch { return reason(error) }
-        }
-
-        private static func reason(_ error: any Error) -> String {
-            Failure(of: error)?.message ?? "\(error)"
+            do { return try body() } catch { return Failure.message(of: error) }
         }
     }
 
@@ -107,9 +103,7 @@ struct KeysCommand: AsyncParsableCommand {
             let (folder, client) = (try keys.folder(for: connection), try connection.client())
             let root = try folder.root()
             try await client.install(root, within: connection.timeout)
-            guard FileManager.default.fileExists(atPath: "\(folder.path)/mesh.secret") else {
-                return
-            }
+            guard folder.hasFile("mesh.secret") else { return }
             guard try await connection.reachesAdminSocket(client) else {
                 return Console.report("the mesh secret was not sent; that needs the admin socket")
             }
@@ -380,7 +374,7 @@ extension KeysCommand.Rotate {
             roots = new.map(\.publicKey.id)
             signers += new
         }
-        let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
+        let now = SigningClock.now
         do {
             return try root.next(
                 created: now, threshold: current.threshold, roots: roots, enrol: enrol,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import FoundationEssentials
 import MeshClient
 import MeshContent
 import MeshCore
@@ -47,7 +46,7 @@ struct KeysRefresh: AsyncParsableCommand {
         var problems: [String] = try missingKeys(in: folder, root: root)
         problems += try await missingPublishKeys(in: folder, root: root, client)
         // A directory without the secret, such as one that only revokes, issues no tickets.
-        if FileManager.default.fileExists(atPath: "\(folder.path)/mesh.secret") {
+        if folder.hasFile("mesh.secret") {
             problems += try refreshSecrets(in: folder, root: root, serverEpoch: view.secretEpoch)
             problems += try await refreshTickets(in: folder, root: root, client)
         }

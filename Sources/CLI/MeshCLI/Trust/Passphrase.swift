@@ -24,7 +24,7 @@ enum Passphrase {
             cached.withLock { $0 = passphrase }
             return true
         }
-        guard isatty(STDIN_FILENO) == 1 else { return false }
+        guard Console.isInteractive else { return false }
         let first = try promptTwice(for: "the keys")
         cached.withLock { $0 = first }
         return true
@@ -93,7 +93,7 @@ enum Passphrase {
     }
 
     static func promptIfTerminal(_ path: String) throws -> [UInt8]? {
-        guard isatty(STDIN_FILENO) == 1 else { return nil }
+        guard Console.isInteractive else { return nil }
         return try readHidden("passphrase for \(path): ")
     }
 

@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
-import FoundationEssentials
 import MeshAPI
 import MeshClient
 import MeshCore
@@ -45,7 +43,7 @@ struct RevocationSigner {
     /// Signs the revocation, split into several documents if the server has many logs.
     func sign(_ cutoffs: [Revocation.Cutoff], of target: [Certificate]) throws -> [Revocation] {
         let (key, mesh) = try folder.revokeKey()
-        let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
+        let now = SigningClock.now
         guard let node = target.first?.node else {
             throw Failure("cannot sign a revocation without the server's certificate")
         }

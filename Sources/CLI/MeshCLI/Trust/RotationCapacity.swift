@@ -40,7 +40,7 @@ struct RotationCapacity {
         do { outdated = try await Self.outdatedServers(PartitionClients(client)) } catch
             where isForced
         {
-            let reason: String = Failure(of: error)?.message ?? "\(error)"
+            let reason: String = Failure.message(of: error)
             return Console.line("! \(cause), but their servers cannot be listed: \(reason)")
         }
         guard !outdated.isEmpty else { return }

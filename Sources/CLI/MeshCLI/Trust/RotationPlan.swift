@@ -168,11 +168,9 @@ struct RotationPlan {
     /// its retention period, and applies again if its successors are excluded. This reads the raw
     /// records, because `/v1/namespaces` omits policies that differ only in their options.
     private mutating func collectPolicies(_ client: NodeClient) async throws {
-        var after: String?
-        repeat {
-            let page: RecordsView = try await client.list(
-                NamespacePolicy.meshNamespace, prefix: "namespaces/", after: after)
-            for record in page.records {
+        try await client.forEachPage(of: NamespacePolicy.meshNamespace, prefix: "namespaces/") {
+            records in
+            for record in records {
                 guard let document = try? PolicyDocument(decoding: Array(record.body), root: root),
                     document.isValid(under: root)
                 else { continue }
@@ -182,8 +180,7 @@ struct RotationPlan {
                         "\(document.namespace), \(Console.date(document.created)): \(document.settings.summary)"
                 )
             }
-            after = page.next
-        } while after != nil
+        }
     }
 
     private mutating func collectSecrets(_ client: NodeClient, _ folder: KeyDirectory) async throws

@@ -81,11 +81,7 @@ struct SessionCommand: AsyncParsableCommand {
         }
 
         private func show(_ view: SessionsView) throws {
-            switch output.output {
-            case .json: try Console.json(view)
-            case .ndjson: for session in view.sessions { try Console.json(session) }
-            case .name: for session in view.sessions { Console.line(session.name) }
-            case .table, .wide:
+            try output.list(view.sessions, json: view, name: \.name) {
                 let rows: [[String]] = view.sessions.map { session in
                     [
                         session.name, Console.date(session.expiresMs), session.pairedBy ?? "-",

@@ -137,7 +137,7 @@ struct TLSAuthority {
         self.folder = folder
         // Reading the root document fails for a mistyped path, before any key is written there.
         let mesh: String = try folder.root().name
-        if FileManager.default.fileExists(atPath: "\(folder.path)/tls.key") {
+        if folder.hasFile("tls.key") {
             try Self.encryptPlainKey(in: folder)
             return
         }
@@ -167,7 +167,7 @@ struct TLSAuthority {
         let path = "\(folder.path)/tls.key"
         guard
             ProcessInfo.processInfo.environment[Passphrase.variable] != nil
-                || isatty(STDIN_FILENO) == 1
+                || Console.isInteractive
         else {
             Console.report("! \(path) is not encrypted; run this on a terminal to encrypt it")
             return

@@ -87,11 +87,7 @@ struct TokenCommand: AsyncParsableCommand {
 
         func run() async throws {
             let view = try await connection.client().tokens(site: site.site)
-            switch output.output {
-            case .json: try Console.json(view)
-            case .ndjson: for token in view.tokens { try Console.json(token) }
-            case .name: for token in view.tokens { Console.line(token.name) }
-            case .table, .wide:
+            try output.list(view.tokens, json: view, name: \.name) {
                 let rows = view.tokens.map { token in
                     [
                         token.name, token.expiresMs.map { Console.date($0) } ?? "never",

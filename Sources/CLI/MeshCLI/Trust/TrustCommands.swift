@@ -85,7 +85,7 @@ struct Revoke: AsyncParsableCommand {
         let time = since.flatMap(Self.milliseconds)
         Console.show(target)
         do { try warnOfOtherTickets(than: IssuedTicket(target.ticket), in: folder) } catch {
-            warn("! cannot check for other tickets: \(Failure(of: error)?.message ?? "\(error)")")
+            warn("! cannot check for other tickets: \(Failure.message(of: error))")
         }
         var cutoffs: [Revocation.Cutoff]
         var isSelf: Bool
@@ -243,11 +243,7 @@ struct TrustCommand: AsyncParsableCommand {
 
         func run() async throws {
             let view = try await connection.client().revocations()
-            switch output.output {
-            case .json: try Console.json(view)
-            case .ndjson: for revocation in view.revocations { try Console.json(revocation) }
-            case .name: for revocation in view.revocations { Console.line(revocation.node) }
-            case .table, .wide:
+            try output.list(view.revocations, json: view, name: \.node) {
                 let rows = view.revocations.map { revocation in
                     [
                         revocation.node, revocation.site ?? "-", Console.date(revocation.createdMs),
@@ -302,9 +298,7 @@ struct TrustCommand: AsyncParsableCommand {
         @Argument(help: "A file written by 'meshctl trust export'.") var file: String
 
         func run() async throws {
-            guard let data = FileManager.default.contents(atPath: file) else {
-                throw Failure("cannot read \(file); check the path and its permissions")
-            }
+            let data: Data = try FileManager.default.readFile(file)
             guard let view = try? MeshJSON.decode(RevocationsView.self, from: data) else {
                 throw Failure("\(file) was not written by 'meshctl trust export', or is corrupt")
             }
