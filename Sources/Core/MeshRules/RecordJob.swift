@@ -45,7 +45,7 @@ package enum RuleLimits {
     package static let batchWritesMax = 1000
     /// Several requests share one commit only while all their records fit in this many bytes.
     package static let sharedCommitBytesMax = 96 * 1024
-    /// How many earlier logs of its node a new log may list as predecessors (its *lineage*). A node
+    /// The most logs in a *lineage*: a log and the earlier logs of its node that it lists. A node
     /// begins new logs with each writer generation, as after a reboot. A higher limit makes these
     /// lists longer. A lower one makes more separate lineages, and so longer version vectors.
     package static let lineageLengthMax = CommitHeader.inheritsMax

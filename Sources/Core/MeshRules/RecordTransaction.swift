@@ -29,7 +29,7 @@ package struct RecordTransaction: Sendable {
         case rebuildingCommits(CommitRebuilder)
         /// Removes the invalid records of revoked nodes.
         case revoking(RevocationCleanup)
-        /// Revives records whose successors were removed, and rewrites those that lost a commit.
+        /// Revives records whose successors were removed, and performs the queued rewrites.
         case revivingSuperseded(Restoration)
         /// Corrects requests that a client's retry has caused two servers to apply.
         case reconcilingRetries

@@ -262,6 +262,7 @@ final class APIHandler: RequestHandler {
             try countConnection(of: request)
             return nil
         }
+        // Pages of any origin may display published content.
         let access = try authenticate(request, for: &observer, isForDisplay: true)
         try countRequest(request, of: access)
         guard access.mayRead("_content") else {

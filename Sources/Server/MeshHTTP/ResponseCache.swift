@@ -66,6 +66,7 @@ final class ResponseCache: Sendable {
         return try await response(named: key, maxAge: seconds, build: build)
     }
 
+    /// The report with this key from a round that is at most `seconds` old.
     func response(
         named key: String, maxAge seconds: Int,
         build: @escaping @Sendable (FleetService) async throws -> Response

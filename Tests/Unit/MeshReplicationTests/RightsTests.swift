@@ -30,7 +30,12 @@ import Testing
                             node: key,
                             generation: cell.entries.last?.generation ?? WriterGeneration(0)), cell)
                 })
-            if let receiver { cells[author.node] = cells[author.node]?.giving([receiver]) }
+            guard let receiver else { return }
+            guard let cell = cells[author.node]?.giving([receiver]) else {
+                Issue.record("the transfer exceeds the cell's limits")
+                return
+            }
+            cells[author.node] = cell
         }
     }
 

@@ -33,6 +33,7 @@ struct PolicyEditor {
         folder = { try keys.folder(for: connection) }
     }
 
+    /// The policy in force, not yet verified; nil if the namespace does not exist.
     func current() async throws -> PolicyDocument? {
         let document: PolicyDocument? = try await client.currentPolicy(of: name)
         guard document?.retention != .dropped else {

@@ -26,11 +26,11 @@ struct SelfCheck {
     private var isFileContentMissing: Bool = false
     /// The issues that `IssueReporter` has posted. The report carries them beside its health codes.
     private var issues: [ReportedIssue] = []
-    /// Delays the first report until `issues` is set, or a restarted server would seem healthy.
+    /// The first report waits for `issues`, so that a restart does not briefly clear them.
     private var awaitsIssues: Bool = false
     /// Whether the server's health has changed since the last report.
     var isReportDue: Bool = false
-    /// Whether a central server has reported more records than this one stores.
+    /// Whether a central server reported more records than this one had at the last count.
     private(set) var isBehindCentre: Bool = false
     private(set) var lag: LagWatch = LagWatch()
     /// The store's latest counts, which a report repeats while the disk gives no newer ones.

@@ -80,6 +80,7 @@ struct Liveness {
     /// Discards the measured offset, after this host's clock was set.
     mutating func forgetClock() { clockOffset = nil }
 
+    /// Returns why the link should close, or nil if it should stay open.
     ///
     /// Peers of the same site are probed by datagrams about once a second. Their links may
     /// therefore be silent for longer, but must respond to a ping sooner.

@@ -179,7 +179,7 @@ struct CounterCatchUp {
                 }
         }
         // An edge server needs the centre's confirmation, direct or relayed. Where unlinked
-        // neighbours are not needed, that of a neighbour that has caught up is enough.
+        // neighbours are not needed, that of a neighbour that is not catching up is enough.
         return confirmers.contains { link in
             if link.isCentral || (!needsUnlinked && peersCatchingUp[link.id] == nil) { return true }
             if let scopes = confirmedByCentre[link.id] {

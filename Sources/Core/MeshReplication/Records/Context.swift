@@ -9,8 +9,8 @@ package import MeshCore
 /// entry (A2, 7) covers records 1 to 7 of node A's second generation. It also covers the records of
 /// A1 that A2 inherited at its start (see `NodeGenerations`). The writer's own history is implied.
 ///
-/// An entry for A1 is kept even if an entry for A2 makes it redundant. Otherwise a revocation that
-/// invalidates A2 would bring back the superseded versions of A1.
+/// Another node's write keeps an entry for A1 even if its entry for A2 makes that redundant.
+/// Otherwise a revocation that invalidates A2 would bring back the superseded versions of A1.
 package struct Context: Hashable, Sendable {
     package static let entriesMax = 4096
 

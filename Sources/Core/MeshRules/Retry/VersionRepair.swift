@@ -55,7 +55,7 @@ struct VersionWithAttempts {
 /// A server reasserts only its own writes. A record's `part` is its field name, or empty for the
 /// whole object. See the design in `Documentation/Internals/Retries.md`.
 struct VersionRepair {
-    /// How long timestamps alone can undo a late attempt. After that, clients may rely on it.
+    /// The time limit of `arrivedLate`. After it, clients may rely on the value that they read.
     static let restoreWindowMilliseconds: UInt64 = 600_000
 
     /// A record to write, and the versions that it is meant to supersede.

@@ -24,7 +24,7 @@ struct ScopeScan {
     private let pause: () throws -> Void
     /// The stored logs, in order. `head.frontier` is a log's last known sequence number.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
-    /// The last sequence number of each log that its author declared finished, even if deleted.
+    /// The last sequence number of each log that a summary lists, even if the log is deleted.
     let endsOfOldLogs: [Author: UInt64]
     private(set) var generations = ScopeGenerations()
 

@@ -96,6 +96,7 @@ package struct AccessScopes {
             guard let evidence = try Self.evidence(in: agreement, for: scope, index) else {
                 continue
             }
+            // A comparison can be repeated later only if the peer sent its Merkle roots.
             record(evidence, of: scope, awaiting: agreement.canRecheck ? agreement : nil)
         }
     }
