@@ -11,10 +11,8 @@ internal import MeshTrust
 struct SiteAddresses {
     private static let serversMax: Int = 1000
 
-    private let writer: StoreWriter
+    let writer: StoreWriter
     private var store: StoreReader { writer.reader }
-
-    init(writer: StoreWriter) { self.writer = writer }
 
     private var statusScope: Scope {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
@@ -48,7 +46,7 @@ struct SiteAddresses {
         let write = Write(
             .put, try AppAddresses.key(of: node), contentType: AppAddresses.contentType,
             body: addresses.encoded)
-        _ = try await writer.write(WriteRequest(scope: statusScope, writes: [write]))
+        try await writer.write([write], in: statusScope)
     }
 
     /// The server that has claimed an address that the site's servers share, if any.
@@ -59,11 +57,11 @@ struct SiteAddresses {
     func claim(_ address: String) async throws {
         let write = Write(
             .put, try AppAddresses.key(ofShared: address), contentType: AppAddresses.contentType)
-        _ = try await writer.write(WriteRequest(scope: statusScope, writes: [write]))
+        try await writer.write([write], in: statusScope)
     }
 
     func release(_ address: String) async throws {
         let write = Write(.delete, try AppAddresses.key(ofShared: address))
-        _ = try await writer.write(WriteRequest(scope: statusScope, writes: [write]))
+        try await writer.write([write], in: statusScope)
     }
 }

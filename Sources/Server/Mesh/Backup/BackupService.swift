@@ -37,8 +37,8 @@ package struct BackupService: Sendable {
         let hasTables: Bool = if case .tables = database { true } else { false }
         let (root, ticket) = (store.identity.root, store.fleetConfig.certificate.ticket)
         let manifest = BackupManifest(
-            mesh: root.name, meshId: "\(root.meshID)", server: "\(ticket.site)/\(ticket.node)",
-            version: meshVersion, createdMs: UInt64(max(0, Date().timeIntervalSince1970 * 1000)),
+            mesh: root.name, meshId: "\(root.meshID)", server: ticket.fullName,
+            version: meshVersion, createdMs: ActivityLog.nowMilliseconds,
             directory: URL(filePath: configuration.dataDirectory).path, content: includingContent,
             sealed: store.cipher != nil, hasTables: hasTables)
         let json = Array(try MeshJSON.encode(manifest)) + [0x0a]

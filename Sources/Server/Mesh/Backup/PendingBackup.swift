@@ -28,7 +28,7 @@ package struct PendingBackup: Sendable {
             }
             try await archive.finish()
         } catch {
-            logger.log(.backupFailed, "A backup failed", metadata: ["error": "\(error)"])
+            logger.log(.backupFailed, "A backup failed", error: error)
             throw error
         }
         logger.log(.backupSent, "Sent a backup", metadata: ["bytes": "\(archive.sentCount)"])

@@ -65,9 +65,7 @@ package struct ChangeFilter: Sendable {
     func includes(_ scope: Scope) -> Bool {
         if isWithdrawn(scope) { return false }
         if let siteRange, !siteRange.feeds(scope) { return false }
-        if case .site(let site) = scope.audience, !sites.isEmpty, !sites.contains(site) {
-            return false
-        }
+        if let site = scope.siteName, !sites.isEmpty, !sites.contains(site) { return false }
         return namespaces.isEmpty
             ? !scope.isBuiltIn && access.hasAnyGrant(scope.namespace)
             : namespaces.contains(scope.namespace)

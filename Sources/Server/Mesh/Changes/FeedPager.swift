@@ -85,7 +85,7 @@ extension FeedEvent {
         self.init(
             type: .change, id: item.id, scope: item.scope.description,
             namespace: item.scope.namespace)
-        if case .site(let name) = item.scope.audience { site = name }
+        site = item.scope.siteName
         switch item.kind {
         case .reset: type = .reset
         case .complete: type = .complete

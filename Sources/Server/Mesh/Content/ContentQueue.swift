@@ -20,11 +20,6 @@ internal import Synchronization
 /// It also performs the effects that finish later: sending messages, writing records and running
 /// the probe (a release's health check command).
 final class ContentQueue: Sendable {
-    struct Dependencies: Sendable {
-        let connection: @Sendable (UInt64) -> LinkConnection?
-        let now: @Sendable () -> Instant
-    }
-
     /// The worker's state as of its last step, for other threads.
     private struct Snapshot {
         var served: [String: ServedChannel] = [:]
@@ -53,7 +48,8 @@ final class ContentQueue: Sendable {
     private let isTickQueued = Atomic<Bool>(false)
     private let isReloadQueued: Atomic<Bool> = Atomic(false)
     private let probeCommand: String?
-    private let dependencies: Dependencies
+    private let connections: LinkTable
+    private let clock: NodeClock
     private let queue = DispatchQueue(label: "mesh.content")
     private let worker: Mutex<ContentWorker>
     private let snapshot = Mutex(Snapshot())
@@ -65,22 +61,24 @@ final class ContentQueue: Sendable {
     private let nextHeartbeat: Mutex<Instant>
     private let closed: Flag
 
-    init(writer: StoreWriter, settings: ContentSettings, logger: Logger, dependencies: Dependencies)
-        throws
-    {
+    init(
+        writer: StoreWriter, settings: ContentSettings, logger: Logger, connections: LinkTable,
+        clock: NodeClock
+    ) throws {
         let closed = Flag()
         self.closed = closed
         self.writer = writer
-        self.dependencies = dependencies
+        self.connections = connections
+        self.clock = clock
         probeCommand = settings.probe
-        nextHeartbeat = Mutex(dependencies.now())
+        nextHeartbeat = Mutex(clock.now)
         let records = ContentRecordReader(store: writer.reader, logger: logger) {
             closed.isSet.load(ordering: .relaxed)
         }
         worker = Mutex(
             try ContentWorker(
                 server: RolloutMember(writer.reader.fleetConfig.certificate), settings: settings,
-                records: records, logger: logger, clock: dependencies.now,
+                records: records, logger: logger, clock: clock,
                 report: writer.reader.report(operation:error:)))
     }
 
@@ -148,8 +146,8 @@ final class ContentQueue: Sendable {
             }
             current = next
         }
-        for link in output.linksToClose { dependencies.connection(link)?.close() }
-        for (link, messages) in output.messages { dependencies.connection(link)?.send(messages) }
+        for link in output.linksToClose { connections[LinkID(link)]?.close() }
+        for (link, messages) in output.messages { connections[LinkID(link)]?.send(messages) }
         for work in output.background { start(work) }
     }
 
@@ -208,7 +206,7 @@ final class ContentQueue: Sendable {
     func open() async {
         await withCheckedContinuation { (serving: CheckedContinuation<Void, Never>) in
             perform { worker in
-                let records = worker.records.readAll(at: self.dependencies.now())
+                let records = worker.records.readAll(at: self.clock.now)
                 self.flush(&worker)
                 serving.resume()
                 worker.submit(.records(records))
@@ -235,23 +233,23 @@ final class ContentQueue: Sendable {
     }
 
     func linkDown(_ link: UInt64) {
-        perform { $0.exchange.linkDown(link, now: self.dependencies.now()) }
+        perform { $0.exchange.linkDown(link, now: self.clock.now) }
     }
 
     func linkProgressed(_ link: UInt64) {
-        perform { $0.exchange.progressed(link, now: self.dependencies.now()) }
+        perform { $0.exchange.progressed(link, now: self.clock.now) }
     }
 
     func receive(_ bytes: [UInt8], from link: UInt64) {
         guard backlog.withLock({ $0.add(bytes.count, of: LinkID(link)) }) else {
             events.withLock { $0.add(.contentBacklogOverLimit) }
-            dependencies.connection(link)?.close()
+            connections[LinkID(link)]?.close()
             return
         }
         perform { worker in
             self.backlog.withLock { $0.remove(bytes.count, of: LinkID(link)) }
             var contentStore = worker.contentStore
-            worker.exchange.receive(bytes, from: link, &contentStore, now: self.dependencies.now())
+            worker.exchange.receive(bytes, from: link, &contentStore, now: self.clock.now)
         }
     }
 
@@ -283,7 +281,7 @@ final class ContentQueue: Sendable {
         if isReloadQueued.exchange(true, ordering: .sequentiallyConsistent) { return }
         perform { worker in
             self.isReloadQueued.store(false, ordering: .sequentiallyConsistent)
-            let records = worker.records.reload(at: self.dependencies.now())
+            let records = worker.records.reload(at: self.clock.now)
             worker.submit(.records(records))
         }
     }
@@ -294,7 +292,7 @@ final class ContentQueue: Sendable {
         perform { worker in
             var records: [RolloutRecord] = []
             for range in self.unread.withLock({ $0.take() }) {
-                records += worker.records.read(range, at: self.dependencies.now())
+                records += worker.records.read(range, at: self.clock.now)
             }
             worker.submit(.records(records))
         }
@@ -321,7 +319,7 @@ final class ContentQueue: Sendable {
                 worker.submit(.owns(owned))
             }
             worker.tick(sitePeers: sitePeers, fleet: fleet)
-            self.sendHeartbeat(at: self.dependencies.now())
+            self.sendHeartbeat(at: self.clock.now)
         }
     }
 }

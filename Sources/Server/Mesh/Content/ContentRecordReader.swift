@@ -68,8 +68,7 @@ struct ContentRecordReader {
             (position, hasGap) = (end, false)
         } catch {
             logger.log(
-                .contentUnreadable, "Could not read the release records; retrying",
-                metadata: ["error": "\(error)"])
+                .contentUnreadable, "Could not read the release records; retrying", error: error)
         }
         return records
     }
@@ -153,8 +152,5 @@ struct UnreadFeedRanges {
         return ranges.isEmpty
     }
 
-    mutating func take() -> [ClosedRange<FeedPosition>] {
-        defer { ranges = [] }
-        return ranges
-    }
+    mutating func take() -> [ClosedRange<FeedPosition>] { exchange(&ranges, with: []) }
 }

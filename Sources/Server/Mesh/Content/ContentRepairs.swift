@@ -53,8 +53,7 @@ struct ContentRepairs {
     func save(_ manifest: Digest) {
         do throws(StoreError) { try TreeRepair(manifest, on: contentStore)?.save() } catch {
             logger.log(
-                .contentChanged, "Could not record which content files are damaged",
-                metadata: ["error": "\(error)"])
+                .contentChanged, "Could not record which content files are damaged", error: error)
         }
     }
 

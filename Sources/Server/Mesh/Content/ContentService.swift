@@ -54,7 +54,7 @@ package struct ContentService: Sendable {
                     store.fleetConfig.state.withCurrentGroups(certificate))
             }
             let time = worker.time
-            let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
+            let wall = ActivityLog.nowMilliseconds
             var age: Duration?
             if let (stamp, readAt) = worker.records.heartbeat {
                 // The centre's clock may be ahead, so the age is at least the time since the
@@ -62,16 +62,14 @@ package struct ContentService: Sendable {
                 let byClock: UInt64 = min(wall - min(wall, stamp.milliseconds), 315_360_000_000)
                 age = max(time.monotonic.since(readAt), Duration.milliseconds(byClock))
             }
+            let names: [String] = worker.rollout.channels.keys.sorted()
             return ContentOverview(
-                channels: Self.reports(worker), own: Self.server(store.fleetConfig.certificate),
+                channels: names.compactMap { ChannelReport($0, worker) },
+                own: Self.server(store.fleetConfig.certificate),
                 servers: servers, localTime: time.local, wallMilliseconds: wall,
                 isWithinHours: worker.isWithinHours(time.local),
                 heartbeatAge: age)
         }
-    }
-
-    private static func reports(_ worker: ContentWorker) -> [ChannelReport] {
-        worker.rollout.channels.keys.sorted().compactMap { ChannelReport($0, worker) }
     }
 
     private static func server(_ certificate: Certificate) -> ContentOverview.Server {
@@ -314,7 +312,7 @@ package struct ContentService: Sendable {
             .put, try SignedRelease.key(release.channel, release.number),
             contentType: ContentSpecification.contentType, body: signed.encoded)
         do {
-            _ = try await queue.writer.write(WriteRequest(scope: scope, writes: [write]))
+            try await queue.writer.write([write], in: scope)
         } catch StoreError.exists {
             throw ContentError.notNewer(highest: release.number)
         }

@@ -43,11 +43,11 @@ struct ContentWorker {
     private var output = Output()
     private let settings: ContentSettings
     private let logger: Logger
-    private let clock: @Sendable () -> Instant
+    private let clock: NodeClock
 
     init(
         server: RolloutMember, settings: ContentSettings, records: ContentRecordReader,
-        logger: Logger, clock: @escaping @Sendable () -> Instant,
+        logger: Logger, clock: NodeClock,
         report: @escaping (_ operation: String, any Error) -> Void
     ) throws {
         let contentStore = try DiskContentStore(
@@ -57,9 +57,9 @@ struct ContentWorker {
         self.records = records
         self.logger = logger
         self.clock = clock
-        exchange = ContentExchange(tuning: settings.exchange, now: clock())
+        exchange = ContentExchange(tuning: settings.exchange, now: clock.now)
         repairs = ContentRepairs(contentStore: contentStore, logger: logger)
-        scrubber = ContentScrubber(bytesPerSecond: settings.scrubBytes, now: clock())
+        scrubber = ContentScrubber(bytesPerSecond: settings.scrubBytes, now: clock.now)
         rollout = ContentRollout(
             server: server,
             settings: RolloutSettings(
@@ -68,7 +68,7 @@ struct ContentWorker {
         refreshServed()
     }
 
-    var now: Instant { clock() }
+    var now: Instant { clock.now }
 
     var time: RolloutTime { wallClock.time(at: now, signed: rollout.signingTimes) }
 
@@ -214,16 +214,14 @@ struct ContentWorker {
     }
 
     private mutating func download(_ release: Release, base: Digest?) {
-        let now = now
         exchange.startDownload(
             release.manifest, byteCount: Int(release.manifestBytes), audience: release.audience,
-            old: base, now: now)
+            old: base, now: clock.now)
     }
 
     /// Tells the exchange which chunks are on disk already.
     private mutating func beginTransfer(_ manifest: Digest) {
-        let now = now
-        exchange.startChunks(manifest, contentStore, now: now)
+        exchange.startChunks(manifest, contentStore, now: clock.now)
     }
 
     private mutating func allocate(_ manifest: Digest, _ bytes: [UInt8]) {

@@ -29,7 +29,7 @@ struct ErasureHolders {
             cannotErase || (erasesPartially && !certificate.allows(.read, scope))
         }
 
-        var name: String { "\(certificate.ticket.site)/\(certificate.ticket.node)" }
+        var name: String { certificate.ticket.fullName }
 
         func view(in state: State) -> ErasureView.Server {
             var view = ErasureView.Server(name: name, state: state.rawValue)

@@ -55,7 +55,7 @@ package struct ErasureService: Sendable {
         if isNew {
             let write = Write(
                 .put, erasure.key, contentType: Erasure.contentType, body: erasure.encoded)
-            _ = try await writer.write(WriteRequest(scope: home, writes: [write]))
+            try await writer.write([write], in: home)
         }
         return (try await status(of: erasure.id), isNew)
     }

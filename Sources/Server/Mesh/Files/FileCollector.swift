@@ -198,7 +198,7 @@ struct FileCollector: Sendable {
             let writes: [Write] = keys[start...].prefix(Self.deletionsPerWrite).map {
                 Write(Write.Effect.delete, $0)
             }
-            _ = try await writer.write(WriteRequest(scope: parts.scope, writes: writes))
+            try await writer.write(writes, in: parts.scope)
         }
     }
 }

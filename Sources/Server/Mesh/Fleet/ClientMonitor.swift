@@ -16,13 +16,11 @@ package final class ClientMonitor: Sendable {
         case expired(String)
         case revoked(String)
 
-        fileprivate func flow(isWrite: Bool) -> RequestCounts.ClientTraffic {
+        fileprivate var trafficToken: String? {
             switch self {
-            case .unauthenticated, .revoked:
-                RequestCounts.ClientTraffic(token: nil, isWrite: isWrite)
-            case .local: RequestCounts.ClientTraffic(token: "", isWrite: isWrite)
-            case .token(let name), .expired(let name):
-                RequestCounts.ClientTraffic(token: name, isWrite: isWrite)
+            case .unauthenticated, .revoked: nil
+            case .local: ""
+            case .token(let name), .expired(let name): name
             }
         }
     }
@@ -62,7 +60,7 @@ package final class ClientMonitor: Sendable {
     package func count(
         _ caller: Caller, at host: String, isWrite: Bool, failure: Failure?, times: Int = 1
     ) {
-        let flow: RequestCounts.ClientTraffic = caller.flow(isWrite: isWrite)
+        let flow = RequestCounts.ClientTraffic(token: caller.trafficToken, isWrite: isWrite)
         tally.withLock { tally in
             tally.count(flow, from: host, times: times)
             guard let failure else { return }

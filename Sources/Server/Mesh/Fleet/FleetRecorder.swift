@@ -50,7 +50,7 @@ final class FleetRecorder: Sendable {
                 } catch {
                     logger.log(
                         .fleetNotSaved, "Cannot save a change of groups or seeds; retrying",
-                        metadata: ["error": "\(error)"])
+                        error: error)
                     try? await Task.sleep(for: Self.retryDelay)
                 }
             }

@@ -78,7 +78,7 @@ public struct FleetService: Sendable {
             diskFreeBytes: Int(clamping: ServerReport.Disk(at: sources.dataDirectory)?.free ?? 0),
             holes: facts.corruptRecords,
             interfaces: engineState.discovery.interfaces.map { "\($0.name) \($0.address)" },
-            addresses: addresses(fleet), trouble: issues.map(\.line))
+            addresses: fleet.addresses.map { AddressView($0) }, trouble: issues.map(\.line))
         view.issues = issues
         view.health = HealthView(assessment.localHealth)
         view.centre = ticket.shard?.centre
@@ -127,7 +127,7 @@ public struct FleetService: Sendable {
         let fleet: FleetSnapshot = health.fleet
         let (log, ticket) = (fleet.engineState.discovery, store.fleetConfig.certificate.ticket)
         let issues =
-            fleet.discovery.issues(of: "\(ticket.site)/\(ticket.node)").views
+            fleet.discovery.issues(of: ticket.fullName).views
             + health.assessment.facts.unreachableNeighbours.views
         var view = DiscoveryView(
             node: ticket.node, isEnabled: sources.fleet.isDiscovering,
@@ -137,7 +137,7 @@ public struct FleetService: Sendable {
                     error: entry.error, own: entry.own, heard: entry.received,
                     heardSeconds: entry.lastReceived.map { fleet.engineState.at.since($0).seconds })
             },
-            addresses: addresses(fleet),
+            addresses: fleet.addresses.map { AddressView($0) },
             strangers: log.rejected.map {
                 .init(host: $0.host, code: $0.code, reason: $0.reason, count: $0.count)
             },
@@ -220,9 +220,5 @@ public struct FleetService: Sendable {
             throw Problem(.badScope, "'\(text)' is not a scope such as orders@site/s12")
         }
         return scope
-    }
-
-    private func addresses(_ fleet: FleetSnapshot) -> [AddressView] {
-        fleet.addresses.map { AddressView($0) }
     }
 }

@@ -39,10 +39,9 @@ struct FleetSnapshot {
         let certificates = stored.map(sources.store.fleetConfig.state.withCurrentGroups)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
         // `PeerStatus` is costly to copy, so this maps each node to its index in `peers`.
-        let links = Dictionary(zip(engineState.peers.lazy.map(\.certificate.node), 0...)) {
-            first, _ in
-            first
-        }
+        let links = Dictionary(
+            zip(engineState.peers.lazy.map(\.certificate.node), 0...),
+            uniquingKeysWith: { first, _ in first })
         servers.reserveCapacity(certificates.count)
         // A shard of the centre has certificates from outside its range, but no status for them.
         let range = store.fleetConfig.certificate.ticket.servedRange ?? .all
@@ -125,8 +124,7 @@ struct FleetSnapshot {
         var facts = ServerFacts(id: id, status: observed)
         facts.isCentral = ticket.isCentral
         facts.isOfOtherShard = ticket.isCentral && !ticket.serves(site: store.site)
-        facts.incompatibility = engineState.discovery.outdated.reason(
-            for: "\(ticket.site)/\(ticket.node)", at: now)
+        facts.incompatibility = engineState.discovery.outdated.reason(for: ticket.fullName, at: now)
         facts.syncAge = exchange?.lastInSync.map { now.since($0) }
         (facts.clockOffset, facts.linkPort) = (link?.clockOffset, member?.presence?.port)
         facts.keyRequests = engineState.locked.filter { $0.certificate.node == id }

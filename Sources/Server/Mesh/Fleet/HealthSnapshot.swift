@@ -102,13 +102,15 @@ struct HealthSnapshot: Sendable {
         // The engine measures how far this clock is behind; the rules expect how far it is ahead.
         facts.clockError = snapshot.clockError.map { .zero - $0 }
         if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
-        facts.unapprovedServers = snapshot.unapproved.map { (fullName($0.certificate), $0.remote) }
+        facts.unapprovedServers = snapshot.unapproved.map {
+            ($0.certificate.ticket.fullName, $0.remote)
+        }
         // Peers keep a copy of this server's storage key. It is an issue if no central one does.
         facts.siteOnlyKeyHolderCount = snapshot.keyHolders.flatMap {
             $0.isWithCentre ? nil : $0.count
         }
         facts.reusedTickets = snapshot.reusedTickets.map {
-            (fullName($0.second), $0.first.node, $0.second.node)
+            ($0.second.ticket.fullName, $0.first.node, $0.second.node)
         }
         (facts.isReplaced, facts.hasRunningClone) = (
             snapshot.successor != nil, snapshot.hasDuplicate
@@ -128,9 +130,5 @@ struct HealthSnapshot: Sendable {
             && snapshot.peers.allSatisfy { peer in
                 peer.syncState.lastInSync.map { snapshot.at.since($0) < sinceCorruption } ?? false
             }
-    }
-
-    private static func fullName(_ certificate: Certificate) -> String {
-        "\(certificate.ticket.site)/\(certificate.ticket.node)"
     }
 }

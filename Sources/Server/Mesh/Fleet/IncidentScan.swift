@@ -27,7 +27,7 @@ struct IncidentScan: Sendable {
             let open = Dictionary(grouping: all.filter { $0.acknowledgedAt == nil }, by: \.server)
             let found: [HealthIssue] = try open.sorted { $0.key < $1.key }.map { server, list in
                 HealthIssue(
-                    .incident, try IncidentLog(store).name(of: server),
+                    .incident, try log.name(of: server),
                     with: [
                         .count: .count(list.count), .cause: Self.joined(list.map(\.kind.rawValue)),
                         .namespace: Self.joined(list.flatMap(\.examples).map(\.scope.namespace)),

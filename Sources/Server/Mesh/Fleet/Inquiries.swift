@@ -14,10 +14,8 @@ struct Inquiries {
     /// expires at this age, which exceeds normal clock skew.
     private static let releaseAgeMaxMilliseconds: UInt64 = 300_000
 
-    private let writer: StoreWriter
+    let writer: StoreWriter
     private var store: StoreReader { writer.reader }
-
-    init(writer: StoreWriter) { self.writer = writer }
 
     private static func scope(of site: String) -> Scope {
         Scope(namespace: Inquiry.namespace, audience: .site(site))
@@ -36,10 +34,16 @@ struct Inquiries {
 
     /// The latest response to this server that the other server has signed itself.
     func response(from certificate: Certificate) throws -> Inquiry.Response? {
-        let key = try Inquiry.Response.key(
-            of: certificate.node, to: store.identity.certificate.node)
-        let state = try store.get(key, in: Self.scope(of: certificate.ticket.site))
-        let own = state?.versions.first { $0.dot.author.node == certificate.node }
+        try response(
+            of: certificate.node, to: store.identity.certificate.node, at: certificate.ticket.site)
+    }
+
+    private func response(
+        of node: NodeID, to requester: NodeID, at site: String
+    ) throws -> Inquiry.Response? {
+        let key = try Inquiry.Response.key(of: node, to: requester)
+        let state = try store.get(key, in: Self.scope(of: site))
+        let own = state?.versions.first { $0.dot.author.node == node }
         return own.flatMap { try? Inquiry.Response(decoding: $0.record.body) }
     }
 
@@ -61,10 +65,7 @@ struct Inquiries {
             let age: UInt64 = now - min(now, version.record.stamp.milliseconds)
             if inquiry.topic == .releaseRights, age > Self.releaseAgeMaxMilliseconds { return nil }
             // Only this server's own response counts, so a neighbour cannot suppress it.
-            let last = try store.get(Inquiry.Response.key(of: own, to: requester), in: scope)?
-                .versions
-                .first { $0.dot.author.node == own }
-            let reply = last.flatMap { try? Inquiry.Response(decoding: $0.record.body) }
+            let reply = try response(of: own, to: requester, at: store.site)
             return reply?.number == inquiry.number ? nil : (requester, inquiry)
         }
     }
@@ -77,6 +78,6 @@ struct Inquiries {
 
     private func write(_ key: RecordKey, _ body: [UInt8], of site: String) async throws {
         let write = Write(.put, key, contentType: Inquiry.contentType, body: body)
-        _ = try await writer.write(WriteRequest(scope: Self.scope(of: site), writes: [write]))
+        try await writer.write([write], in: Self.scope(of: site))
     }
 }

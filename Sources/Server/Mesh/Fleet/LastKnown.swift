@@ -45,7 +45,7 @@ final class LastKnown<Value: Sendable>: Sendable {
         if !wasReading { Task { await self.serve(read) } }
         let timer = Task {
             try await giveUp()
-            waiter.yield(.success(self.state.withLock { $0.value }))
+            waiter.yield(.success(self.last))
         }
         defer {
             timer.cancel()

@@ -49,7 +49,7 @@ package struct RemoteInquiries: Sendable {
             throw Problem(.badSubject, "unknown question '\(name)'; use one of: \(topics)")
         }
         let own = store.fleetConfig.certificate
-        let subject = subject ?? "\(own.ticket.site)/\(own.ticket.node)"
+        let subject = subject ?? own.ticket.fullName
         guard subject.utf8.count <= 255 else {
             throw Problem(.badSubject, "the subject is longer than 255 bytes")
         }
@@ -63,7 +63,7 @@ package struct RemoteInquiries: Sendable {
     }
 
     func exchange(_ inquiry: Inquiry, with target: Certificate) async throws -> Reply {
-        let (state, name) = (fleet.inquiryState, "\(target.ticket.site)/\(target.ticket.node)")
+        let (state, name) = (fleet.inquiryState, target.ticket.fullName)
         let deadline = ContinuousClock.now + Self.timeout
         while !state.open.withLock({ $0.insert(target.node).inserted }) {
             guard ContinuousClock.now < deadline else {

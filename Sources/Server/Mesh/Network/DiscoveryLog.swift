@@ -29,7 +29,7 @@ package struct DiscoveryLog: Sendable {
         /// A stable, machine-readable form of `reason`.
         package var code: String
         package var reason: String
-        package var count: UInt64 = 0
+        package var count: UInt64 = 1
         package var lastSeen: Instant
     }
 
@@ -73,19 +73,17 @@ package struct DiscoveryLog: Sendable {
 
     mutating func recordRejection(_ host: String, _ code: String, reason: String, at now: Instant) {
         expire(at: now)
-        var index = rejected.firstIndex { $0.host == host && $0.code == code }
-        if index == nil, rejected.count >= Self.rejectedMax {
+        if let index = rejected.firstIndex(where: { $0.host == host && $0.code == code }) {
+            rejected[index].count += 1
+            (rejected[index].reason, rejected[index].lastSeen) = (reason, now)
+            return
+        }
+        if rejected.count >= Self.rejectedMax {
             overflow += 1
             let rarest = rejected.indices.min { rejected[$0].count < rejected[$1].count }
             if let rarest { rejected.remove(at: rarest) }
         }
-        if index == nil {
-            index = rejected.count
-            rejected.append(RejectedHost(host: host, code: code, reason: reason, lastSeen: now))
-        }
-        guard let index else { return }
-        rejected[index].count += 1
-        (rejected[index].reason, rejected[index].lastSeen) = (reason, now)
+        rejected.append(RejectedHost(host: host, code: code, reason: reason, lastSeen: now))
     }
 
     mutating func expire(at now: Instant) {

@@ -95,7 +95,7 @@ final class LinkHandler: Sendable {
         guard store.availability.isExclusive else { return connection.close() }
         let (link, own) = (LinkID(connection.number), store.fleetConfig.certificate)
         connections.add(connection, as: link)
-        discovery.clearOutdated("\(peer.certificate.ticket.site)/\(peer.certificate.ticket.node)")
+        discovery.clearOutdated(peer.certificate.ticket.fullName)
         if own.isApproved, peer.certificate.isApproved,
             !store.revoked.contains(peer.certificate)
         {

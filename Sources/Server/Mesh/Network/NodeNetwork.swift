@@ -32,12 +32,21 @@ struct NodeNetwork: Sendable {
         (self.linkPort, self.links, self.discovery) = (linkPort, links, discovery)
         (self.group, events) = (group, counters)
         let (host, wanted) = (configuration.listenHost, configuration.listenPort)
-        let receiver = DatagramReceiver(engine: engine, counters: counters)
+        let limiter = Mutex(DatagramLimiter(perSecond: 2000))
+        let receive: @Sendable ([UInt8], SocketAddress) -> Void = { datagram, source in
+            guard let sender = HostPort.host(source) else {
+                return counters.count(.datagramBadSource)
+            }
+            guard limiter.withLock({ $0.take(at: ContinuousClock.now) }) else {
+                return counters.count(.datagramOverBudget)
+            }
+            engine.post(.datagram(datagram, from: sender))
+        }
         do {
             listeners = try await linkPort.listen(host: host, port: wanted)
             port = listeners.first?.localAddress?.port ?? wanted
             datagrams = try await DatagramPort.open(group: group, host: host, port: port) {
-                receiver.receive($0, from: $1)
+                receive($0, $1)
             }
         } catch let error as IOError {
             let address: String = HostPort.text(host, port: wanted)
@@ -95,24 +104,5 @@ struct NodeNetwork: Sendable {
         links.closeAll()
         await beacons.close()
         await datagrams.close()
-    }
-}
-
-/// Passes the failure detector's datagrams to the engine, at a limited rate.
-private final class DatagramReceiver: Sendable {
-    private let limiter = Mutex(DatagramLimiter(perSecond: 2000))
-    private let engine: EngineHandle
-    private let counters: NodeCounters
-
-    init(engine: EngineHandle, counters: NodeCounters) {
-        (self.engine, self.counters) = (engine, counters)
-    }
-
-    func receive(_ datagram: [UInt8], from source: SocketAddress) {
-        guard let host = HostPort.host(source) else { return counters.count(.datagramBadSource) }
-        guard limiter.withLock({ $0.take(at: ContinuousClock.now) }) else {
-            return counters.count(.datagramOverBudget)
-        }
-        engine.post(.datagram(datagram, from: host))
     }
 }

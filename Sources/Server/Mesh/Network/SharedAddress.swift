@@ -29,6 +29,7 @@ struct SharedAddress {
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
+    private var records: SiteAddresses { SiteAddresses(writer: writer) }
     private let engine: EngineHandle
     private let readiness: ReadinessCheck
     private let clock: NodeClock
@@ -60,13 +61,11 @@ struct SharedAddress {
             case .hold:
                 if hold() { break }
                 await store.attempt("release the shared address") {
-                    try await SiteAddresses(writer: writer).release(text)
+                    try await records.release(text)
                 }
             case .claim:
                 guard hold() else { break }
-                await store.attempt("claim the shared address") {
-                    try await SiteAddresses(writer: writer).claim(text)
-                }
+                await store.attempt("claim the shared address") { try await records.claim(text) }
             case .release: release()
             }
             try? await Task.sleep(for: Self.pollInterval)
@@ -77,9 +76,8 @@ struct SharedAddress {
     private mutating func view() async -> SharedAddressElection.View {
         let own = store.fleetConfig.certificate.node
         let holder =
-            store.attempt("read the holder of the shared address") {
-                try SiteAddresses(writer: writer).holder(of: text)
-            } ?? nil
+            store.attempt("read the holder of the shared address") { try records.holder(of: text) }
+            ?? nil
         let isBarred = ContinuousClock.now < barredUntil
         if holder == own {
             return SharedAddressElection.View(
@@ -89,9 +87,7 @@ struct SharedAddress {
         if let holder, present.contains(holder) {
             return SharedAddressElection.View(holder: holder, reachable: present, isReady: true)
         }
-        let addresses = store.attempt("read the site's addresses") {
-            try SiteAddresses(writer: writer).all()
-        }
+        let addresses = store.attempt("read the site's addresses") { try records.all() }
         let members = (addresses ?? [:]).filter { _, advertised in
             advertised.urls.contains {
                 $0.hasPrefix("http://\(text):") || $0.hasPrefix("https://\(text):")
@@ -117,8 +113,7 @@ struct SharedAddress {
 
     /// - Returns: whether the host has the address.
     private mutating func hold() -> Bool {
-        let interface = assigned ?? InterfaceAddress(address)
-        guard let interface else {
+        guard let interface = assigned ?? InterfaceAddress(address) else {
             return cannotHold("no interface of this host is in that network")
         }
         if assigned == nil || polls.isMultiple(of: Self.pollsPerRenewal) {
@@ -142,7 +137,8 @@ struct SharedAddress {
 
     private mutating func cannotHold(_ reason: String) -> Bool {
         (assigned, barredUntil) = (nil, .now + Self.failureBackoff)
-        logFailure(reason)
+        if lastFailure != reason { logger.log(.addressFailed, "site.address: \(text): \(reason)") }
+        lastFailure = reason
         return false
     }
 
@@ -154,10 +150,5 @@ struct SharedAddress {
             metadata: ["address": "\(text)"])
         // If this fails, the address expires within a second.
         try? interface.remove()
-    }
-
-    private mutating func logFailure(_ reason: String) {
-        if lastFailure != reason { logger.log(.addressFailed, "site.address: \(text): \(reason)") }
-        lastFailure = reason
     }
 }

@@ -173,6 +173,10 @@ extension Logger {
             level: code.level, message(),
             metadata: metadata().merging([LogCode.metadataKey: "\(code.rawValue)"]) { $1 })
     }
+
+    func log(_ code: LogCode, _ message: Logger.Message, error: any Error) {
+        log(code, message, metadata: ["error": "\(error)"])
+    }
 }
 
 extension Notice {

@@ -64,9 +64,7 @@ final class NodeParts: Sendable {
         clients = ClientMonitor(store: store.reader, disk: disk, clock: clock)
         content = try ContentQueue(
             writer: store.writer, settings: configuration.content, logger: logger,
-            dependencies: ContentQueue.Dependencies(
-                connection: { [connections] in connections[LinkID($0)] },
-                now: { [clock] in clock.now }))
+            connections: connections, clock: clock)
         queryEngine = QueryEngine(store.reader, directory: directory, hub: changeHub)
         sources = FleetSources(
             store: store.reader, engine: engine, isDiscovering: configuration.discovery,

@@ -112,7 +112,7 @@ struct NodeRunner: Sendable {
         }
         observers.failed = { error in
             if parts.disk.confirmsRefusal() || storageMonitor.recoversFromFailure() { return }
-            logger.log(.diskFailed, "The disk failed", metadata: ["error": "\(error)"])
+            logger.log(.diskFailed, "The disk failed", error: error)
             parts.lifecycle.fail(error)
             parts.engine.close()
         }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import MeshRuntime
 internal import NIOCore
 
@@ -32,8 +31,7 @@ struct Ticker: Sendable {
     private func tick(on loop: any EventLoop, idleTicks: Int, end: AsyncStream<Void>.Continuation) {
         if lifecycle.shouldStop { return end.finish() }
         if disk.tick(at: clock.now) { lifecycle.requestRestartWithoutWaiting() }
-        let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
-        guard runtime.tick(wall: wall) else { return end.finish() }
+        guard runtime.tick(wall: ActivityLog.nowMilliseconds) else { return end.finish() }
         let idleTicks: Int = content.isBusy ? 0 : idleTicks % Self.ticksPerIdleUpdate
         if idleTicks == 0 { engine.publishMembership() }
         let uptime: Duration = clock.uptime

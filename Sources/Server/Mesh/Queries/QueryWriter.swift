@@ -17,11 +17,11 @@ package enum QueryWriter {
             record(item.hit, item.joined, query: query, bytes: &bytes)
         }
         if let next = result.next {
-            bytes += Array(",\"page\":\"\(next)\"".utf8)
+            bytes += ",\"page\":\"\(next)\"".utf8
         }
-        if query.wantsTotal, let total = result.total { bytes += Array(",\"total\":\(total)".utf8) }
+        if query.wantsTotal, let total = result.total { bytes += ",\"total\":\(total)".utf8 }
         if !query.facets.isEmpty {
-            bytes += Array(",\"facets\":".utf8)
+            bytes += ",\"facets\":".utf8
             array(result.facets, &bytes) { facet, bytes in
                 bytes += "{\"field\":\(Scalar.text(facet.path.title).json),\"counts\":".utf8
                 array(facet.counts, &bytes) { item, bytes in
@@ -57,7 +57,7 @@ package enum QueryWriter {
     ) {
         begin(hit, query.hasValues ? query.fields : nil, bytes: &bytes)
         if query.join != nil {
-            bytes += Array(",\"joined\":".utf8)
+            bytes += ",\"joined\":".utf8
             array(joined, &bytes) { item, bytes in
                 begin(item, query.hasValues ? [] : nil, bytes: &bytes)
                 bytes.append(UInt8(ascii: "}"))
@@ -68,12 +68,10 @@ package enum QueryWriter {
 
     /// - Parameter fields: empty for the whole value, and nil for none of it.
     private static func begin(_ hit: ResultPage.Hit, _ fields: [FieldPath]?, bytes: inout [UInt8]) {
-        bytes += Array("{\"key\":".utf8)
+        bytes += "{\"key\":".utf8
         JSONText.append(hit.state.key.utf8, to: &bytes)
-        if case .site(let site) = hit.scope.audience {
-            bytes += Array(",\"site\":\"\(site)\"".utf8)
-        }
-        bytes += Array(",\"etag\":\"\(hit.state.etag)\"".utf8)
+        if let site = hit.scope.siteName { bytes += ",\"site\":\"\(site)\"".utf8 }
+        bytes += ",\"etag\":\"\(hit.state.etag)\"".utf8
         let record = hit.version.record
         bytes += ",\"written_ms\":\(record.stamp.milliseconds),\"content_type\":".utf8
         JSONText.append(Array(record.contentType.utf8), to: &bytes)
@@ -82,7 +80,7 @@ package enum QueryWriter {
         }
         // `siblings` counts the key's other versions; `twin` marks log entries that share a key.
         let others = hit.state.versions.count - 1
-        if others > 0 { bytes += Array(",\"siblings\":\(others)".utf8) }
+        if others > 0 { bytes += ",\"siblings\":\(others)".utf8 }
         if others > 0, hit.state.listed.count > 1 { bytes += ",\"twin\":true".utf8 }
         let numbers: [SerialNumber] = hit.state.numbers(of: hit.version)
         if !numbers.isEmpty {
@@ -98,10 +96,10 @@ package enum QueryWriter {
             bytes += ",\"value\":".utf8
             bytes += value ?? record.body
         } else if String(validating: record.body, as: UTF8.self) != nil {
-            bytes += Array(",\"text\":".utf8)
+            bytes += ",\"text\":".utf8
             JSONText.append(record.body, to: &bytes)
         } else {
-            bytes += Array(",\"base64\":\"\(Data(record.body).base64EncodedString())\"".utf8)
+            bytes += ",\"base64\":\"\(Data(record.body).base64EncodedString())\"".utf8
         }
     }
 

@@ -68,6 +68,6 @@ struct Definitions: Sendable {
                 .forbidden,
                 "only a central server can change this \(kind); repeat the request there")
         }
-        _ = try await writer.write(WriteRequest(scope: scope, writes: writes))
+        try await writer.write(writes, in: scope)
     }
 }

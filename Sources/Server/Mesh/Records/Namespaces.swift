@@ -70,7 +70,7 @@ package struct Namespaces: Sendable {
         let write = Write(
             .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,
             body: document.encoded)
-        _ = try await writer.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        try await writer.write([write], in: NamespacePolicy.scope)
         return (view(name, document.policy), true)
     }
 

@@ -38,7 +38,8 @@ public struct RecordService: Sendable {
         _ write: MeshWrite, options: MeshWriteOptions = MeshWriteOptions()
     ) async throws(MeshError) -> MeshWriteResult {
         let options = Self.addingIdempotencyKey([write], options)
-        return try await submit { try writer.prepare(write, options, as: .local) }
+        let prepared = try await readers.perform { try writer.prepare(write, options, as: .local) }
+        return try await writer.submit(prepared)
     }
 
     /// Stores up to 1,000 writes in up to 16 namespaces: all of them, or none.
@@ -47,10 +48,11 @@ public struct RecordService: Sendable {
         _ writes: [MeshWrite], options: MeshWriteOptions = MeshWriteOptions()
     ) async throws(MeshError) -> MeshWriteResult {
         let options = Self.addingIdempotencyKey(writes, options)
-        return try await submit {
+        let prepared: PreparedWrite = try await readers.perform {
             let content = options.idempotencyKey == nil ? [] : Self.encode(writes)
             return try writer.prepare(batch: writes, content: content, options, as: .local)
         }
+        return try await writer.submit(prepared)
     }
 
     /// Reads the visible value of a key; nil if it has none.
@@ -73,13 +75,6 @@ public struct RecordService: Sendable {
             let listing = try reader.listing(of: namespace, prefix: prefix, site: site, as: .local)
             return try reader.page(of: listing, after: after, limit: limit)
         }
-    }
-
-    private func submit(
-        _ prepare: @escaping @Sendable () throws -> PreparedWrite
-    ) async throws(MeshError) -> MeshWriteResult {
-        let prepared = try await readers.perform { try prepare() }
-        return try await writer.submit(prepared)
     }
 
     /// Generates the idempotency key that an increment needs. A retry must supply its original key.

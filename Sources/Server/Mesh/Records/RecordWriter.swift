@@ -302,3 +302,9 @@ package struct RecordWriter: Sendable {
         return (access.owner + " " + key, Blake2b.hash(message))
     }
 }
+
+extension StoreWriter {
+    func write(_ writes: [Write], in scope: Scope) async throws(StoreError) {
+        _ = try await write(WriteRequest(scope: scope, writes: writes))
+    }
+}

@@ -83,7 +83,7 @@ public struct RightsService: Sendable {
             }
             let digits = String(holder.shortID, radix: 16)
             return CounterRightsView.Holder(
-                server: certificate.map(Self.name)
+                server: certificate?.ticket.fullName
                     ?? String(repeating: "0", count: 16 - digits.count) + digits,
                 rights: holder.amount,
                 reachable: certificate.flatMap { isReachable($0, in: directory) })
@@ -102,12 +102,8 @@ public struct RightsService: Sendable {
             .map { !$0.isUnreachable && $0.state != .former }
     }
 
-    private static func name(_ server: Certificate) -> String {
-        "\(server.ticket.site)/\(server.ticket.node)"
-    }
-
     private func name(of node: NodeID) throws -> String {
-        try store.certificates.latest(of: node).map(Self.name) ?? node.description
+        try store.certificates.latest(of: node)?.ticket.fullName ?? node.description
     }
 
     /// The site's current servers. The directory has none if this one never had a neighbour.

@@ -54,3 +54,7 @@ final class ServerNames: Sendable {
         store.attempt("read a certificate") { try store.certificates.latest(of: node) }??.ticket
     }
 }
+
+extension Ticket {
+    var fullName: String { "\(site)/\(node)" }
+}

@@ -48,7 +48,7 @@ struct RemovalJobs: Sendable {
             }
             hasFailed = false
         } onFailure: {
-            log(.expiryFailed, "Could not expire records; trying again.", for: $0)
+            logger.log(.expiryFailed, "Could not expire records; trying again.", error: $0)
         }
         store.attempt(Self.saveDescription) { try expirer.saveProgress(isStopping: true) }
     }
@@ -82,7 +82,9 @@ struct RemovalJobs: Sendable {
                 updateIndex()
             }
         } onFailure: {
-            log(.retentionFailed, "Could not remove expired records; trying again later.", for: $0)
+            logger.log(
+                .retentionFailed, "Could not remove expired records; trying again later.", error: $0
+            )
         }
     }
 
@@ -111,14 +113,10 @@ struct RemovalJobs: Sendable {
                 }
             }
         } onFailure: {
-            log(.erasureDelayed, "An erasure failed and will be retried", for: $0)
+            logger.log(.erasureDelayed, "An erasure failed and will be retried", error: $0)
         }
     }
 
     /// Updates the query index before the feed drops its removal entries, which avoids a rebuild.
     private func updateIndex() { store.attempt("update the query index") { try index.catchUp() } }
-
-    private func log(_ code: LogCode, _ message: Logger.Message, for error: any Error) {
-        logger.log(code, message, metadata: ["error": "\(error)"])
-    }
 }

@@ -18,8 +18,7 @@ struct RetentionStatus {
         case .clock:
             return "nothing expires until another linked server confirms this server's clock"
         case .outdated(let node):
-            let ticket = try store.certificates.latest(of: node)?.ticket
-            let name = ticket.map { "\($0.site)/\($0.node)" } ?? node.description
+            let name = try store.certificates.latest(of: node)?.ticket.fullName ?? node.description
             return "nothing is removed from \(scope) until \(name) is upgraded or revoked"
         case .overflow:
             return "the live records of \(scope) are too scattered to list its tombstones"

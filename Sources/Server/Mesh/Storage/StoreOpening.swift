@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import Logging
 internal import MeshCrypto
 internal import MeshStore
@@ -30,7 +29,7 @@ extension StorageBackend {
         var request = StorageRequest(
             directory: directory, identity: identity, lock: lock, cipher: key?.cipher,
             watermarkStore: runtime,
-            wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
+            wallMilliseconds: { ActivityLog.nowMilliseconds })
         request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
         storage.store.reader.repairs.enable(following: storage.recoveryStatus)

@@ -96,7 +96,7 @@ package struct EnrolmentService: Sendable {
     package func unlockCode(for server: Certificate, challenge text: String) throws
         -> UnlockCodeBody
     {
-        let name: String = "\(server.ticket.site)/\(server.ticket.node)"
+        let name: String = server.ticket.fullName
         guard !store.revoked.contains(server) else {
             throw MeshError(.unlockRefused, "\(name) was revoked, so it gets no code")
         }

@@ -33,7 +33,7 @@ struct RotationExpulsion: CustomStringConvertible {
         // If the revocations are unreadable, the advice to keep the data is the safe one.
         let revocations: [Revocation] = (try? store.allRevocations()) ?? []
         guard !revocations.contains(where: { $0.applies(to: own) }) else { return nil }
-        return RotationExpulsion(server: "\(own.ticket.site)/\(own.ticket.node)")
+        return RotationExpulsion(server: own.ticket.fullName)
     }
 }
 

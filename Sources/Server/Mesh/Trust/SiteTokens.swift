@@ -47,9 +47,7 @@ struct SiteTokens {
     /// Token records are never deleted, so sessions must leave most of them to apps.
     private static let recordsForPairingMax: Int = recordsMax / 4
 
-    private let store: StoreReader
-
-    init(store: StoreReader) { self.store = store }
+    let store: StoreReader
 
     private static func scope(of site: String) -> Scope {
         Scope(namespace: AppToken.namespace, audience: .site(site))
@@ -217,6 +215,6 @@ struct SiteTokens {
             Write(
                 .put, try RecordKey(entry.key), contentType: AppToken.contentType, body: entry.body)
         }
-        _ = try await writer.write(WriteRequest(scope: Self.scope(of: site), writes: writes))
+        try await writer.write(writes, in: Self.scope(of: site))
     }
 }

@@ -74,7 +74,7 @@ package struct TLSDirectory: Sendable {
         // The shards of a centre may share its certificate.
         let appSite: String = view.centre ?? records.site
         if let (ticket, time) = revoked.last(where: { $0.ticket.defaultSite == appSite }) {
-            view.lastRevocation = .init(server: "\(ticket.site)/\(ticket.node)", createdMs: time)
+            view.lastRevocation = .init(server: ticket.fullName, createdMs: time)
         }
         return view
     }

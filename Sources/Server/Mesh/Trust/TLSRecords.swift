@@ -63,6 +63,6 @@ package struct TLSRecords: Sendable {
         let write: Write =
             body.map { Write(.put, key, contentType: Self.contentType, body: $0) }
             ?? Write(.delete, key)
-        _ = try await writer.write(WriteRequest(scope: scope, writes: [write]))
+        try await writer.write([write], in: scope)
     }
 }

@@ -44,9 +44,7 @@ package struct TokenRegistry: Sendable {
 
     package func all(of site: String?) throws -> [TokenView] {
         let names = Dictionary(
-            try store.certificates.latest().map {
-                ($0.node, "\($0.ticket.site)/\($0.ticket.node)")
-            },
+            try store.certificates.latest().map { ($0.node, $0.ticket.fullName) },
             uniquingKeysWith: { first, _ in first })
         let listed: [SiteTokens.Entry] = try SiteTokens(store: store).all(of: try resolve(site))
             .filter { SessionMark(of: $0.token) == nil || $0.token.isValid(at: store.nowMs) }

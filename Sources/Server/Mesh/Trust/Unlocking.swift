@@ -42,17 +42,11 @@ public final class Unlocking: Sendable {
         case restart
     }
 
-    private enum Outcome {
-        case found(Bytes32)
-        /// The root document or the certificate has changed, so all links must be verified again.
-        case restart
-    }
-
     private let configuration: MeshConfiguration
     private let logger: Logger
     private let lock: ServerLock
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    private let started = ContinuousClock.now
+    private let clock: NodeClock = NodeClock()
 
     private init(_ configuration: MeshConfiguration, lock: ServerLock, logger: Logger) {
         (self.configuration, self.lock, self.logger) = (configuration, lock, logger)
@@ -130,18 +124,17 @@ public final class Unlocking: Sendable {
         return UnlockedKey(key)
     }
 
-    private var now: Instant {
-        Instant(nanoseconds: (ContinuousClock.now - started).nanoseconds)
-    }
+    private var now: Instant { clock.now }
 
     private func run(_ goal: KeySearch.Goal) async throws -> Bytes32 {
         while true {
-            if case .found(let key) = try await search(goal) { return key }
+            if let key = try await search(goal) { return key }
             try Task.checkCancellation()
         }
     }
 
-    private func search(_ goal: KeySearch.Goal) async throws -> Outcome {
+    /// Returns nil after a new root document or certificate, as all links must be verified again.
+    private func search(_ goal: KeySearch.Goal) async throws -> Bytes32? {
         let identity = try configuration.directory.identity()
         let (inbox, events) = AsyncStream.makeStream(of: Item.self)
         let connections = LinkTable()
@@ -164,24 +157,24 @@ public final class Unlocking: Sendable {
             }
             events.finish()
         }
-        var outcome = Outcome.restart
-        loop: for await item in inbox {
+        var found: Bytes32?
+        for await item in inbox {
             for effect in step(&machine, item) {
                 switch effect {
-                case .found(let key): outcome = .found(key)
+                case .found(let key): found = key
                 case .enrol(let certificate): try adopt(certificate, identity, events: events)
                 default: perform(effect, port, connections: connections, own: identity.certificate)
                 }
             }
-            if let key = lock.key { outcome = .found(key) }
-            if case .restart = item { break loop }
-            if case .found = outcome { break loop }
+            if let key = lock.key { found = key }
+            if case .restart = item { break }
+            if found != nil { break }
         }
         ticking.cancel()
         await ticking.value
         for connection in connections.all { connection.close() }
         await beacons.close()
-        return outcome
+        return found
     }
 
     private func adopt(
@@ -224,7 +217,7 @@ public final class Unlocking: Sendable {
         case .send(let id, let message): connections[id]?.send([message.encoded])
         case .close(let id): connections[id]?.close()
         case .note(.refused(.needsApproval, let peer)):
-            let name = "\(own.ticket.site)/\(own.ticket.node)"
+            let name = own.ticket.fullName
             logger.log(
                 .locked, "This server is locked until an operator releases its encryption key",
                 metadata: ["keeper": "\(peer)", "run": "meshctl unlock \(name)"])
