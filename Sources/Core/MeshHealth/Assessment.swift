@@ -28,8 +28,8 @@ package struct Assessment: Sendable {
     /// The assessment of any server. A former member has no issues.
     package func health(of server: ServerFacts) -> ServerHealth {
         let health: ServerHealth = individualHealth(of: server)
-        // A linked neighbour would relay this server's traffic to the centre. So if this server
-        // cannot reach the centre, neither can the neighbour, and it gets the same issue.
+        // If a linked neighbour could reach the centre, it would relay this server's traffic. So
+        // when this server is cut off from the centre, report the neighbour as cut off too.
         guard server.isMember, server.isLinked, facts.isNeighbour(server), !server.isCentral,
             let centreIssue = localRules.centreUnreachableIssue(
                 includingSuspect: false, of: server.name)
@@ -50,7 +50,8 @@ package struct Assessment: Sendable {
         var members = Dictionary(
             grouping: [localHealth] + reportingPeers.map(peerRules.health), by: \.status.site)
         var extraIssues = identityIssues + secondHandIssues
-        // Also list a site without members if it just lost one to a revocation or has an incident.
+        // A site may have no members left. List the site anyway if a server there was revoked
+        // recently, or if the site has an open incident.
         for server in facts.peers where server.wasRevokedRecently && !server.isCentral {
             guard members[server.status.site] == nil, facts.receivesReportsFrom(server) else {
                 continue
@@ -70,10 +71,10 @@ package struct Assessment: Sendable {
         }
     }
 
-    /// The issues of connectors, by site. They concern a site, and none of its servers.
+    /// Connector issues by site. A connector belongs to a site rather than to one server.
     package var connectorIssues: [String: [HealthIssue]] { facts.connectorIssues() }
 
-    /// By site, the connectors' issues and the open incidents, which outlast the affected server.
+    /// Connector issues and open incidents, by site. An incident stays open if its server leaves.
     private var siteWideIssues: [String: [HealthIssue]] {
         facts.openIncidentsBySite.merging(connectorIssues, uniquingKeysWith: +)
     }
@@ -85,7 +86,7 @@ package struct Assessment: Sendable {
         for peer in facts.peers where facts.isNeighbour(peer) {
             let health: ServerHealth = peerRules.health(of: peer)
             if health.awaitsFirstEvidence { continue }
-            // Neighbours count the same unsent records.
+            // All servers of a site count the same unsent records, so report that backlog once.
             issues += health.issues.filter { !(hasUnsent && $0.code == .unsent) }
         }
         // Servers of other sites matter only if they ask for their storage key or are incompatible.
@@ -107,8 +108,8 @@ package struct Assessment: Sendable {
         return issues + identityIssues + siteWideIssues[facts.thisServer.status.site, default: []]
     }
 
-    /// `localSiteIssues`, plus the issues of the servers `others` and of their sites. Of a server
-    /// at another site, only faults and replication stalls are listed, and only while it is alive.
+    /// Returns `localSiteIssues`, plus the issues of the servers in `others` and of their sites. A
+    /// server at another site contributes only faults and replication stalls, and only while alive.
     package func issues(including others: [ServerHealth]) -> [HealthIssue] {
         let localSite = facts.thisServer.status.site
         let remoteIssues = others.filter {
@@ -126,8 +127,9 @@ package struct Assessment: Sendable {
             + secondHandIssues.filter { listedSites.contains($0.subject.prefix { $0 != "/" }) }
     }
 
-    /// Issues of other servers that this one has seen first-hand. It reports them because the
-    /// centre may not see them: a locked server, say, may ask only a neighbour for its storage key.
+    /// Problems of other servers that this server has observed directly. They go into this server's
+    /// health report, because the centre may have no other way to learn of them. For example, a
+    /// server that needs the key to its encrypted data (`locked`) may ask only a neighbour.
     var witnessedIssues: [HealthIssue] {
         let unableToJoin: [HealthIssue] = facts.peers.filter(facts.isNeighbour)
             .flatMap { peerRules.health(of: $0).issues }
@@ -135,7 +137,7 @@ package struct Assessment: Sendable {
         return identityIssues + unableToJoin + facts.unreachableNeighbours
     }
 
-    /// The `witnessedIssues` that other servers have reported, unless this one sees them too.
+    /// The `witnessedIssues` of other servers, except for issues that this server also observes.
     var secondHandIssues: [HealthIssue] {
         let reported: [HealthIssue] = localRules.reports.witnessedIssues.sorted { $0.key < $1.key }
             .flatMap(\.value).filter { $0.code != .neighbourUnreachable }
@@ -149,8 +151,8 @@ package struct Assessment: Sendable {
         return reported.filter { !firstHand.contains(where: $0.isSameIssue) }
     }
 
-    /// Servers that await approval, share an enrolment ticket, still run after being replaced, or
-    /// have forked their log. Only this server may have the evidence.
+    /// Reports servers that await approval, enrolled with the same ticket, still run after being
+    /// replaced, or wrote conflicting commits (`forked`). Only this server may have the evidence.
     private var identityIssues: [HealthIssue] {
         var issues = facts.unapprovedServers.map {
             HealthIssue(.approvalPending, $0.name, with: [.address: .text($0.address)])

@@ -21,7 +21,8 @@ package struct ContentWatch: Sendable {
         ) { (self.name, self.releases, self.statuses) = (name, releases, statuses) }
     }
 
-    /// A release that one stage may download and, if it is due, activate.
+    /// A release that the servers of one stage may download. `isDue` means that the release's
+    /// activation time has passed.
     private struct OpenRelease: Hashable {
         let channel: String
         let number: ReleaseNumber
@@ -70,7 +71,7 @@ package struct ContentWatch: Sendable {
     ///
     /// - Parameters:
     ///   - canProgress: false if the server is unreachable or cannot write.
-    ///   - upFor: how long it has been reachable; nil for always.
+    ///   - upFor: how long the server has been reachable; nil if there is no known outage.
     package func channels(
         of member: RolloutMember, canProgress: Bool, upFor: Duration?, now: Instant
     ) -> [ChannelHealth] {
@@ -111,12 +112,13 @@ package struct ContentWatch: Sendable {
             // The server waits for its stage to open.
             guard pending.isEmpty else { return nil }
             let target = channel.releases.last { $0.release.number == status.target }
-            return target?.release.activateAt ?? "" > localTime ? .scheduled : .held
+            let startsLater: Bool = target.map { $0.release.activateAt > localTime } ?? false
+            return startsLater ? .scheduled : .held
         case .fetching:
             return idle != nil && status.reason.contains(Self.hoursSetting) ? .held : nil
         case .ready:
-            // The files are downloaded, and await activation or the health check that follows it. A
-            // reason means that the health check could not be started.
+            // The files are downloaded. The server is waiting to activate the release, or for the
+            // health check after activation. `status.reason` is set if that check could not start.
             let awaitsHealthCheck = status.target == status.active
             if awaitsHealthCheck, !status.reason.isEmpty { return nil }
             if let due, status.target < due.number { return nil }

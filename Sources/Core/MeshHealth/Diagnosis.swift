@@ -15,10 +15,10 @@ package struct Diagnosis {
 
     package init(_ assessment: Assessment) { self.assessment = assessment }
 
-    /// A fault of this server, which is the first cause for every subject.
+    /// A fault of this server. It takes precedence over other causes, whatever is being diagnosed.
     package var localFault: HealthIssue? { assessment.localRules.faults.first }
 
-    /// - Parameter sharesRecords: false if its certificate grants none of the records stored here.
+    /// - Parameter sharesRecords: whether `server` may access any record that this server stores.
     package func server(_ server: ServerFacts, sharesRecords: Bool) -> HealthIssue {
         if let localFault { return localFault }
         if server.id == facts.thisServer.id {
@@ -66,8 +66,8 @@ package struct Diagnosis {
         localFault ?? localStall() ?? diagnoseReplicas(namespace, at: facts.peers)
     }
 
-    /// Finds why the records called `name` are not in sync with `replicas`. In order: no replica is
-    /// linked, one has an issue that blocks replication, or one lags.
+    /// Finds why the records called `name` are not in sync. Checks first whether any replica is
+    /// connected, then whether a replica has an issue that blocks replication, and then for lag.
     private func diagnoseReplicas(_ name: String, at replicas: [ServerFacts]) -> HealthIssue {
         let others = replicas.filter {
             $0.isMember && ($0.isLinked || facts.receivesReportsFrom($0))
@@ -98,7 +98,8 @@ package struct Diagnosis {
         if let issue = facts.connectorIssues(where: { $0.name == name })[site]?.first {
             return issue
         }
-        // Another site's record is only as recent as that site's replication.
+        // A connector's status arrives by replication. If the connector runs at another site, a
+        // healthy status may be stale, so check replication with that site too.
         let cause: HealthIssue? =
             site == facts.thisServer.status.site
             ? localFault : diagnoseReplicas(name, at: facts.peers.filter { $0.status.site == site })
@@ -112,7 +113,7 @@ package struct Diagnosis {
         return bySite.values.compactMap(\.first).min { $0.subject < $1.subject } ?? cause
     }
 
-    /// Replaces a good result with an open incident of its subject: a server, scope or namespace.
+    /// If `cause` reports no problem, returns any open incident of `cause.subject` instead.
     package func includingIncidents(after cause: HealthIssue) -> HealthIssue {
         guard cause.code == .inSync || cause.code == .relayed else { return cause }
         let scope: Scope? = Scope(cause.subject)
@@ -168,8 +169,8 @@ package struct Diagnosis {
         return mostInformative.flatMap { Self.failure(of: $0, subject: server.name) }
     }
 
-    /// Whether an address is a configured seed that may reach a server of `site`. After a restart
-    /// it is not known where a seed leads, so it counts for every site.
+    /// Whether `address` is a configured seed that may reach a server of `site`. After a restart,
+    /// the server behind a seed is unknown, so the seed matches every site.
     private func mayLead(_ address: AddressFacts, toSite site: String) -> Bool {
         guard address.source == .seed, address.lastFailure?.cause != .ownAddress else {
             return false

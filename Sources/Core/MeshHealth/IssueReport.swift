@@ -9,12 +9,12 @@ package import MeshMembership
 /// A report carries problems in two forms: numeric *health codes* for a fixed set of conditions,
 /// such as a full disk, and a size-limited list of issues with parameters. This builds the list.
 package enum IssueReport {
-    /// The first three say that the server is isolated, which is no longer true if the report
-    /// arrives. The receiver derives the last two itself.
+    /// `centreUnreachable`, `noPeers` and `seedSilent` mean that the server is isolated, which is
+    /// no longer true if the report arrives. The receiver derives the other two codes itself.
     static let neverSent: Set<HealthIssue.Code> = [
         .centreUnreachable, .noPeers, .seedSilent, .linkBlocked, .revoked,
     ]
-    /// A server has these until its first links are up.
+    /// Issues that are normal after startup, until the server has connected to its peers.
     private static let usualAtStart: Set<HealthIssue.Code> = [
         .neighbourUnreachable, .keyNotEscrowed,
     ]
@@ -69,10 +69,11 @@ package enum IssueReport {
 }
 
 extension [HealthIssue] {
-    /// Adds the reported issues that are new, and completes the parameters of the others.
+    /// Adds the new issues in `reported`, and fills in missing parameters of existing issues.
     ///
-    /// A report's list of issues is refreshed less promptly than its health codes. So if an issue
-    /// has a health code but is not in this array, it has since cleared, and is not added.
+    /// `self` includes the issues from a report's health codes, which are refreshed sooner than
+    /// the report's issue list. If `reported` still has `diskLow`, say, but the health code is no
+    /// longer set, the problem has cleared and is not added.
     func merging(_ reported: [HealthIssue]) -> [HealthIssue] {
         var merged: [HealthIssue] = self
         var added: [HealthIssue] = []

@@ -11,14 +11,15 @@ struct PeerRules: Sendable {
     /// A lag of up to this many records is no issue, because some are always in transit.
     private static let lagTolerance: UInt64 = 100
     private static let clockTolerance = Duration.seconds(120)
-    /// A locked server, which needs its storage key from a peer, requests it every ten seconds.
-    private static let keyRequestGap = Duration.seconds(25)
+    /// A server is *locked* until a peer supplies its storage key. A locked server asks every ten
+    /// seconds, so a gap longer than this limit means that the server has stopped asking.
+    private static let keyRequestGapMax = Duration.seconds(25)
 
     private let facts: HealthFacts
     private let reports: ReportIndex
-    private let incompatible: Set<NodeID>
-    /// Sites where part of a bounded counter is unusable, because an unreachable server holds it.
-    private let sitesWithUnusableRights: Set<String>
+    private let incompatibleNodes: Set<NodeID>
+    /// Sites that cannot spend part of a bounded counter, as an unreachable server holds that part.
+    private let sitesWithStrandedStock: Set<String>
     private let onlineSites: Set<String>
 
     init(facts: HealthFacts, reports: ReportIndex) {
@@ -26,11 +27,11 @@ struct PeerRules: Sendable {
         let alive = facts.peers.lazy.map(\.status).filter { $0.state == .alive }
         let localSite: String = facts.thisServer.status.site
         onlineSites = Set(alive.map(\.site)).union([localSite])
-        sitesWithUnusableRights = Set(
+        sitesWithStrandedStock = Set(
             alive.filter { $0.selfReportedIssues.contains { $0.code == .stockStranded } }.map(
                 \.site)
         ).union(facts.hasUnusableCounterRights ? [localSite] : [])
-        incompatible = Set(
+        incompatibleNodes = Set(
             facts.addresses.filter { $0.lastFailure?.cause == .noCommonVersion }.compactMap(\.node))
     }
 
@@ -42,7 +43,7 @@ struct PeerRules: Sendable {
                 issues: server.isMember ? [HealthIssue(.notObserved, server.name)] : [],
                 channels: [], checksWithoutEvidence: allChecks)
         }
-        // A locked server may have asked only a server of its site, which then reports the request.
+        // A locked server may have asked only a peer at its own site, so use the peers' reports.
         let witnessed: [HealthIssue] = reports.witnessedIssues[server.name] ?? []
         let lockedIssues = keyRequestIssues(of: server).merging(
             witnessed.filter { $0.code == .locked })
@@ -62,7 +63,7 @@ struct PeerRules: Sendable {
         if let reason = server.incompatibility, status.state == .away {
             issues.append(
                 HealthIssue(.versionIncompatible, server.name, with: [.reason: .text(reason)]))
-        } else if incompatible.contains(server.id), !server.isLinked {
+        } else if incompatibleNodes.contains(server.id), !server.isLinked {
             issues.append(HealthIssue(.versionIncompatible, server.name))
         }
         issues += lockedIssues
@@ -82,7 +83,7 @@ struct PeerRules: Sendable {
         if status.state == .alive, status.report?.isBackupOverdue == true {
             issues.append(HealthIssue(.backupOverdue, server.name))
         }
-        // Ignore reported issues of content channels that are up to date: the report may be older.
+        // The health report may predate a channel's status. Drop issues of up-to-date channels.
         let currentChannels: [String?] = channels.filter { $0.state == .current }.map(\.channel)
         issues = issues.merging(
             selfReported.filter { !currentChannels.contains($0.text(.channel)) })
@@ -116,17 +117,18 @@ struct PeerRules: Sendable {
         return status
     }
 
-    /// Reports requests for a storage key, unless the server has stopped asking and runs again,
-    /// which means that it got the key from a neighbour.
+    /// Returns a `locked` issue for each request for a storage key. If the server has stopped
+    /// asking and has since sent a health report, another peer supplied the key, and the request is
+    /// ignored.
     private func keyRequestIssues(of server: ServerFacts) -> [HealthIssue] {
         server.keyRequests.filter { request in
-            request.age <= Self.keyRequestGap
+            request.age <= Self.keyRequestGapMax
                 || server.status.reportAge.map { $0 >= request.age } ?? true
         }
         .map { HealthIssue(.locked, server.name, with: [.address: .text($0.address)]) }
     }
 
-    /// How far its clock is ahead, if the link shows that. A site never judges the centre's clock.
+    /// The clock offset of `server`, if excessive. A site never reports a central server's clock.
     private func clockError(of server: ServerFacts) -> Duration? {
         guard facts.clockError == nil, facts.thisServer.isCentral || !server.isCentral,
             let offset = server.clockOffset, max(offset, .zero - offset) > Self.clockTolerance
@@ -177,7 +179,7 @@ struct PeerRules: Sendable {
                 lastCodes.append(issue.code)
             }
             var cause: String? = onlineSites.contains(server.site) ? nil : HealthIssue.siteOffline
-            if sitesWithUnusableRights.contains(server.site) {
+            if sitesWithStrandedStock.contains(server.site) {
                 cause = HealthIssue.Code.stockStranded.rawValue
             }
             return HealthIssue(

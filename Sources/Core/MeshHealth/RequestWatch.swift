@@ -6,15 +6,15 @@ package import MeshCore
 /// stray unauthenticated requests.
 ///
 /// Requests are counted in five-second intervals, separately for the reads and the writes of each
-/// token. For each kind of failure, such as "writes with token `app` get `forbidden`", the watch
-/// keeps the last six intervals in which it occurred. It raises an issue once it has all six and at
-/// least 10% of that traffic has failed since the first.
+/// token. Suppose that writes with token `app` get `forbidden`. Every interval with that failure
+/// adds a `Sample`, and the last six samples are kept. An issue is raised when there are six
+/// samples and at least 10% of the token's writes have failed since the oldest sample.
 package struct RequestWatch: Sendable {
     /// An interval in which one kind of failure occurred.
     private struct Sample {
         let time: Instant
         let failures: RequestCounts.Failures
-        /// All requests of the affected traffic, from this interval until the next sample.
+        /// The token's total reads, or total writes, from this interval until the next sample.
         var requests: Int = 0
     }
 
@@ -67,8 +67,10 @@ package struct RequestWatch: Sendable {
         guard samples.count == samplesNeeded else { return false }
         let gaps: [Duration] = zip(samples.dropFirst(), samples).map { $0.time.since($1.time) }
         // Until a request succeeds, the pause may only mean that the client is idle.
-        let longest: Duration = last.requests > last.failures.count ? .zero : gaps.max() ?? .zero
-        return now.since(last.time) > max(gaps.sorted()[gaps.count / 2] * 4, longest * 2)
+        let hasSucceeded: Bool = last.requests > last.failures.count
+        let idleGap: Duration = hasSucceeded ? .zero : gaps.max() ?? .zero
+        let medianGap: Duration = gaps.sorted()[gaps.count / 2]
+        return now.since(last.time) > max(medianGap * 4, idleGap * 2)
     }
 
     /// Returns one issue for each lasting cause of failure, naming the first affected client. A
@@ -110,8 +112,9 @@ package struct RequestWatch: Sendable {
     /// Tells the site's own clients with a bad token from stray traffic. Unauthenticated hosts
     /// count as real clients if they keep trying and outnumber the authenticated hosts.
     ///
-    /// One host is not enough even if none is authenticated, because the real clients may be using
-    /// another server. It is enough if its token was revoked and no remaining token can write.
+    /// A single failing host normally does not count, even if no host is authenticated, because the
+    /// real clients may be using another server. The exception is a host whose token was revoked
+    /// when no remaining token can write.
     private func looksLikeRealClients(_ samples: [Sample], canTokensWrite: Bool) -> Bool {
         let attempts: [String: [String]] = Dictionary(grouping: samples.flatMap(\.failures.hosts)) {
             $0

@@ -5,9 +5,10 @@ package import MeshCrypto
 
 /// Tracks which members of the mesh are reachable.
 ///
-/// Among the members of one site (*neighbours*), this is SWIM with Lifeguard. SWIM's dead state is
-/// called `away`. A member of another site is not probed: it counts as alive while this node has a
-/// link to it, or while a linked peer or a neighbour reports that it is reachable.
+/// Members of the same site, called *neighbours*, monitor each other using SWIM with Lifeguard.
+/// SWIM's dead state is called `away`. A member of another site is not probed. That member is alive
+/// while this node has a connection (*link*) to it, or while a linked peer or a neighbour reports
+/// that the member is reachable.
 ///
 /// Two kinds of gossip are signed: a member's statement of its own status (`Presence`), and its
 /// statement that it reaches a member of another site (`Vouch`). All other gossip is a hint.
@@ -104,13 +105,13 @@ package struct Membership: Sendable {
     /// The member of this site, possibly this node, that carries its links to other sites.
     package var gateway: NodeID { election.winner(own: presence, table: table) }
 
-    /// Whether the gateway is a neighbour that claims an uplink and was not demoted by `bypass`.
+    /// Whether the gateway is a neighbour for which `claimsUplink` holds and `bypass` is not set.
     package var hasOtherGateway: Bool {
         let gateway: NodeID = gateway
         return claimsUplink(gateway) && !election.isBypassed(gateway)
     }
 
-    /// Whether this server would be the gateway if it had an uplink.
+    /// Whether this server would be the gateway if it had a link to the centre.
     package var hasPriorityOverGateway: Bool {
         table[gateway]?.presence.map { $0.priority < presence.priority } ?? false
     }
@@ -120,7 +121,7 @@ package struct Membership: Sendable {
         table[node].map { $0.isActive && $0.presence?.wan == .linked } ?? false
     }
 
-    /// Whether a neighbour reports that all its central servers leave a ping unanswered.
+    /// Whether the neighbour `node` reports an overdue ping on each of its paths to the centre.
     package func isCentreSilent(accordingTo node: NodeID) -> Bool {
         remote.isCentreSilent(accordingTo: node, table: table)
     }
@@ -192,7 +193,7 @@ package struct Membership: Sendable {
 
     // MARK: Links
 
-    /// Records a new link to a member, and sends it the members that it may know.
+    /// Records a new link to `node`, and sends `node` the part of the member list that it may see.
     ///
     /// - Parameter host: the member's address without a port; nil if it is unknown.
     package mutating func linked(_ node: NodeID, host: String?, now: Instant) {
@@ -238,8 +239,8 @@ package struct Membership: Sendable {
         if let receives { keys.addReceiveKey(for: node, using: receives) }
     }
 
-    /// Records authenticated traffic from a member itself. That proves only that it can send, so a
-    /// suspect that this node probes stays suspect until it responds.
+    /// Records authenticated traffic from `node`. Traffic shows that the member can send, but not
+    /// that it can receive. So a suspect that is being probed stays suspect until it responds.
     package mutating func recordTraffic(_ node: NodeID, now: Instant) {
         guard isProbedSuspect(node) else { return responded(node, now: now) }
         detector.recordAuthenticContact(of: node, now: now)
@@ -252,8 +253,8 @@ package struct Membership: Sendable {
         recordContact(with: node, now: now)
     }
 
-    /// Records that a linked member of another site leaves a ping unanswered, or answers again.
-    /// While it is silent, its reports that other members are reachable are in doubt too.
+    /// Records whether a ping to `node`, a linked member of another site, is overdue. An overdue
+    /// ping also casts doubt on every member that is reached through `node`.
     package mutating func setSilence(_ node: NodeID, isSilent: Bool, now: Instant) {
         guard let member = table[node], !table.isSameSite(member), remote.setSilent(node, isSilent)
         else { return }
@@ -293,7 +294,7 @@ package struct Membership: Sendable {
         do { (sender, message) = try keys.decryptMessage(datagram) } catch {
             return counters.add(MembershipEvent(error))
         }
-        // A link to the member's previous address may hang.
+        // If the sender's address has changed, the existing link may be dead. Test the link.
         if table.move(sender, to: host), table[sender]?.isLinked == true {
             effects.append(.ping(sender))
         }
@@ -343,7 +344,8 @@ package struct Membership: Sendable {
         effects.append(.datagram(address: address, datagram))
     }
 
-    /// Revives a member on a response. It may be relayed, so it is not proof of authentic contact.
+    /// Marks a member alive after a response. A relay may have forged the response, so this method
+    /// does not call `recordAuthenticContact`.
     private mutating func recordContact(with node: NodeID, now: Instant) {
         if table.updateLastHeard(with: node, now: now) { transition(node, to: .alive, now: now) }
     }
@@ -429,8 +431,9 @@ package struct Membership: Sendable {
         if !member.isLinked {
             if hasRestarted || presence.status != .alive { keys.forgetSending(to: member.node) }
         } else if hasRestarted, sender != member.node {
-            // The link is still up, so the later incarnation is a clone of the member's machine.
-            // The member must supersede it before its own presences count again.
+            // A real restart would have closed the link, so a clone of the member's machine signed
+            // this presence. Peers now ignore the original's lower versions. Send the presence to
+            // the original, which then announces a higher version.
             effects.append(.gossip(member.node, [.presence(presence, address: nil)]))
         }
     }
@@ -442,14 +445,14 @@ package struct Membership: Sendable {
             isFromSite
                 || remote.mayForwardPresence(member, table: table, isCentreSharded: isCentreSharded)
         else { return }
-        // If another site delivers a neighbour's presence, send the presence back too. That tells
-        // the sender that this site reaches the neighbour.
+        // Suppose that a server S of another site sends the presence of this node's neighbour B.
+        // Send the presence back to S as well, so that S learns that this node can reach B.
         let isEchoed: Bool = table.isSameSite(member) && !isFromSite
         broadcast(.presence(presence, address: member.routable), except: isEchoed ? nil : sender)
     }
 
-    /// Handles a presence with this node's key that an earlier process or a clone has signed. Peers
-    /// keep the highest version, so this node announces one well above it.
+    /// Handles a presence that an earlier process or a clone signed with this node's key. Peers
+    /// keep only the highest version, so this node announces a version well above `other.version`.
     private mutating func receiveOwn(_ other: Presence, now: Instant) {
         guard other.version >= presence.version, other != presence else { return }
         guard other.isAuthentic(in: identity.mesh) else { return counters.add(.presenceForged) }
@@ -491,7 +494,8 @@ package struct Membership: Sendable {
             reassessRemote(vouch.subject, now: now)
         case .needsCertificates(let nodes):
             if !deferred.add(vouch, from: sender) { counters.add(.rumourOverLimit) }
-            // Ask now: only new presences are gossiped, so those of these nodes may never arrive.
+            // An unknown node's presence would also trigger a certificate request. But presences
+            // are gossiped only when they change, so request the certificates now.
             guard table[sender]?.isLinked == true else { return }
             effects += nodes.map { .wantCertificate($0, from: sender) }
         case .stale(let correction):
@@ -502,8 +506,8 @@ package struct Membership: Sendable {
         }
     }
 
-    /// Derives the state of a member of another site from the evidence, and tells this site if
-    /// the first-hand evidence has changed.
+    /// Recomputes the state of a member of another site. If this node's own ability to reach the
+    /// member has changed, sends the neighbours a new `Vouch`.
     private mutating func reassessRemote(_ node: NodeID, now: Instant) {
         guard let member = table[node], !table.isSameSite(member), member.state != .revoked else {
             return

@@ -5,10 +5,14 @@ internal import MeshCrypto
 
 /// Decides whether members of other sites are reachable, without probing them.
 ///
-/// This node has first-hand evidence of a member (the *subject*) if it is linked to it, or to a
-/// *reporter*: a server of another site that has forwarded the subject's signed liveness statement,
-/// its `Presence`. Usually only one server of a site has WAN links. It therefore tells the others
-/// in a signed `Vouch`, such as "I reach central server C".
+/// Suppose that A and B are *neighbours* (servers of the same site), and C is at another site. A
+/// has *first-hand* evidence of C, the *subject*, in two cases:
+/// - A is connected to C.
+/// - A is connected to a *reporter*: a server of another site that has forwarded C's signed status,
+///   called a `Presence`.
+///
+/// Usually only one server of a site has WAN connections, so B has no evidence of its own. A
+/// therefore sends B a signed `Vouch` that says "I can reach C".
 struct RemoteLiveness: Sendable {
     struct Verdict {
         var reachableVia: [NodeID]
@@ -17,20 +21,20 @@ struct RemoteLiveness: Sendable {
         var state: Member.State?
         /// A new vouch of this node, if its first-hand evidence has changed.
         var vouch: Vouch?
-        /// Whether `vouch` is the first one since this node had no first-hand evidence.
+        /// Whether `vouch` announces a member that this node previously could not reach.
         var isNewlyReachable: Bool = false
     }
 
     enum Reception: Equatable {
         case accepted
-        /// An earlier process of this node signed the vouch, and this one has not superseded it.
+        /// This node signed the vouch before a restart, and has issued no newer vouch since.
         case fromEarlierProcess
-        /// This node signed the vouch, which is either its current one or superseded.
+        /// This node signed the vouch, and already has the same version or a newer version.
         case ignored
         /// These nodes must be admitted first.
         case needsCertificates([NodeID])
-        /// The vouch is not newer than the known one. If its signer sent it, the signer may have
-        /// lost its version counter, and is sent the known vouch as the `correction`.
+        /// The received vouch is not newer than the stored vouch. A signer that sends a stale vouch
+        /// may have lost its version counter, so the stored vouch is sent back as `correction`.
         case stale(correction: Vouch?)
         case rejected(MembershipEvent)
     }
@@ -41,12 +45,12 @@ struct RemoteLiveness: Sendable {
     private var reportersBySubject: [NodeID: Set<NodeID>] = [:]
     private var subjectsByReporter: [NodeID: Set<NodeID>] = [:]
     /// The linked members of other sites that leave a ping unanswered.
-    private var silent: Set<NodeID> = []
+    private var silentPeers: Set<NodeID> = []
     /// The newest vouches of neighbours, by subject and then by signer.
     private var received: [NodeID: [NodeID: Vouch]] = [:]
     /// This node's newest vouch for each subject.
     private var issued: [NodeID: Vouch] = [:]
-    private var counter: UInt64 = 0
+    private var vouchCounter: UInt64 = 0
 
     init(key: SigningKey, mesh: MeshID, tuning: MembershipTuning) {
         (self.key, self.mesh, signersMax) = (key, mesh, tuning.vouchers)
@@ -54,11 +58,11 @@ struct RemoteLiveness: Sendable {
 
     mutating func remove(_ node: NodeID) {
         (reportersBySubject[node], received[node], issued[node]) = (nil, nil, nil)
-        silent.remove(node)
+        silentPeers.remove(node)
     }
 
-    /// Makes `sender` a reporter if it is linked and forwards the alive presence of a third node,
-    /// and neither is of this site. The presence need not be new.
+    /// Records that `sender` can reach the node whose `alive` presence it forwarded, even if the
+    /// presence is old. Both nodes must be outside this site, and `sender` must be connected.
     mutating func recordReport(_ presence: Presence, from sender: NodeID, table: MemberTable) {
         guard presence.status == .alive, sender != presence.node, !table.isSameSite(presence.node),
             let reporter = table[sender], reporter.isLinked, !table.isSameSite(reporter)
@@ -84,7 +88,7 @@ struct RemoteLiveness: Sendable {
 
     /// - Returns: whether this is a change.
     @discardableResult mutating func setSilent(_ node: NodeID, _ isSilent: Bool) -> Bool {
-        isSilent ? silent.insert(node).inserted : silent.remove(node) != nil
+        isSilent ? silentPeers.insert(node).inserted : silentPeers.remove(node) != nil
     }
 
     func reporters(of subject: NodeID) -> Set<NodeID> { reportersBySubject[subject] ?? [] }
@@ -93,20 +97,20 @@ struct RemoteLiveness: Sendable {
         (subjectsByReporter[reporter] ?? []).sorted()
     }
 
-    /// Whether this site's knowledge of a member may be forwarded. It may not if only a third
-    /// site supplied it.
+    /// Whether this node may forward the presence of `member`. Hearsay is not forwarded: site X
+    /// does not pass on a presence from site Z that only site Y has supplied.
     func mayForwardPresence(_ member: Member, table: MemberTable, isCentreSharded: Bool) -> Bool {
         table.isSameSite(member) || member.isLinked || !validVouches(member.node, table).isEmpty
             || reporters(of: member.node).contains { table[$0]?.site == member.site }
-            // Everyone forwards a central server's departure, as its sites go to another shard.
+            // When a central server leaves, its sites move to another shard. Always forward that.
             || (isCentreSharded && member.isCentral && member.presence?.status == .left)
     }
 
     private func firstHandStatus(of member: Member) -> Vouch.Status {
-        if member.isLinked { return silent.contains(member.node) ? .silent : .reachable }
+        if member.isLinked { return silentPeers.contains(member.node) ? .silent : .reachable }
         let reporters: Set<NodeID> = reporters(of: member.node)
         if reporters.isEmpty { return .unreachable }
-        return reporters.isSubset(of: silent) ? .silent : .reachable
+        return reporters.isSubset(of: silentPeers) ? .silent : .reachable
     }
 
     /// - Parameter incarnation: the incarnation number of this node.
@@ -140,10 +144,10 @@ struct RemoteLiveness: Sendable {
         return vouch.isAuthentic(in: mesh) ? .fromEarlierProcess : .rejected(.vouchForged)
     }
 
-    /// Treats an earlier process's vouch as this one's, so that `review` retracts it if it is
-    /// no longer true.
+    /// Takes over a vouch that this node signed before a restart, so that `review` retracts the
+    /// vouch if it is no longer true.
     mutating func adoptOwn(_ vouch: Vouch) {
-        counter = max(counter, vouch.version.counter)
+        vouchCounter = max(vouchCounter, vouch.version.counter)
         issued[vouch.subject] = vouch
     }
 
@@ -159,7 +163,7 @@ struct RemoteLiveness: Sendable {
         received.compactMap { $0.value[signer] == nil ? nil : $0.key }.sorted()
     }
 
-    /// This node's newest vouch for a subject, and then those of its neighbours in order.
+    /// The newest vouches for `subject`. This node's vouch is first, and the rest sort by signer.
     func vouches(for subject: NodeID) -> [Vouch] {
         let others: [Vouch] = (received[subject] ?? [:]).values.sorted { $0.node < $1.node }
         return [issued[subject]].compactMap(\.self) + others
@@ -195,9 +199,10 @@ struct RemoteLiveness: Sendable {
         )
         let previous: Vouch.Status = issued[member.node]?.status ?? .unreachable
         if status != previous, member.presence != nil {
-            counter = counter == .max ? .max : counter + 1
+            vouchCounter = vouchCounter == .max ? .max : vouchCounter + 1
             verdict.vouch = Vouch(
-                key: key, mesh: mesh, version: .init(incarnation: incarnation, counter: counter),
+                key: key, mesh: mesh,
+                version: .init(incarnation: incarnation, counter: vouchCounter),
                 subject: member.node, status)
             verdict.isNewlyReachable = previous == .unreachable
             issued[member.node] = verdict.vouch

@@ -116,7 +116,7 @@ package struct Revocation: Hashable, Sendable {
             body.u64(cutoff.generation.value)
             body.u64(cutoff.through)
             body.u8(UInt8(cutoff.lists.count))
-            for name in cutoff.lists { body.append(name) }
+            for listID in cutoff.lists { body.append(listID) }
         }
         body.u8((serials.isEmpty ? 0 : 1) + (span == .all ? 0 : 1))
         if !serials.isEmpty {
@@ -209,7 +209,7 @@ package struct Revocation: Hashable, Sendable {
         for _ in 0..<count {
             let cutoff = Cutoff(
                 scope: try reader.scope(), generation: WriterGeneration(try reader.u64()),
-                through: try reader.sequence(), lists: try names(&reader))
+                through: try reader.sequence(), lists: try listIDs(&reader))
             if let last = list.last {
                 guard last.log < cutoff.log else { throw .unordered("cuts") }
             }
@@ -218,10 +218,10 @@ package struct Revocation: Hashable, Sendable {
         return list
     }
 
-    private static func names(_ reader: inout WireReader) throws(WireError) -> [[UInt8]] {
-        var names: [[UInt8]] = []
-        for _ in 0..<(try reader.u8()) { names.append(try reader.take(Inventory.nameByteCount)) }
-        return names
+    private static func listIDs(_ reader: inout WireReader) throws(WireError) -> [[UInt8]] {
+        var listIDs: [[UInt8]] = []
+        for _ in 0..<(try reader.u8()) { listIDs.append(try reader.take(Inventory.nameByteCount)) }
+        return listIDs
     }
 
     /// The key of the record that stores it: the node ID, then a prefix of the document's hash.

@@ -6,12 +6,15 @@ package import MeshCore
 ///
 /// A revocation gives each log a *cutoff*, its last valid sequence number. A stolen key could sign
 /// other commits below the cutoff, so the revocation also refers to an *inventory*: one or more
-/// lists of the hashes of the genuine commits. A list's ID (`[UInt8]`) is a hash of its content.
+/// lists of the hashes of the genuine commits.
 package struct RevokedLogs: Sendable {
+    /// The hash of an inventory list.
+    package typealias ListID = [UInt8]
+
     private var entries = ShardedDictionary<NodeID, [Entry]>()
     private var nodesByPrefix = ShardedDictionary<UInt64, [NodeID]>()
     private var ticketSerials = ShardedDictionary<[UInt8], Void>()
-    private var logsByListID = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
+    private var logsByListID = ShardedDictionary<ListID, (scope: Scope, author: Author)>()
 
     /// One revocation. A log in `coveredLogs` without a cutoff is entirely void.
     private struct Entry: Hashable {
@@ -21,13 +24,13 @@ package struct RevokedLogs: Sendable {
 
     private struct LogCutoff: Hashable {
         let through: UInt64
-        let listIDs: [[UInt8]]
+        let listIDs: [ListID]
     }
 
     package init() {}
 
-    /// Adds a revocation. If several cover a log, the lowest cutoff wins. An untrusted revocation
-    /// revokes nothing, but its inventory lists can still be looked up.
+    /// Adds a revocation. If several revocations cover a log, the lowest cutoff wins. An untrusted
+    /// revocation revokes nothing, but `log(ofList:)` still finds its inventory lists.
     package mutating func add(_ revocation: Revocation) {
         for cutoff in revocation.cutoffs {
             let author = Author(node: revocation.node, generation: cutoff.generation)
@@ -66,7 +69,7 @@ package struct RevokedLogs: Sendable {
 
     package func contains(_ node: NodeID) -> Bool { entries[node] != nil }
 
-    /// Whether the ticket is revoked, and with it every node that enrolled with it.
+    /// Whether an enrolment ticket is revoked. If so, every node that used the ticket is revoked.
     package func contains(_ ticket: Ticket) -> Bool { ticketSerials[ticket.serial] != nil }
 
     /// The last valid sequence number of a log, or 0 if all of it is void. It is nil if no known
@@ -78,14 +81,14 @@ package struct RevokedLogs: Sendable {
     }
 
     /// The IDs of a log's inventory lists, in one array for each revocation.
-    package func lists(of author: Author, in scope: Scope) -> [[[UInt8]]] {
+    package func lists(of author: Author, in scope: Scope) -> [[ListID]] {
         let log = Revocation.Log(scope: scope, generation: author.generation)
         return (entries[author.node] ?? []).compactMap { $0.cutoffs[log]?.listIDs }
             .filter { !$0.isEmpty }
     }
 
     /// The log that an inventory list describes; nil if no revocation refers to it.
-    package func log(ofList listID: [UInt8]) -> (scope: Scope, author: Author)? {
+    package func log(ofList listID: ListID) -> (scope: Scope, author: Author)? {
         logsByListID[listID]
     }
 }

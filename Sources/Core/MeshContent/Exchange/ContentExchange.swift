@@ -96,7 +96,7 @@ package struct ContentExchange: Sendable {
         for manifest in seeder.manifests { offer(manifest, to: [link]) }
     }
 
-    /// Applies a change of groups. A peer that has joined one is offered its releases.
+    /// Updates the peers' server groups. A peer that joins a group is offered the group's releases.
     package mutating func regroup(by fleet: FleetState) {
         for (link, peer) in peers.sorted(by: { $0.key < $1.key }) {
             let certificate = fleet.withCurrentGroups(peer.certificate)
@@ -315,7 +315,8 @@ package struct ContentExchange: Sendable {
                 let base = store.concatenate(request.base, of: old),
                 let patched = patch.apply(to: base)
             else {
-                // The base is no longer intact here, so the next request names none.
+                // The local chunks that the patch builds on are damaged or gone. Ask for full
+                // chunks.
                 counters.add(.baseLacking)
                 for index in request.chunks { fetches[manifest]?.bases[index] = nil }
                 return requeue(request)

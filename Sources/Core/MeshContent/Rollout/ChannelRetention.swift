@@ -18,8 +18,8 @@ struct ChannelRetention {
 
     private var active: ReleaseNumber { serving.active ?? .zero }
 
-    /// The files that are never removed: those of the active release, of its rollback, and of every
-    /// release that this server will serve or that other sites still get from it.
+    /// The manifests that must stay on disk. They belong to the active release, its rollback, the
+    /// releases that this server will serve, and the releases that sites still download from it.
     var essential: Set<Digest> {
         var manifests = inUse.union([serving.manifest, rollback(of: active)].compactMap { $0 })
         if serving.probe != nil || serving.servesFailedRelease, let fallback {
@@ -44,8 +44,8 @@ struct ChannelRetention {
         return manifests
     }
 
-    /// The files that are kept while disk space allows: every release after the active one, and
-    /// `count` others, starting with the active one and its rollback.
+    /// The manifests to keep while disk space allows. All releases newer than the active release
+    /// are kept, plus `count` others. The active release and its rollback are counted first.
     func retained(count: Int) -> Set<Digest> {
         var past: Set<Digest> = []
         let preferred = [serving.manifest, rollback(of: active), fallback].compactMap { $0 }
@@ -57,10 +57,10 @@ struct ChannelRetention {
         return essential.union(past).union(later)
     }
 
-    /// The stored releases that may be removed, oldest first. Of several with the same files, only
-    /// the newest is listed.
+    /// The stored releases that may be removed, oldest first. If several releases share a manifest,
+    /// only the newest release is listed.
     var evictable: [Release] {
-        // Without the record of the active release, its rollback is not known.
+        // If the active release is missing from the catalog, any release could be its rollback.
         guard serving.active == nil || catalog[active] != nil else { return [] }
         var remaining = stored.subtracting(essential)
         return catalog.releases.reversed().filter { remaining.remove($0.manifest) != nil }
@@ -73,7 +73,8 @@ struct ChannelRetention {
         catalog[number]?.rollback?.release.manifest
     }
 
-    /// The releases that no later one has replaced for their whole audience.
+    /// The releases that some server may still have to serve. A release is replaced once a later
+    /// release is due and rolled out to all the servers that the earlier release targets.
     private var unreplacedNumbers: Set<ReleaseNumber> {
         var numbers: Set<ReleaseNumber> = []
         // For each audience, the local time from which a later release takes over.

@@ -4,9 +4,10 @@ package import MeshCore
 
 /// Decides which release (version) of one content channel to download, activate and keep.
 ///
-/// A release rolls out in stages, and is *open* to a server once that server's stage has begun. It
-/// is *due* once its activation time has come. If it fails its probe, the health check after
-/// activation, the server falls back to the last healthy release.
+/// A release rolls out in stages. The release is *open* to a server once that server's stage has
+/// begun, and *due* once its activation time has come. After activation, the server runs a health
+/// check, the *probe*. If the probe fails, the server falls back to the last healthy release. A
+/// release's files are identified by the `Digest` of their list, the *manifest*.
 ///
 /// Events only update state. `advance` then derives the next action from that state, so the same
 /// code handles a new release, a retry and a restart.
@@ -40,7 +41,7 @@ package struct ChannelRollout: Sendable {
     package internal(set) var catalog = ReleaseCatalog()
     /// The manifests whose files are complete on disk.
     package private(set) var stored: Set<Digest>
-    /// The manifests (file lists of releases) whose files a publisher is uploading to this server.
+    /// The manifests whose files a publisher is uploading to this server.
     var uploads: Set<Digest> = []
     var damage: [Digest: ContentDamage]
     private var serving: ServingState
@@ -156,7 +157,9 @@ package struct ChannelRollout: Sendable {
             && !server.isOutsideGroup(of: release)
     }
 
-    /// The lowest release to serve, except as a fallback or to undo an early activation.
+    /// The lowest release number that may be activated. A server never moves backwards, except
+    /// after a failed probe or an early activation. A release does not set this limit if its
+    /// signing key was retired, or if the release is for a group that this server is not in.
     private var releaseMin: ReleaseNumber {
         let numbers: [ReleaseNumber] = [serving.active, serving.failedRelease].compactMap { $0 }
         return numbers.filter {
@@ -164,7 +167,8 @@ package struct ChannelRollout: Sendable {
         }.max() ?? .zero
     }
 
-    /// Notes an early activation, and stops serving the channel if no other release is due.
+    /// Detects that a wrong clock activated the current release too early. If an older release is
+    /// due, sets `earlyRelease` so that `advance` reverts. Otherwise stops serving the channel.
     private mutating func checkActivationTime(at time: RolloutTime) -> [RolloutEffect] {
         let alreadyReported = earlyRelease
         earlyRelease = nil
@@ -190,7 +194,7 @@ package struct ChannelRollout: Sendable {
     /// Finishes what the previous process left undone.
     private mutating func resume(at time: RolloutTime) -> [RolloutEffect] {
         isStarting = false
-        // Without the record of the active release, nothing is known to be safe to delete.
+        // If the active release is missing from the catalog, no files are known to be unneeded.
         guard let active = release(serving.active) else { return [] }
         if serving.lacksFallbackMarker {
             let earlier = catalog.releases.last { release in
@@ -202,7 +206,7 @@ package struct ChannelRollout: Sendable {
         return serving.probe == nil ? [prune(keepsPartial: true, at: time)] : []
     }
 
-    /// Lets peers download stored files, if the newest release with those files is meant for them.
+    /// Offers each stored manifest to the peers targeted by the newest release with that manifest.
     private mutating func offerToPeers() -> [RolloutEffect] {
         var effects: [RolloutEffect] = []
         var remaining = stored
@@ -216,17 +220,17 @@ package struct ChannelRollout: Sendable {
         return effects
     }
 
-    /// Chooses the target and downloads it: first the release that is due, then each scheduled one.
+    /// Chooses and downloads `target`. The due release comes first, then each scheduled release.
     private mutating func retarget(at time: RolloutTime) -> [RolloutEffect] {
         let releaseMin = releaseMin
         // The candidates are the newer releases that this server may use, and the active release if
         // it has to be reloaded.
-        let open = catalog.releases.reversed().prefix { $0.number >= releaseMin }.filter {
+        let candidates = catalog.releases.reversed().prefix { $0.number >= releaseMin }.filter {
             release in
             catalog.isOpen(release, to: server) && !server.isOutsideGroup(of: release)
                 && (release.number > releaseMin || needsReload(release))
         }
-        let timeline = ReleaseTimeline(newestFirst: open, at: time.local)
+        let timeline = ReleaseTimeline(newestFirst: candidates, at: time.local)
         let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
         let due: Release? =
             timeline.current ?? earlyRelease.flatMap { dueRelease(before: $0, at: time) }
@@ -256,7 +260,8 @@ package struct ChannelRollout: Sendable {
         return effects
     }
 
-    /// A shard of the centre downloads a staged release before its own stage opens, to pass it on.
+    /// Returns a release to prefetch for the sites. Sites download from their shard of the centre,
+    /// and may be in an earlier stage than the shard. So a shard cannot wait for its own stage.
     private func neededBySites(above releaseMin: ReleaseNumber) -> Release? {
         guard server.isShard else { return nil }
         return catalog.releases.reversed().prefix { $0.number > releaseMin }.first {

@@ -5,9 +5,8 @@ internal import MeshCore
 /// Tracks which release of a content channel is served, whether it has passed its probe (the health
 /// check after activation), and the fallback that replaces it if the probe fails.
 ///
-/// The probe's state and the fallback are persisted in marker files. Each is written before the
-/// change that it describes, so a crash between any two effects neither skips a probe nor loses the
-/// fallback.
+/// The probe's state and the fallback are persisted in marker files. A marker is written before the
+/// change that it describes, so a crash at any point neither skips a probe nor loses the fallback.
 struct ServingState: Sendable {
     private let channel: String
     private let hasProbe: Bool
@@ -29,10 +28,10 @@ struct ServingState: Sendable {
         manifest = stored.activeManifest
         failedRelease = stored.markers[.refused]
         guard let active, let awaitingProbe = stored.markers[.unproven] else { return }
-        // The marker `.unproven` names the release that awaits its probe. Resume probing if:
-        // - it is the active release; or
-        // - it is newer, so a crash interrupted its activation, and the active release had not
-        //   passed its probe either. Had it passed, it would have been saved as the fallback.
+        // The marker `.unproven` names the release that awaits its probe. Suppose that release 5 is
+        // active. If the marker names 5, the probe must resume. If the marker names 6, a crash
+        // interrupted the activation of 6. That activation saved 5 as the fallback only if 5 had
+        // passed its probe. So if another fallback was saved, the probe of 5 must resume too.
         let savedFallback = stored.markers[.fallback]
         guard
             awaitingProbe == active
@@ -51,7 +50,7 @@ struct ServingState: Sendable {
 
     mutating func activate(_ release: Release) -> [RolloutEffect] {
         if probe == nil, !servesFailedRelease { fallback = active }
-        // A release cannot fall back to another with the same number, because it replaces that one.
+        // A release that reuses the fallback's number replaces the fallback, which is then gone.
         if fallback == release.number { fallback = nil }
         switching = (release, false)
         guard hasProbe else { return [.activate(release)] }

@@ -4,8 +4,8 @@ internal import MeshCore
 
 /// SWIM's failure detector with the Lifeguard extensions, for the members of one site.
 ///
-/// It departs from both in one respect: if this node can probe a member, gossip alone never makes
-/// that member suspect or away (SWIM's dead).
+/// There is one difference from the published algorithms. If this node can probe a member, gossip
+/// alone never makes that member `suspect` or `away` (SWIM's dead state).
 ///
 /// The caller must apply the returned actions in order before it passes the next input, because
 /// they change the member table that the detector reads.
@@ -73,7 +73,7 @@ struct FailureDetector: Sendable {
         recordAuthenticContact(of: node, now: now)
     }
 
-    /// Records evidence that no relay could have forged: direct traffic or a new presence.
+    /// Records evidence that no relay could have forged: direct traffic or a new signed status.
     mutating func recordAuthenticContact(of node: NodeID, now: Instant) {
         states[node]?.proof.record(now)
     }
@@ -147,6 +147,7 @@ struct FailureDetector: Sendable {
 
     /// Skips members that were just heard, and suspects, which are probed continuously.
     private mutating func nextTarget(peers: Peers, now: Instant) -> NodeID? {
+        // Search the rest of the current round, and then one new round.
         for _ in 0..<2 {
             while let node = order.next() {
                 if let member = peers.table[node], peers.table.isSameSite(member),
@@ -161,8 +162,8 @@ struct FailureDetector: Sendable {
         return nil
     }
 
-    /// The neighbours that are alive by gossip alone and cannot be probed directly. A failed one
-    /// would otherwise stay alive for ever, and could be elected gateway.
+    /// The members of this site that only gossip reports as alive, and that cannot be pinged.
+    /// Without an indirect probe, a failed member would stay alive and could be elected gateway.
     private func unverifiedNeighbours(peers: Peers, now: Instant) -> [NodeID] {
         peers.table.siteMembers { member in
             member.state == .alive && !member.isLinked && !peers.canProbe(member)
@@ -197,7 +198,7 @@ struct FailureDetector: Sendable {
         var candidates: [NodeID] = peers.table.siteMembers {
             $0.state == .alive && $0.node != target && peers.canProbe($0)
         }
-        // In a large site only the target's overlay neighbours have datagram keys for it.
+        // In a large site, only the members that connect to the target have the keys to ping it.
         if peers.table.overlay.isLargeSite {
             let neighbours: Set<NodeID> = peers.table.overlay.neighbours(of: target)
             candidates.removeAll { !neighbours.contains($0) }
@@ -289,7 +290,7 @@ struct FailureDetector: Sendable {
             }
         }
         guard let probe = probes.finish(sequence) else { return actions }
-        // Suspects are probed so often that their acks would outweigh the routine ones.
+        // Only routine probes improve the local health score. Urgent probes are too frequent.
         if probe.purpose == .routine { health.adjust(by: -1) }
         if table[target]?.state == .alive { states[target]?.suspicion.clearAccusers() }
         let isDirect: Bool = sender == target && probe.isInDirectPhase

@@ -37,8 +37,8 @@ package struct ReportTable: Sendable {
         package let report: ServerReport
         /// When it was issued, according to the age that its relays supplied.
         package let issuedAt: Instant
-        /// How many records its server lacked, of those that this node had at least five seconds
-        /// before the report arrived; nil if that is unknown.
+        /// How many of this node's records the reporting server lacked; nil if unknown. Records
+        /// from the last five seconds before the report arrived are not counted.
         package let lag: UInt64?
         /// Whether it crossed a metered link on its way here.
         package var isMetered = false
@@ -130,7 +130,7 @@ package struct ReportTable: Sendable {
         return report
     }
 
-    /// Makes the next report newer than a report of this server that only its peers still had.
+    /// Continues numbering after `report`, an earlier report of this server that a peer sent back.
     package mutating func resume(after report: ServerReport) {
         version = max(version, report.version)
     }
