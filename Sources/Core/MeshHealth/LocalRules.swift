@@ -29,11 +29,9 @@ struct LocalRules: Sendable {
         let rebuilds = facts.rebuildWarnings.map {
             HealthIssue(.databaseRebuilt, name, with: [.reason: .text($0)])
         }
-        let localStateIssues: [HealthIssue] =
-            facts.localStateFailure.map {
-                [HealthIssue(.localStateCorrupt, name, with: [.reason: .text($0)])]
-            }
-            ?? []
+        let localStateIssues: [HealthIssue] = [facts.localStateFailure].compactMap { $0 }.map {
+            HealthIssue(.localStateCorrupt, name, with: [.reason: .text($0)])
+        }
         let issues: [[HealthIssue]] = [
             rebuilds, faults, localStateIssues, identityIssues,
             issuesIfReported(.certificateExpired), stalls(), connectivityIssues,

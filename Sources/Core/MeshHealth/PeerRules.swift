@@ -27,10 +27,9 @@ struct PeerRules: Sendable {
         let alive = facts.peers.lazy.map(\.status).filter { $0.state == .alive }
         let localSite: String = facts.thisServer.status.site
         onlineSites = Set(alive.map(\.site)).union([localSite])
-        sitesWithStrandedStock = Set(
-            alive.filter { $0.selfReportedIssues.contains { $0.code == .stockStranded } }.map(
-                \.site)
-        ).union(facts.hasUnusableCounterRights ? [localSite] : [])
+        let stranded = alive.filter { $0.selfReportedIssues.contains { $0.code == .stockStranded } }
+        sitesWithStrandedStock = Set(stranded.map(\.site))
+            .union(facts.hasUnusableCounterRights ? [localSite] : [])
         incompatibleNodes = Set(
             facts.addresses.filter { $0.lastFailure?.cause == .noCommonVersion }.compactMap(\.node))
     }

@@ -116,9 +116,8 @@ package struct RequestWatch: Sendable {
     /// real clients may be using another server. The exception is a host whose token was revoked
     /// when no remaining token can write.
     private func looksLikeRealClients(_ samples: [Sample], canTokensWrite: Bool) -> Bool {
-        let attempts: [String: [String]] = Dictionary(grouping: samples.flatMap(\.failures.hosts)) {
-            $0
-        }
+        let hosts: [String] = samples.flatMap(\.failures.hosts)
+        let attempts: [String: [String]] = Dictionary(grouping: hosts) { $0 }
         let isLockedOut: Bool = samples[0].failures.token != nil && !canTokensWrite
         let authenticatedHosts: Int = hostLastSeen.values.count { $0 > samples[0].time }
         return attempts.values.count { $0.count > 1 }

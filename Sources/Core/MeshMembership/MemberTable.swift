@@ -150,10 +150,8 @@ struct MemberTable: Sendable {
     /// - Returns: whether the member should become alive.
     mutating func updateLastHeard(with node: NodeID, now: Instant) -> Bool {
         members[node]?.lastHeard = now
-        guard let state = members[node]?.state, state == .suspect || state == .away else {
-            return false
-        }
-        return members[node]?.claimsAlive == true
+        guard let member = members[node] else { return false }
+        return member.claimsAlive && (member.state == .suspect || member.state == .away)
     }
 
     /// - Returns: whether the member had a different host before.

@@ -65,10 +65,7 @@ package struct Membership: Sendable {
     }
 
     /// Returns the effects of all inputs since the last call, in order.
-    package mutating func takeEffects() -> [MembershipEffect] {
-        defer { effects = [] }
-        return effects
-    }
+    package mutating func takeEffects() -> [MembershipEffect] { exchange(&effects, with: []) }
 
     // MARK: Queries
 

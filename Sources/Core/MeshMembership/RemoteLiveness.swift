@@ -154,10 +154,7 @@ struct RemoteLiveness: Sendable {
     /// Makes `review` sign this node's vouches again, under higher versions.
     ///
     /// - Returns: their subjects, sorted.
-    mutating func removeOwnVouches() -> [NodeID] {
-        defer { issued = [:] }
-        return issued.keys.sorted()
-    }
+    mutating func removeOwnVouches() -> [NodeID] { exchange(&issued, with: [:]).keys.sorted() }
 
     func subjects(vouchedBy signer: NodeID) -> [NodeID] {
         received.compactMap { $0.value[signer] == nil ? nil : $0.key }.sorted()

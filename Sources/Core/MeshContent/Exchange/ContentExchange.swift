@@ -315,8 +315,7 @@ package struct ContentExchange: Sendable {
                 let base = store.concatenate(request.base, of: old),
                 let patched = patch.apply(to: base)
             else {
-                // The local chunks that the patch builds on are damaged or gone. Ask for full
-                // chunks.
+                // The local base of the patch is damaged or gone, so request whole chunks next.
                 counters.add(.baseLacking)
                 for index in request.chunks { fetches[manifest]?.bases[index] = nil }
                 return requeue(request)

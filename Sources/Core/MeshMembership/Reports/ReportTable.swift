@@ -107,7 +107,7 @@ package struct ReportTable: Sendable {
     }
 
     package mutating func recordSample(_ counts: [Scope: UInt64], now: Instant) {
-        if let newest { earlier = newest }
+        earlier = newest
         newest = Sample(counts, at: now)
     }
 
@@ -194,8 +194,7 @@ package struct ReportTable: Sendable {
     package mutating func takeUnsaved(now: Instant, isStopping: Bool = false) -> [Entry] {
         guard isStopping || isSaveDue || nextSave <= now else { return [] }
         (isSaveDue, nextSave) = (false, now.advanced(by: ReportTuning.saveInterval))
-        defer { unsaved = [] }
-        return unsaved.sorted().compactMap { entries[$0] }
+        return exchange(&unsaved, with: []).sorted().compactMap { entries[$0] }
     }
 
     package mutating func forget(_ node: NodeID) { entries[node] = nil }
