@@ -82,10 +82,7 @@ struct DigestRefresh {
             hashes[NodeKey(log: log, level: 0, index: leaf)] = try Self.leafHash(
                 db, log, leaf: leaf)
         }
-        let frontier = try db.first(
-            "SELECT frontier FROM log WHERE scope = ? AND author = ?", .int(log.scope),
-            .int(log.author)
-        ) { $0.sequence(0) }
+        let frontier = try SQLiteLogs.frontier(of: log, db)
         // Records after a gap are in leaves beyond the frontier. Compute their ancestors now,
         // because nothing marks those leaves again when the frontier reaches them.
         let height = DigestTree.height(of: frontier ?? 0)
@@ -107,7 +104,7 @@ struct DigestRefresh {
         }
         guard let frontier else { return logs[log] = .some(nil) }
         let top = NodeKey(log: log, level: height, index: 0)
-        let root = try hashes[top] ?? stored(db, top) ?? .zero
+        let root: Digest = try hashes[top] ?? Self.storedHash(of: top, db) ?? computed(db, top)
         logs[log] = Log(frontier: frontier, root: root)
     }
 
@@ -129,29 +126,21 @@ struct DigestRefresh {
             sequence &- first < DigestTree.leafSpan
                 ? UInt8(exactly: sequence &- first) : nil
         }
-        var records: [(offset: UInt8, id: Digest)] = []
-        try db.each(
+        let records: [(offset: UInt8, id: Digest)] = try db.rows(
             """
             SELECT sequence, id FROM record WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ? AND gone IS NULL ORDER BY sequence
             """, list: range
-        ) { row in
-            if let offset = offset(row.sequence(0)) {
-                records.append((offset, row.fixed(1) ?? .zero))
-            }
-            return true
-        }
-        var holes: Set<UInt8> = []
-        try db.each(
+        ) { row -> (offset: UInt8, id: Digest)? in
+            offset(row.sequence(0)).map { (offset: $0, id: row.fixed(1) ?? Digest.zero) }
+        }.compactMap(\.self)
+        let damaged: [UInt8?] = try db.rows(
             """
             SELECT sequence FROM damage WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ?
             """, list: range
-        ) { row in
-            if let offset = offset(row.sequence(0)) { holes.insert(offset) }
-            return true
-        }
-        return holes.isEmpty ? records : records.filter { !holes.contains($0.offset) }
+        ) { offset($0.sequence(0)) }
+        return damaged.isEmpty ? records : records.filter { !damaged.contains($0.offset) }
     }
 
     /// The hashes of a node's children. Recomputed ones take precedence over stored ones.
@@ -185,14 +174,15 @@ struct DigestRefresh {
         return children
     }
 
-    private func stored(_ db: Database, _ node: NodeKey) throws -> Digest? {
+    /// Returns nil if the node's row is corrupt. A node without a row has the hash zero.
+    static func storedHash(of node: NodeKey, _ db: Database) throws -> Digest? {
         let row = try db.first(
             "SELECT hash, sum FROM node WHERE scope = ? AND author = ? AND level = ? AND place = ?",
             .int(node.log.scope), .int(node.log.author), .int(Int64(node.level)),
             .sequence(node.index)
         ) { (hash: $0.fixed(0) ?? Digest.zero, sum: $0.bits(1)) }
-        guard let row else { return nil }
-        return node.checksum(row.hash) == row.sum ? row.hash : try computed(db, node)
+        guard let row else { return .zero }
+        return node.checksum(row.hash) == row.sum ? row.hash : nil
     }
 
     /// Recomputes a lost or corrupt node from the level below it.
@@ -209,11 +199,7 @@ extension DigestRefresh {
     /// Computes only the root, for a log whose stored root is lost.
     init(rootOf log: LogKey, _ db: Database) throws {
         self.init()
-        let frontier = try db.first(
-            "SELECT frontier FROM log WHERE scope = ? AND author = ?", .int(log.scope),
-            .int(log.author)
-        ) { $0.sequence(0) }
-        guard let frontier else { return }
+        guard let frontier = try SQLiteLogs.frontier(of: log, db) else { return }
         let top = NodeKey(log: log, level: DigestTree.height(of: frontier), index: 0)
         let root: Digest = try computed(db, top)
         logs[log] = Log(frontier: frontier, root: root)

@@ -64,15 +64,13 @@ final class RowVerifier {
         let isMetadataTrusted =
             matchesChecksum || Self.metadata(row, id: computedHash).checksum == row.bits(12)
         guard try isMetadataTrusted || isConfirmedByCommit(computedHash, metadata),
-            let scope = try caches.scope(db, metadata.log.scope),
-            let author = try caches.author(db, metadata.log.author),
+            let log = try caches.logName(db, metadata.log),
             let merge = try isMetadataTrusted
                 ? MergeKind(rawValue: metadata.merge) : mergeKindFromPolicy(at: metadata)
         else {
             report(.row(feedPosition))
             return nil
         }
-        let log = LogName(scope: scope, author: author)
         if !matchesChecksum { report(.record(log, metadata.sequence)) }
         guard !matchesChecksum || computedHash == metadata.id,
             let record = try? Record(decoding: bytes),
@@ -81,7 +79,7 @@ final class RowVerifier {
             report(.record(log, metadata.sequence))
             return nil
         }
-        let dot = Dot(author: author, sequence: metadata.sequence)
+        let dot = Dot(author: log.author, sequence: metadata.sequence)
         return RecordRow(
             feedPosition: feedPosition, log: log,
             version: RecordVersion(dot: dot, id: computedHash, record: record, merge: merge),
@@ -90,12 +88,8 @@ final class RowVerifier {
     }
 
     func records(_ clauses: String, _ values: SQLValue...) throws -> [RecordRow] {
-        var all: [RecordRow] = []
-        try db.each("SELECT \(Self.recordColumns) FROM record \(clauses)", list: values) { row in
-            if let verified = try record(row) { all.append(verified) }
-            return true
-        }
-        return all
+        let sql: String = "SELECT \(Self.recordColumns) FROM record \(clauses)"
+        return try db.rows(sql, list: values) { try record($0) }.compactMap(\.self)
     }
 
     func records(of log: LogName, in range: ClosedRange<UInt64>) throws -> [RecordRow] {
@@ -145,13 +139,11 @@ final class RowVerifier {
     /// or the policy cannot be read either.
     func mergeKindFromPolicy(at metadata: RowMetadata) throws -> MergeKind? {
         let stored = MergeKind(rawValue: metadata.merge)
-        guard let scope = try caches.scope(db, metadata.log.scope),
-            let author = try caches.author(db, metadata.log.author)
-        else { return stored }
+        guard let log = try caches.logName(db, metadata.log) else { return stored }
+        let scope: Scope = log.scope
         guard let policyKey = SystemNamespaces.policyKey(of: scope.namespace) else {
             return SystemNamespaces.policy(of: scope.namespace)?.merge
         }
-        let log = LogName(scope: scope, author: author)
         let policyID = try commit(of: log, containing: metadata.sequence)?.header.policy
         guard let policies = try caches.scopeID(db, policyKey.scope) else { return stored }
         // The SQL differs from that of `versions(of:)`, whose prepared statement may be running.
@@ -306,17 +298,13 @@ final class RowVerifier {
             """, .int(key.scope), .int(key.author)
         ) { row in
             let (frontier, head) = (row.sequence(0), row.fixed(3) ?? Digest.zero)
-            let (header, signature) = (row.bytes(1), row.bytes(2))
-            guard
-                Checksums.log(key, frontier, header: header, signature: signature, head: head)
-                    == row.bits(4),
-                let decoded = try? CommitHeader(decoding: header),
-                let signature = Signature(signature)
+            guard Checksums.isIntactHead(key, row, from: 0),
+                let decoded = try? CommitHeader(decoding: row.bytes(1)),
+                let signature = Signature(row.bytes(2))
             else { return nil as LogRow? }
             return LogRow(frontier: frontier, header: decoded, signature: signature, head: head)
         }
         if case .some(.none) = row { report(.head(log)) }
         return row.flatMap(\.self)
     }
-
 }

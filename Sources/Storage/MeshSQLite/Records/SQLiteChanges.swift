@@ -208,18 +208,14 @@ final class SQLiteChanges {
         selectRows + " scope = ? AND author = ? AND sequence BETWEEN ? AND ?"
 
     private func rows(_ sql: String, _ values: [SQLValue], db: Database) throws -> [Row] {
-        var all: [Row] = []
-        try db.each(sql, list: values) { row in
-            all.append(
-                Row(
-                    feedPosition: row.sequence(0), sequence: row.sequence(1), key: row.bytes(2),
-                    byteCount: Int(row.int(3)),
-                    undoBucket: row.isNull(4) ? nil : UndoBucket(number: row.int(5)),
-                    id: row.fixed(6) ?? .zero, merge: UInt8(truncatingIfNeeded: row.int(7)),
-                    scope: row.int(8), author: row.int(9)))
-            return true
+        try db.rows(sql, list: values) { row in
+            Row(
+                feedPosition: row.sequence(0), sequence: row.sequence(1), key: row.bytes(2),
+                byteCount: Int(row.int(3)),
+                undoBucket: row.isNull(4) ? nil : UndoBucket(number: row.int(5)),
+                id: row.fixed(6) ?? .zero, merge: UInt8(truncatingIfNeeded: row.int(7)),
+                scope: row.int(8), author: row.int(9))
         }
-        return all
     }
 
     private func findRow(_ log: LogKey, _ sequence: UInt64, db: Database) throws -> Row? {

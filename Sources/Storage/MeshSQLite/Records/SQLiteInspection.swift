@@ -92,10 +92,7 @@ struct SQLiteInspection {
             AND sequence BETWEEN ? AND ?
             """
         for query in [indexed, lost] {
-            try db.each(query, list: target.bounds) { row in
-                accountedFor.insert(row.sequence(0))
-                return true
-            }
+            accountedFor.formUnion(try db.rows(query, list: target.bounds) { $0.sequence(0) })
         }
         let first = target.range.lowerBound
         let isComplete = target.commit.proof.presentOffsets.allSatisfy {
@@ -279,16 +276,12 @@ struct SQLiteInspection {
         let leaves =
             DigestTree.leaf(
                 of: target.range.lowerBound)...DigestTree.leaf(of: target.range.upperBound)
-        for leaf in leaves
-        where try !dirty.contains(leaf)
-            && storedHash(log, 0, index: leaf, db: db)
-                != DigestRefresh.leafHash(db, log, leaf: leaf)
-        {
-            return false
+        for leaf in leaves where !dirty.contains(leaf) {
+            let node = DigestRefresh.NodeKey(log: log, level: 0, index: leaf)
+            let stored = try DigestRefresh.storedHash(of: node, db)
+            if try stored != DigestRefresh.leafHash(db, log, leaf: leaf) { return false }
         }
-        let frontier = try db.first(
-            "SELECT frontier FROM log WHERE scope = ? AND author = ?", list: target.logValues
-        ) { $0.sequence(0) }
+        let frontier = try SQLiteLogs.frontier(of: log, db)
         var indices = leaves
         for level in stride(
             from: 1, through: DigestTree.height(of: min(frontier ?? 0, Dot.sequenceMax)), by: 1)
@@ -299,22 +292,10 @@ struct SQLiteInspection {
             for index in indices where !dirty.contains(index) {
                 let children = try DigestRefresh().children(db, log, level: level, index: index)
                 let hash = DigestTree.hash(index: index, children: children)
-                if try storedHash(log, level, index: index, db: db) != hash { return false }
+                let node = DigestRefresh.NodeKey(log: log, level: level, index: index)
+                if try DigestRefresh.storedHash(of: node, db) != hash { return false }
             }
         }
         return true
-    }
-
-    /// Returns nil if the tree node's row is corrupt. The column `place` is its index in the level.
-    private static func storedHash(
-        _ log: LogKey, _ level: Int, index: UInt64, db: Database
-    ) throws -> Digest? {
-        let row = try db.first(
-            "SELECT hash, sum FROM node WHERE scope = ? AND author = ? AND level = ? AND place = ?",
-            .int(log.scope), .int(log.author), .int(Int64(level)), .sequence(index)
-        ) { (hash: $0.fixed(0) ?? Digest.zero, sum: $0.bits(1)) }
-        guard let row else { return .zero }
-        return Checksums.subtree(log, level, index: index, hash: row.hash) == row.sum
-            ? row.hash : nil
     }
 }

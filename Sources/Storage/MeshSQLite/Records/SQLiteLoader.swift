@@ -190,15 +190,10 @@ struct SQLiteLoader {
             JOIN author ON author.id = log.author JOIN scope ON scope.id = log.scope
             WHERE node = ? AND frontier > 0
             """, .fixed(node)
-        ) { row in
-            Scope(row.text(0)).map {
-                (
-                    LogName(
-                        scope: $0,
-                        author: Author(node: node, generation: WriterGeneration(row.bits(1)))),
-                    row.sequence(2)
-                )
-            }
+        ) { row -> (LogName, UInt64)? in
+            guard let scope = Scope(row.text(0)) else { return nil }
+            let author = Author(node: node, generation: WriterGeneration(row.bits(1)))
+            return (LogName(scope: scope, author: author), row.sequence(2))
         }
         return Dictionary(rows.compactMap(\.self), uniquingKeysWith: max)
     }
@@ -248,24 +243,16 @@ struct SQLiteLoader {
     }
 
     private func oldestSuperseded(_ bucket: UndoBucket, _ count: Int) throws -> [SupersededRow] {
-        var all: [SupersededRow] = []
-        try db.each(
-            """
-            SELECT \(RowVerifier.recordColumns) FROM record WHERE undo = ? AND gone IS NOT NULL
-            ORDER BY gone LIMIT ?
-            """, list: [.int(bucket.number), .int(Int64(count))]
-        ) { row in
-            if let record = try snapshot.verifier.record(row) {
-                all.append(
-                    SupersededRow(
-                        log: record.log, sequence: record.version.dot.sequence,
-                        id: record.version.id, bucket: bucket,
-                        byteCount: snapshot.cipher.storedByteCount(record.bytes.count),
-                        stamp: record.version.record.stamp))
-            }
-            return true
+        try snapshot.verifier.records(
+            "WHERE undo = ? AND gone IS NOT NULL ORDER BY gone LIMIT ?", .int(bucket.number),
+            .int(Int64(count))
+        ).map { record in
+            SupersededRow(
+                log: record.log, sequence: record.version.dot.sequence,
+                id: record.version.id, bucket: bucket,
+                byteCount: snapshot.cipher.storedByteCount(record.bytes.count),
+                stamp: record.version.record.stamp)
         }
-        return all
     }
 
     /// Finds live records, other than counters, that the table `damage` lists for refetching.

@@ -22,6 +22,14 @@ enum SQLiteLogs {
         ) { LogKey(scope: scope, author: $0.int(0)) }.compactMap { try lastHeader(of: $0, db) }
     }
 
+    /// The last sequence number of a log, or nil if the table `log` has no row for the log.
+    static func frontier(of log: LogKey, _ db: Database) throws -> UInt64? {
+        try db.first(
+            "SELECT frontier FROM log WHERE scope = ? AND author = ?", .int(log.scope),
+            .int(log.author)
+        ) { $0.sequence(0) }
+    }
+
     /// The header of a log's last commit; nil if it is missing or corrupt.
     static func lastHeader(of log: LogKey, _ db: Database) throws -> CommitHeader? {
         try db.first(

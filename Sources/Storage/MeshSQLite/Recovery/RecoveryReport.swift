@@ -18,6 +18,10 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         /// Nil if no peer has lacked any of it since the rebuild.
         var sentAfter: UInt64?
 
+        func log(of node: NodeID, in scope: Scope) -> LogName {
+            LogName(scope: scope, author: Author(node: node, generation: WriterGeneration(life)))
+        }
+
         /// Drops the gaps up to `sentAfter`. Call it when a peer's log equals this one.
         ///
         /// Suppose that the gaps are 3...4 and 8...9, and `sentAfter` is 6. The peer had the log up
@@ -83,10 +87,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
             guard let scope = Scope(shortfall.scope) else { continue }
             if awaitsRefill { missing.scopes.insert(scope) }
             for gaps in shortfall.ownLogs where !gaps.ranges.isEmpty {
-                let log = LogName(
-                    scope: scope,
-                    author: Author(node: node, generation: WriterGeneration(gaps.life)))
-                missing.ownWrites[log, default: []] += gaps.ranges
+                missing.ownWrites[gaps.log(of: node, in: scope), default: []] += gaps.ranges
             }
         }
     }
@@ -104,13 +105,10 @@ struct RecoveryReport: Codable, Equatable, Sendable {
 
     /// Updates `lostWrites`. Other servers' writes do not count, since their authors have them.
     mutating func countLoss(of node: NodeID, in snapshot: any RecordSnapshot) throws {
-        for index in shortfalls.indices {
-            let shortfall = shortfalls[index]
+        for (index, shortfall) in shortfalls.enumerated() {
             guard let scope = Scope(shortfall.scope) else { continue }
             let remaining = try shortfall.ownLogs.map { gaps in
-                let log = LogName(
-                    scope: scope,
-                    author: Author(node: node, generation: WriterGeneration(gaps.life)))
+                let log = gaps.log(of: node, in: scope)
                 var gaps = gaps
                 gaps.ranges = try Self.gapsAfterLastResent(gaps.ranges, of: log, in: snapshot)
                 return gaps
