@@ -38,10 +38,12 @@ package struct SQLiteBackend: StorageBackend {
                 lock: request.lock,
                 cipher: request.cipher, wallMilliseconds: request.wallMilliseconds,
                 watermarkStore: request.watermarkStore, suspension: request.writeRefusal)
-            // Detect a copied directory in two ways. If `fingerprint` changes, even by a `chown`,
-            // receipt numbers start a new series, so that none is reused. If `origin` changes,
-            // which takes a real copy, bounded counters wait for peers to avoid overdrawing.
+            // A copy of the data directory must not reuse the original's receipt numbers, so a
+            // changed fingerprint starts a new number series. Even a `chown` changes the
+            // fingerprint.
             store.identifyCopy(as: fingerprint)
+            // A copy could also overdraw a bounded counter, so a copy must first catch up with
+            // peers. This check uses `origin`, which only a real copy changes.
             CounterCatchUpMarker(store.reader).identifyDirectory(
                 origin: origin.establish(), isFirstStart: isFirstStart)
             return store

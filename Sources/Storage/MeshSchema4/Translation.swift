@@ -7,11 +7,14 @@ internal import MeshTrust
 
 /// Maps schema 4 records and revocations to the current formats, without I/O.
 ///
-/// Each server converts its own copy, and all must produce the same commits although they hold
-/// different records. Commits therefore cannot form the usual hash chain. Peers do not check the
-/// chain across a gap, so record `n` becomes a commit of its own at sequence `2n + 1`, and even
-/// numbers stay unused. Sequence 1 is an empty commit that opens the log. The signer is an
-/// `ArchiveIdentity`, a stand-in author whose key derives from the operator's keys.
+/// Each server converts its own database. Servers hold different subsets of the records, but must
+/// all produce the same commit for the same record. A commit normally includes the hash of the
+/// previous commit, which a server may lack. Peers do not check that hash across a gap in the
+/// sequence numbers. So record `n` becomes a separate commit at sequence `2n + 1`, and the even
+/// numbers stay unused. Sequence 1 is an empty commit that opens the log.
+///
+/// The commits are signed by an `ArchiveIdentity`, which stands in for the original author. Its key
+/// is derived from the operator's keys.
 struct Translation {
     private let keys: Schema4Migration.Keys
     private var archives: [NodeID: ArchiveIdentity] = [:]
@@ -52,8 +55,9 @@ struct Translation {
             scope: scope, author: end.author, first: 1, count: 1, previous: .zero,
             root: Blake2b.hash([]), policy: policy)
         let openingID = opening.id(in: mesh)
-        // Put the start of this log into each record's causal context. `summaries` orders the
-        // server's earlier logs before it, so the record supersedes its key's versions in those.
+        // A record must overwrite the versions of its key in the same server's earlier logs. A
+        // record overwrites whatever its causal context covers. `summaries` orders the earlier logs
+        // before this log, so adding the start of this log to the context covers them all.
         let ownLogStart = merge == .log ? [] : [Dot(author: end.author, sequence: 1)]
         let commits = records.map { old in
             let bytes = Record(
@@ -142,8 +146,9 @@ struct Translation {
     func withSignedPolicy(in old: LegacyRecord) -> LegacyRecord? {
         guard let namespace = NamespacePolicy.namespace(of: old.key) else { return old }
         guard let policy = try? NamespacePolicy(decoding: old.body) else { return nil }
-        // In schema 4 the earliest definition wins, and here the latest, so time is reversed.
-        // Dividing by 4 fits it below `latest` (in 2004), so any newly signed policy wins.
+        // In schema 4, the earliest policy of a namespace wins. In the current format, the latest
+        // policy wins. Subtracting the timestamp from `latest` reverses the order, and dividing by
+        // 4 keeps the result positive. `latest` is in 2004, so any newly signed policy wins.
         let latest: UInt64 = 1 << 40
         // Bounded: the amount subtracted is at most `latest`.
         let created = latest - min(old.stamp.milliseconds / 4, latest)

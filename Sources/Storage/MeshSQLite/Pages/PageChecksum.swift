@@ -2,8 +2,11 @@
 
 /// The checksum at the end of each database page, over its content and its page number.
 ///
-/// It detects corruption and misdirected I/O, but not tampering. Four independent lanes keep the
-/// cost of a page to a fraction of a microsecond.
+/// The checksum detects corruption and misdirected I/O, but not tampering. It has two stages:
+/// 1. Four independent accumulators (*lanes*) each mix every fourth 64-bit word of the page.
+/// 2. A final pass starts from lane 0, and mixes in lanes 1 to 3 and then the leftover words.
+///
+/// The CPU runs the lanes in parallel, so a page costs a fraction of a microsecond.
 enum PageChecksum {
     /// All our databases have this page size.
     static let pageByteCount = 4096
@@ -50,8 +53,9 @@ enum PageChecksum {
 
     /// Corrects a single flipped bit; nil if the page has other corruption.
     ///
-    /// Running the checksum backwards from its stored value gives each word the value it would need
-    /// if it alone were wrong. A correction is accepted if no other single-bit one exists.
+    /// Every step of the checksum can be reversed. For each word, this assumes that all other words
+    /// are right, and computes the value that would produce the stored checksum. The page is
+    /// corrected only if exactly one word differs from its computed value by a single bit.
     static func corrected(_ page: [UInt8], number: Int) -> [UInt8]? {
         let words = page.withUnsafeBytes { raw in
             (0..<pageByteCount / 8).map {
@@ -59,20 +63,21 @@ enum PageChecksum {
             }
         }
         let (laneWords, checksumWord) = (offset / 32 * 4, offset / 8)
-        // Repeat `of`: four lanes each mix every fourth word. A final pass starts from lane 0's
-        // result, and mixes in `tail`: the results of lanes 1 to 3, then the leftover words.
+        // Compute the checksum as `of` does, but keep the inputs of both stages.
         let starts = [seeds.0, seeds.1, seeds.2, UInt64(number)]
         let lanes = (0..<4).map { stride(from: $0, to: laneWords, by: 4).map { words[$0] } }
         let ends = zip(starts, lanes).map { $1.reduce($0, mixed) }
-        let tail = Array(ends[1...] + words[laneWords..<checksumWord])
-        let tailErrors = errors(in: tail, from: ends[0], to: words[checksumWord])
+        let leftoverWords: ArraySlice<UInt64> = words[laneWords..<checksumWord]
+        let finalInputs = Array(ends[1...] + leftoverWords)
+        let finalErrors = errors(in: finalInputs, from: ends[0], to: words[checksumWord])
         // `flips[i]` has the bits of word i to flip so that the checksum matches.
         var flips = [UInt64](repeating: 0, count: laneWords)
-        flips += tailErrors[3...]
-        flips.append(tail.reduce(ends[0], mixed) ^ words[checksumWord])
+        flips += finalErrors.suffix(leftoverWords.count)
+        flips.append(finalInputs.reduce(ends[0], mixed) ^ words[checksumWord])
         for lane in 0..<4 {
-            // The result that this lane needs. Lanes 0 and 1 are XORed, so they share one error.
-            let end = ends[lane] ^ tailErrors[max(0, lane - 1)]
+            // Find the result that this lane would need. The final pass begins by XORing lanes 0
+            // and 1, so `finalErrors[0]` applies to both lanes.
+            let end = ends[lane] ^ finalErrors[max(0, lane - 1)]
             for (step, error) in errors(in: lanes[lane], from: starts[lane], to: end).enumerated() {
                 flips[step * 4 + lane] = error
             }

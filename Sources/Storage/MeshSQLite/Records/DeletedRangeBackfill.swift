@@ -4,11 +4,13 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshSQL
 
-/// Fills the table `tombstone_run` in the background. It lets listings skip ranges of deleted keys.
+/// Fills the table `tombstone_run` in the background. The table holds ranges of deleted keys, which
+/// key listings can skip.
 ///
-/// A rebuild or an older meshd writes records without updating the table. To detect that, the saved
-/// progress includes `processTag`, which changes at every start. A meshd that maintains the table
-/// saves the new tag as it starts, so an outdated tag means that the table is stale.
+/// A database rebuild or an older meshd writes records without updating the table. To detect this,
+/// the progress is saved with `processTag`, a value that every version of meshd changes at startup.
+/// Only versions that maintain the table then save the progress with the new tag. If the saved tag
+/// differs from the current tag, the table is therefore stale.
 struct DeletedRangeBackfill {
     private static let metadataKey = "tombstone runs"
     private static let rowsPerTransaction = 1024
@@ -21,7 +23,7 @@ struct DeletedRangeBackfill {
         guard let stored = try Meta.get(db, Self.metadataKey) else { return nil }
         var reader = WireReader(stored)
         guard let after = try? reader.u64(), let through = try? reader.u64(),
-            try stored.dropFirst(16).elementsEqual(Self.processTag(db)),
+            try stored.dropFirst(2 * MemoryLayout<UInt64>.size).elementsEqual(Self.processTag(db)),
             try db.first(
                 "SELECT 1 FROM sqlite_master WHERE name = 'tombstone_run'", map: { _ in true })
                 != nil

@@ -83,8 +83,8 @@ struct DigestRefresh {
                 db, log, leaf: leaf)
         }
         let frontier = try SQLiteLogs.frontier(of: log, db)
-        // Records after a gap are in leaves beyond the frontier. Compute their ancestors now,
-        // because nothing marks those leaves again when the frontier reaches them.
+        // A record that arrived out of order can lie beyond `frontier`, the end of the log. Nothing
+        // marks the record's leaf again when the log catches up, so hash the leaf's ancestors now.
         let height = DigestTree.height(of: frontier ?? 0)
         let last = leaves.last ?? 0
         let highest = DigestTree.height(of: max(frontier ?? 0, (last + 1) * DigestTree.leafSpan))

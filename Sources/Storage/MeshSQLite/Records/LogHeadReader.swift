@@ -6,11 +6,14 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 
-/// Reads the head of each log in one snapshot: its last sequence number (`frontier`) and hash.
-/// `lineage` is left empty, because it is stored in the log's first commit, which is not read.
+/// Reads the heads of logs. A head holds a log's last sequence number (`frontier`) and last hash.
 ///
-/// A node has a log per writer generation (`life` in SQL). A *summary* is a special log without
-/// records that lists where the node's old logs end, so that those can be deleted.
+/// A server starts new logs at each reboot, and the column `life` tells these logs apart. So that
+/// old logs can be deleted, the server signs a *summary*, which lists where each old log ends. A
+/// summary is stored as a log without records.
+///
+/// The returned heads have an empty `lineage` (the list of earlier logs that a log continues). Use
+/// `NodeLogsReader` to read that list too.
 final class LogHeadReader {
     private let db: Database
     private let caches: SQLiteCaches

@@ -5,11 +5,13 @@ internal import MeshReplication
 internal import MeshSQL
 internal import MeshStore
 
-/// The in-memory digests that anti-entropy compares. Each log has a Merkle tree, and each scope a
-/// trie of those trees' roots. This holds the tries, and the tree nodes that are not stored yet. In
-/// the SQL, the columns `node` (a server) and `life` (its writer generation) identify an author.
+/// The hashes that two servers compare to find out which records differ.
+///
+/// Each log has a Merkle tree, which is stored in the database. Each scope has a trie over the
+/// roots of its logs' trees, which exists only in memory. A write does not rehash anything. The
+/// write lists the changed leaf in the table `dirty`, and `update` rehashes the leaf later.
 struct SQLiteDigests {
-    /// Recomputing this many nodes costs less than a transaction that stores them.
+    /// Recomputing this many tree nodes costs less than a transaction that stores them.
     private static let unsavedNodesMax: Int = 16
 
     private(set) var scopes: [Int64: ComparedLogs] = [:]
@@ -34,13 +36,13 @@ struct SQLiteDigests {
             unsaved = try DigestRefresh(db)
             try apply(unsaved, db)
         }
-        // Small changes stay in memory. Persist large ones, those left by an earlier process, and
-        // those of a removed log. Its author cannot be deleted while `dirty` still refers to it.
+        // A few new hashes can stay in memory. The first update is always stored, because it covers
+        // the leaves that the previous process left. The removal of a log is stored too, because
+        // the log's row in `author` cannot be deleted while `dirty` refers to that row.
         let isFirst: Bool = exchange(&changesSeen, with: changes) == nil
         let isLarge: Bool = max(dirtyCount, unsaved.hashes.count) > Self.unsavedNodesMax
-        guard isFirst || isLarge || unsaved.logs.values.contains(where: { $0 == nil }) else {
-            return false
-        }
+        let hasRemovedLog: Bool = unsaved.logs.values.contains { $0 == nil }
+        guard isFirst || isLarge || hasRemovedLog else { return false }
         do { try pool.write { try unsaved.persist($0) } } catch let error as StoreError
             where error.isWriteRefusal
         {
@@ -50,7 +52,8 @@ struct SQLiteDigests {
         return true
     }
 
-    /// Loads the root of every log. This runs once per process.
+    /// Loads the root of every log, once per process. The columns `node` (a server ID) and `life`
+    /// (a writer generation) identify the log's author.
     private mutating func build(_ db: Database) throws {
         var states: [Int64: [LogState]] = [:]
         var invalidRoots: [LogKey] = []
@@ -75,7 +78,8 @@ struct SQLiteDigests {
             return true
         }
         scopes = states.mapValues { ComparedLogs($0) }
-        // A summary is a log that lists a server's finished logs. The trie omits the empty ones.
+        // A summary is a special log that lists a server's finished logs. The trie must omit each
+        // finished log that has no live records, because peers may have deleted that log.
         for (scope, logs) in states where logs.contains(where: \.author.generation.isSummary) {
             for summary in try SQLiteLogs.summaries(in: scope, db) {
                 scopes[scope]?.set(summary: summary)

@@ -67,8 +67,10 @@ extension SQLiteSnapshot {
         return result ?? (nil, 0)
     }
 
-    /// Returns a cursor's position if it is still valid. Each start of the server begins a new
-    /// section of the feed, an *epoch*, and a cursor names the epoch in which it was issued.
+    /// Returns `position` if a consumer can resume the change feed there, and otherwise nil.
+    ///
+    /// Each start of the server begins a new section of the feed, called an *epoch*. A consumer's
+    /// cursor consists of a position and the epoch in which the server issued the cursor.
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         let epochs = try db.rows("SELECT name, start FROM epoch ORDER BY start, number") {
             (name: $0.bytes(0), start: $0.sequence(1))
@@ -84,8 +86,9 @@ extension SQLiteSnapshot {
     /// Whether any row has this feed position. If none has, the cursor may belong to a history that
     /// was lost when the host was restored from a snapshot.
     private func hasRow(_ position: FeedPosition) throws -> Bool {
-        // `gone` is the feed position at which a record was superseded. Its only index starts with
-        // `undo`, the record's quota, so the recursion lists the quotas for a skip scan.
+        // Overwriting a record also takes a feed position, which is stored in `gone`. The only
+        // index on that column is `(undo, gone)`. To use the index, the query first collects the
+        // distinct values of `undo` in `share`, and then does one lookup for each value.
         let number = SQLValue.sequence(position.column)
         return try db.first(
             """
@@ -100,8 +103,9 @@ extension SQLiteSnapshot {
         ) { _ in true } ?? false
     }
 
-    /// How many records each scope has ever had: the sum of its logs' lengths (`frontier`). The
-    /// length of a deleted log comes from a summary, its author's list of where old logs ended.
+    /// Counts the records ever written to each scope, by adding up the lengths (`frontier`) of the
+    /// logs. Old logs may have been deleted. Their lengths come from *summaries*, the signed lists
+    /// in which a server states where its old logs end.
     func knownCounts() throws -> [Scope: UInt64] {
         var ends: [Int64: [Dot]] = [:]
         try db.each(
@@ -147,7 +151,8 @@ extension SQLiteSnapshot {
         ) { LogKey(scope: $0.int(0), author: $0.int(1)) }.compactMap { try caches.logName(db, $0) }
     }
 
-    /// The authors of the stored commits that lost to the other branch of a fork.
+    /// If a server signs two commits for one log position, only one commit takes effect. The other
+    /// is kept in the table `loser`. Returns the servers that have a commit in that table.
     func nodesWithLosingCommits() throws -> [NodeID] {
         try db.rows("SELECT DISTINCT node FROM loser WHERE bytes IS NOT NULL") { $0.fixed(0) }
             .compactMap(\.self)

@@ -7,9 +7,11 @@ internal import MeshStore
 
 /// Reads the state that the previous process left, and records the start of this one.
 ///
-/// The table `meta` holds four values for this. `lease` counts the starts. `life` is the writer
-/// generation, which selects the logs that the node appends to. `incarnation` identifies the
-/// process in SWIM membership. `epoch` identifies its part of the change feed.
+/// The state consists of four values in the table `meta`:
+/// - `lease` counts how often the server has started.
+/// - `life` is the writer generation, a number that selects the logs that the server appends to.
+/// - `incarnation` identifies the process in the SWIM membership protocol.
+/// - `epoch` identifies the section of the change feed that the process writes.
 enum SQLiteStart {
     static func nextLease(
         _ db: Database, _ decideStart: (StoredStart?) -> StartDecision
@@ -56,7 +58,8 @@ enum SQLiteStart {
         if let owner = try Meta.get(db, "node"), owner != lease.start.node.array {
             throw StoreError.otherNode
         }
-        // The backfill's progress is valid for one `lease` and `incarnation`, so carry it over.
+        // `DeletedRangeBackfill` ignores progress that was saved under another `lease` or
+        // `incarnation`. Load the progress before changing these values, and save it again after.
         let backfill = try DeletedRangeBackfill(db) ?? DeletedRangeBackfill(resetting: db)
         try Meta.set(db, "node", value: lease.start.node.array)
         for (name, value) in [
@@ -75,7 +78,7 @@ enum SQLiteStart {
             DELETE FROM epoch WHERE name NOT IN
                 (SELECT name FROM epoch ORDER BY number DESC LIMIT ?)
             """, .int(Int64(StoreLimits.epochs - 1)))
-        // An empty epoch has the same `start` as the next, so `number` records their order.
+        // If a process writes nothing, two epochs have the same `start`. `number` orders them.
         try db.run(
             "INSERT OR IGNORE INTO epoch SELECT ?, ?, coalesce(max(number), 0) + 1 FROM epoch",
             .bytes(lease.start.epoch),

@@ -61,7 +61,7 @@ struct DatabaseRebuild {
         if !rows.usedOlderPages { expected.liveCounts = try LiveCounts.allStored(db) }
         expected.hasLogHeads = try tables.restoreHeads() && !tables.logs().isEmpty
         try tables.supersedeStaleVersions()
-        let corruptItems = try tables.markGaps(corruptRecords: rows.corruptRecords)
+        let corruptItems = try tables.markForRefetch(corruptRecords: rows.corruptRecords)
         try tables.resetDerivedState()
         // The salvaged state of the serial number allocator may be stale, and would repeat numbers.
         try Meta.remove(db, "mark/" + SeriesAllocator.headerKey)

@@ -76,7 +76,7 @@ final class RecoveryJournal: RecoveryStatus {
     /// before the rebuild, the gap held only superseded records and no longer counts as lost.
     func peerAgrees(on isEqual: (Scope) throws -> Bool) throws {
         guard !missing.ownWrites.isEmpty else { return }
-        try updateGaps(in: isEqual) { $0.dropReplicated() }
+        try updateGaps(in: isEqual) { $0.removeHarmlessGaps() }
     }
 
     /// Records that peers have sent what they hold, and counts what is still missing.

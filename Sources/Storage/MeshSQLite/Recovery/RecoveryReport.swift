@@ -8,25 +8,28 @@ internal import MeshStore
 /// What one rebuild of a corrupt database saved and what it may have lost. The rebuild is followed
 /// by a refill, in which peers resend the records that are missing.
 struct RecoveryReport: Codable, Equatable, Sendable {
-    /// The sequence numbers without a record in one of this server's own logs. Each was either
-    /// superseded, which is harmless, or lost. It counts as lost until a peer shows otherwise.
+    /// The sequence numbers that have no record in a log that this server wrote. A gap is harmless
+    /// if the record was overwritten and then deleted on purpose. This server cannot tell by
+    /// itself, so a gap counts as lost until a peer shows otherwise.
     struct LogGaps: Codable, Equatable {
         /// The log's writer generation. The JSON format calls it `life`.
         let life: UInt64
         var ranges: [ClosedRange<UInt64>]
-        /// Where the shortest copy of this log at a peer ended, before this server sent the rest.
-        /// Nil if no peer has lacked any of it since the rebuild.
+        /// If peers were behind on this log after the rebuild, the lowest sequence number at which
+        /// a peer's copy ended. Nil if no peer was behind.
         var sentAfter: UInt64?
 
         func log(of node: NodeID, in scope: Scope) -> LogName {
             LogName(scope: scope, author: Author(node: node, generation: WriterGeneration(life)))
         }
 
-        /// Drops the gaps up to `sentAfter`. Call it when a peer's log equals this one.
+        /// Removes the gaps up to `sentAfter`, or all gaps if no peer was behind. Call this once a
+        /// peer's copy of the log equals the local copy.
         ///
-        /// Suppose that the gaps are 3...4 and 8...9, and `sentAfter` is 6. The peer had the log up
-        /// to 6 but has no records 3 and 4 either, so they were superseded. 8 and 9 may be lost.
-        mutating func dropReplicated() {
+        /// Suppose that the gaps are 3...4 and 8...9, and `sentAfter` is 6. The peer received the
+        /// log up to 6 before the corruption. The peer lacks records 3 and 4 too, so both were
+        /// overwritten. The peer never received records 8 and 9, so both may be lost.
+        mutating func removeHarmlessGaps() {
             let replicated = sentAfter ?? .max
             ranges = ranges.filter { $0.upperBound > replicated }
                 .map { max($0.lowerBound, replicated + 1)...$0.upperBound }
@@ -41,7 +44,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         var ownLogs: [LogGaps]
     }
 
-    /// Bounds the size of a report. Beyond it the loss is reported as unknown.
+    /// The most gaps that a report lists. With more gaps, the loss is reported as unknown.
     private static let maxRanges = 10_000
 
     /// Milliseconds since 1970.
@@ -120,7 +123,8 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         }
     }
 
-    /// Logs replicate in order, so gaps before a resent record were superseded, not lost.
+    /// Returns the gaps after the last record that a peer has resent. Logs replicate in order, so
+    /// that peer had received all earlier records. Any that it did not resend were overwritten.
     private static func gapsAfterLastResent(
         _ gaps: [ClosedRange<UInt64>], of log: LogName, in snapshot: any RecordSnapshot
     ) throws -> [ClosedRange<UInt64>] {

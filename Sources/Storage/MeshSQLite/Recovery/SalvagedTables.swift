@@ -6,11 +6,13 @@ internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
-/// Restores the invariants between tables after `RowSalvage` has copied rows one by one.
+/// Makes the tables of a rebuilt database consistent with each other.
 ///
-/// In the SQL, `batch` holds the signed commits. `log` holds each log's head, whose `frontier` is
-/// its last sequence number. `gone` is set once a record is superseded, and `undo` then names the
-/// quota that it counts towards. A record that no commit covers is *unsigned*.
+/// `RowSalvage` copies each intact row of a corrupt database separately, so a row can survive
+/// without the rows that belong with it. Three tables must agree:
+/// - `record` holds the records. An overwritten record is kept for a while, with `gone` set.
+/// - `batch` holds the commits. A commit signs a range of consecutive records of one log.
+/// - `log` holds the head of each log. The head's `frontier` is the log's last sequence number.
 struct SalvagedTables {
     private let snapshot: SQLiteSnapshot
     private let changes: SQLiteChanges
@@ -31,9 +33,10 @@ struct SalvagedTables {
         }
     }
 
-    /// Moves each log's head to its last commit, and drops the records beyond the head.
+    /// Advances each missing or outdated head to the last commit of its log. Then deletes the
+    /// records that lie beyond the head.
     ///
-    /// - Returns: Whether every log still had a head.
+    /// - Returns: False if a head was missing or if any record had to be deleted.
     func restoreHeads() throws -> Bool {
         var hadHeads = true
         for (_, log) in try logs() {
@@ -54,8 +57,8 @@ struct SalvagedTables {
         return hadHeads && db.changesCount == 0
     }
 
-    /// Merges again every key with several live versions: a stale page can show one as live that
-    /// was overwritten or deleted since.
+    /// Resolves every key that has several live versions. A row from an outdated page can still
+    /// look live although the key was later overwritten or deleted.
     func supersedeStaleVersions() throws {
         let names = try db.rows(
             """
@@ -70,15 +73,18 @@ struct SalvagedTables {
         }
     }
 
-    /// Marks commits without records and records without commits, so that peers resend them.
+    /// Finds the records that peers must resend, and marks them. A record is *missing* if a commit
+    /// lists the record but the row is lost. A record is *unsigned* if no surviving commit lists
+    /// it.
     ///
     /// - Returns: The corrupt items to repair, in log order.
-    func markGaps(corruptRecords: [LogKey: Set<UInt64>]) throws -> [CorruptItem] {
+    func markForRefetch(corruptRecords: [LogKey: Set<UInt64>]) throws -> [CorruptItem] {
         var corruptItems: [CorruptItem] = []
         for (key, log) in try logs() {
-            var covered: UInt64 = 0
+            var lastSigned: UInt64 = 0
             func markUnsigned(through end: UInt64) throws {
-                guard covered < end, let first = try sequences(of: key, in: covered + 1...end).first
+                guard lastSigned < end,
+                    let first = try sequences(of: key, in: lastSigned + 1...end).first
                 else { return }
                 try SQLiteRepair.markUnsigned(key, first...end, db: db)
                 corruptItems.append(.commit(log, first...first))
@@ -92,7 +98,7 @@ struct SalvagedTables {
                 guard let commit = snapshot.verifier.commit(row, of: log, key) else { return true }
                 // Bounded: sequence numbers start at 1, so subtracting 1 cannot underflow.
                 try markUnsigned(through: commit.header.first - 1)
-                covered = commit.header.last
+                lastSigned = commit.header.last
                 let stored = Set(try sequences(of: key, in: commit.header.range))
                 let expected = Set(commit.proof.presentOffsets.map(commit.header.sequence(at:)))
                 for sequence in expected.subtracting(stored).sorted() {
@@ -110,7 +116,8 @@ struct SalvagedTables {
         return corruptItems
     }
 
-    /// Drops superseded records that are still unsigned, since no peer would resend their commit.
+    /// Deletes the overwritten records whose commit is lost. Peers resend a commit only for a live
+    /// record, so these records could never be repaired.
     func dropSupersededWithoutCommit() throws {
         try db.run(
             """
@@ -120,8 +127,9 @@ struct SalvagedTables {
             """)
     }
 
-    /// Recomputes counts and digests. The next start will use new logs and void all feed cursors.
+    /// Recomputes the stored counts, and schedules the Merkle trees for rehashing.
     func resetDerivedState() throws {
+        // Overwritten records are kept within quotas. The column `undo` names a record's quota.
         changes.counters.undo = [:]
         try db.each("SELECT undo, length(bytes) FROM record WHERE gone IS NOT NULL") { row in
             changes.addUndoUsage(UndoBucket(number: row.int(0)), rows: 1, bytes: Int(row.int(1)))
@@ -130,7 +138,8 @@ struct SalvagedTables {
         try changes.counters.save(db)
         try LiveCounts.recount(db)
         try SQLiteRepair.resetDigests(db)
-        // `life` is the writer generation, and `suspect` flags corruption that SQLite reported.
+        // Without `life` (the ID of the current logs) and `epoch` (the ID of the change feed), the
+        // next start opens new logs and rejects old feed cursors. `suspect` is the corruption flag.
         for name in ["life", "epoch", "suspect"] { try Meta.remove(db, name) }
     }
 
