@@ -47,9 +47,10 @@ package enum SQLiteRestore {
         try open(path) { db in
             // A start continues the old logs only if it finds the previous process's feed epoch.
             try Meta.remove(db, "epoch")
-            // Since the copy, the original may have cancelled duplicate counter increments (tracked
-            // by `HistoryGaps`) and issued serial numbers. Remove the outdated progress of both, so
-            // that neither is repeated. "mark/" prefixes the store's metadata keys.
+            // After the copy was made, the original may have cancelled duplicate counter increments
+            // and issued serial numbers. The copy would repeat that work if it resumed from its
+            // saved progress. So remove the progress of `HistoryGaps` and of `SeriesAllocator`.
+            // "mark/" is the prefix of the store's metadata keys.
             try Meta.remove(db, "mark/" + HistoryGaps.metadataKey)
             try Meta.remove(db, "mark/" + SeriesAllocator.headerKey)
         }

@@ -52,8 +52,9 @@ final class RowVerifier {
     /// Verifies a row: its checksum, its hash and its key. A corrupt row is added to
     /// `corruptItems`.
     ///
-    /// If only the checksum or the stored hash is corrupt, the record is still returned. A client
-    /// that saw no value and then wrote the key would otherwise replace it on every server.
+    /// If only the checksum or the stored hash is corrupt, the record is still returned. Otherwise
+    /// a client would see no value and might write the key. That write would replace the intact
+    /// record on every server.
     func record(_ row: SQLRow) throws -> RecordRow? {
         let feedPosition = row.sequence(0)
         let bytes = cipher.decrypted(row.bytes(6))
@@ -133,10 +134,10 @@ final class RowVerifier {
             && commit.proof.root(present: ids) == commit.header.root
     }
 
-    /// The merge kind of a corrupt row, by the policy that its commit names.
+    /// Looks up the merge kind of a corrupt row in the namespace policy that the commit names.
     ///
-    /// A record's hash does not cover that column. The row's own value is used only if the commit
-    /// or the policy cannot be read either.
+    /// A record's hash does not cover the column `merge`, so the column cannot be verified. The
+    /// column is used only if the commit or the policy is unreadable too.
     func mergeKindFromPolicy(at metadata: RowMetadata) throws -> MergeKind? {
         let stored = MergeKind(rawValue: metadata.merge)
         guard let log = try caches.logName(db, metadata.log) else { return stored }
@@ -146,7 +147,8 @@ final class RowVerifier {
         }
         let policyID = try commit(of: log, containing: metadata.sequence)?.header.policy
         guard let policies = try caches.scopeID(db, policyKey.scope) else { return stored }
-        // The SQL differs from that of `versions(of:)`, whose prepared statement may be running.
+        // `versions(of:)` may be running the same query. Word the SQL differently to get a separate
+        // prepared statement.
         let documents = try records(
             "WHERE gone IS NULL AND key = ? AND scope = ?", .text(policyKey.key.utf8),
             .int(policies)
@@ -227,8 +229,9 @@ final class RowVerifier {
             let computedHash = Record.id(of: cipher.decrypted(row.bytes(6)), in: mesh)
             let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
             guard commit.header.range.contains(metadata.sequence) else { return true }
-            // After a checksum failure, the stored hash cannot judge the bytes. Pass on the
-            // computed hash instead, which the caller can check against the commit's Merkle root.
+            // If the checksum fails, the stored hash may itself be corrupt, so a different hash
+            // does not prove that the record is corrupt. Return the computed hash instead. The
+            // caller can check the computed hash against the commit's Merkle root.
             let matchesChecksum = metadata.checksum == row.bits(12)
             rows[metadata.sequence] = StoredCommit.Row(
                 id: matchesChecksum ? metadata.id : computedHash,

@@ -46,8 +46,9 @@ extension SQLiteChanges {
 
 /// A row of the table `loser`.
 enum StoredLosingCommit {
-    /// Stores a losing commit, so that its author can fetch it and rewrite its records. The author
-    /// itself passes no message, to record that it has done so.
+    /// Stores a commit that lost a fork, so that the commit's author can fetch the records and
+    /// write them again. On the author's own server, `message` is nil. The row then only notes that
+    /// the records have been written again.
     ///
     /// - Returns: how many older commits were dropped to make room.
     static func add(

@@ -245,8 +245,8 @@ struct SQLiteInspection {
             parity: LeafParity(of: isComplete ? ids : [], count: header.count))
     }
 
-    /// Reports the live records in a range that has no commit. Records are skipped while they are
-    /// superseded, because no peer resends their commit and every scrub would report them again.
+    /// Reports the live records in a range that has no commit. Overwritten records are skipped. No
+    /// peer resends a commit for an overwritten record, so every scrub would report it again.
     private mutating func addOrphans(
         of log: LogName, _ key: LogKey, in range: ClosedRange<UInt64>, _ db: Database
     ) throws {

@@ -6,9 +6,9 @@ internal import MeshSQL
 
 /// Queries for finding obsolete logs.
 ///
-/// A node starts new logs with each reboot, and anti-entropy would have to compare ever more of
-/// them. So a *summary* records where the old logs end, and those without live records are left
-/// out.
+/// A server starts new logs at each reboot, so peers would have to compare ever more logs. The
+/// server therefore signs a *summary*, which lists where each old log ends. A listed log without
+/// live records is obsolete, and peers no longer compare that log.
 enum SQLiteLogs {
     /// The intact summaries of a scope.
     static func summaries(in scope: Int64, _ db: Database) throws -> [CommitHeader] {

@@ -79,8 +79,9 @@ struct DatabaseRebuild {
             lock: nil,
             cipher: cipher, random: host.random, wallMilliseconds: { [now] in now })
         defer { store.close() }
-        // Each log's first and last commit header is stored twice. A scrub of zero commits still
-        // restores a lost commit from that copy. It runs before and after the other repairs.
+        // The headers of a log's first and last commit are stored twice. If either commit is lost,
+        // `inspect` restores the commit from the second copy, even with `limit: 0`. Call `inspect`
+        // both before and after the other repairs.
         _ = try records.inspect(after: .beginning, limit: 0)
         for start in stride(from: 0, to: corruptItems.count, by: Self.repairsPerTransaction) {
             store.reader.quarantine(Set(corruptItems[start...].prefix(Self.repairsPerTransaction)))
@@ -94,9 +95,10 @@ struct DatabaseRebuild {
         return store.reader.statistics.counts
     }
 
-    /// Estimates each scope's loss from two numbers. `missingLive` is how far its live records fall
-    /// short of the old database's count. `gapLength` counts the sequence numbers without a record.
-    /// It is only an upper bound, because superseded records are also dropped on purpose.
+    /// Estimates how many records each scope has lost, from two numbers:
+    /// - `missingLive` is the old database's count of live records minus the number salvaged.
+    /// - `gapLength` counts the sequence numbers that have no record. This is only an upper bound
+    ///   on the loss, because overwritten records are also deleted on purpose.
     private func measureLoss(
         _ db: Database, against expected: Expectation, into report: inout RecoveryReport
     ) throws {
@@ -138,7 +140,8 @@ struct DatabaseRebuild {
         try SalvagedTables(db, trust: makeTrust(), cipher: RowCipher(cipher))
     }
 
-    /// One transaction that ends with everything in the main file, which alone is renamed later.
+    /// Runs `body` in a transaction, and then empties the write-ahead log into the database file.
+    /// Only the database file is renamed into place later.
     private func write<T>(_ body: (Database) throws -> T) throws -> T {
         do {
             let pool = try DatabasePool(path: target, options: Schema.options())

@@ -72,8 +72,9 @@ final class RecoveryJournal: RecoveryStatus {
         }
     }
 
-    /// Call when anti-entropy finds scopes equal to a peer's. If that peer received a gap's range
-    /// before the rebuild, the gap held only superseded records and no longer counts as lost.
+    /// Call when a comparison shows that a peer holds the same records in some scopes. The peer
+    /// then has the same gaps. If the peer received a gap's range before the rebuild, the
+    /// corruption did not cause the gap, so the gap no longer counts as lost.
     func peerAgrees(on isEqual: (Scope) throws -> Bool) throws {
         guard !missing.ownWrites.isEmpty else { return }
         try updateGaps(in: isEqual) { $0.removeHarmlessGaps() }

@@ -15,8 +15,8 @@ struct RowSalvage {
     private let db: Database
     private let root: RootDocument
     private let cipher: RowCipher
-    /// Records with corrupt content but an intact hash. They are copied, because the Merkle proof
-    /// of their commit needs that hash to verify its other records.
+    /// Records with corrupt content but an intact hash. Such a row is still copied. The hash is
+    /// needed to verify the other records of the same commit against the commit's Merkle root.
     private(set) var corruptRecords: [LogKey: Set<UInt64>] = [:]
     private(set) var usedOlderPages = false
 
