@@ -6,9 +6,7 @@ package struct BridgeError: Error, Equatable, CustomStringConvertible {
     /// Whether the target could not be reached at all, so that no event can be the cause.
     package let isOutage: Bool
 
-    package init(_ description: String) { self.init(description, isOutage: false) }
-
-    package init(_ description: String, isOutage: Bool) {
+    package init(_ description: String, isOutage: Bool = false) {
         (self.description, self.isOutage) = (description, isOutage)
     }
 }

@@ -103,13 +103,9 @@ struct Check: AsyncParsableCommand {
         let addresses =
             [(settings.mesh.namespace, nil, status)] + settings.sources.compactMap(\.mapping.sample)
         for (namespace, site, key) in addresses {
-            // No record has this ETag, so the write fails after its permission was checked.
-            let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
-            let batch = BatchRequest(namespace: namespace, site: site, writes: [write])
-            do { _ = try await mesh.site.withShardFailover { try await $0.batch(batch) } } catch let
-                problem
-                as Problem where problem.refusesRequest && problem.status != 403
-            {}
+            do {
+                try await mesh.probeWrite(key, in: namespace, site: site)
+            } catch let problem as Problem where problem.refusesRequest && problem.status != 403 {}
         }
     }
 

@@ -51,6 +51,10 @@ protocol Source: Connector {
     func acknowledge() async throws
 }
 
+/// A source of table rows. It stores its own position, so its writes need no individual
+/// idempotency keys and can be batched.
+protocol RowSource: Source {}
+
 struct Received: Sendable {
     /// A source stops adding messages at either limit.
     static let countMax = 64

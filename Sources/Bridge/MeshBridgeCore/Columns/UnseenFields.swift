@@ -36,9 +36,8 @@ package struct UnseenFields: Sendable {
 extension FeedFilter {
     /// Requests the records that a sink would receive from one of its namespaces.
     package func currentRecords(of namespace: String) -> FeedRequest {
-        var request: FeedRequest = FeedRequest()
-        (request.namespaces, request.follow) = ([namespace], false)
-        (request.sites, request.prefix) = (sites.isEmpty ? nil : sites, prefix)
-        return request
+        FeedRequest(
+            namespaces: [namespace], sites: sites.isEmpty ? nil : sites, prefix: prefix,
+            follow: false)
     }
 }

@@ -76,10 +76,6 @@ struct MQTTReader {
         throw Self.malformed
     }
 
-    mutating func reason() throws(BridgeError) -> MQTTReason {
-        MQTTReason(code: UInt8(try integer(bytes: 1)))
-    }
-
     mutating func string() throws(BridgeError) -> String {
         String(decoding: try take(try integer(bytes: 2)), as: UTF8.self)
     }

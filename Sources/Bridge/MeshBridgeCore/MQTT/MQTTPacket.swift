@@ -17,7 +17,7 @@ package enum MQTTPacket: Sendable {
         switch type >> 4 {
         case 2:  // CONNACK
             let flags = try reader.integer(bytes: 1)
-            let reason = try reader.reason()
+            let reason = MQTTReason(code: UInt8(try reader.integer(bytes: 1)))
             // A broker without MQTT 5 refuses in the older format, which has no properties.
             let properties = reader.rest.isEmpty ? MQTTProperties() : try reader.properties(version)
             self = .connected(reason, MQTTLimits(properties), hasSession: flags & 1 == 1)

@@ -33,11 +33,7 @@ package struct Removals: Sendable {
     }
 
     private mutating func add(_ event: FeedEvent) {
-        guard event.isRemoval else { return }
+        guard event.type == .erasure || event.type == .retraction else { return }
         byScope[event.scope, default: []].append((event, event.erased.map(ErasureMatcher.init)))
     }
-}
-
-extension FeedEvent {
-    package var isRemoval: Bool { type == .erasure || type == .retraction }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshAPI
+internal import MeshBasics
 
 /// Names the subject, topic or routing key of an event. To locate a variable in a name, methods
 /// render it as `\0`, which no valid template or escaped value contains.
@@ -78,19 +79,9 @@ package struct Route: Sendable {
             separator: 0, omittingEmptySubsequences: false)
         let keyBytes = destination.utf8.count - fixed.joined().count
         guard fixed.count > 1, keyBytes > 0 else { return nil }
-        var rest = destination.utf8.dropFirst(fixed[0].count).prefix(keyBytes / (fixed.count - 1))
-        var bytes: [UInt8] = []
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte)
-                continue
-            }
-            guard let escaped = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
-            else { return nil }
-            bytes.append(escaped)
-            rest = rest.dropFirst(2)
-        }
-        let key = String(decoding: bytes, as: UTF8.self)
+        let length: Int = keyBytes / (fixed.count - 1)
+        let escaped = destination.utf8.dropFirst(fixed[0].count).prefix(length)
+        guard let key = String(decoding: escaped, as: UTF8.self).percentDecoded else { return nil }
         return render(event, key: Self.escape(key, syntax: syntax)) == destination ? key : nil
     }
 

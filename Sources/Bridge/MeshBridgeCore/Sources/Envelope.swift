@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import MeshBasics
 
 /// A CloudEvent in the structured JSON format, or in the binary mode of a broker's binding.
 struct Envelope {
@@ -39,21 +40,9 @@ struct Envelope {
         var attributes: [String: String] = [:]
         for (name, value) in headers where name.hasPrefix(prefix) {
             attributes[String(name.dropFirst(prefix.count))] =
-                prefix == Self.natsPrefix ? Self.percentDecoded(value) ?? value : value
+                prefix == Self.natsPrefix ? value.percentDecoded ?? value : value
         }
         self.init(attributes: attributes, object: nil)
-    }
-
-    private static func percentDecoded(_ text: String) -> String? {
-        let parts = text.utf8.split(separator: UInt8(ascii: "%"), omittingEmptySubsequences: false)
-        var bytes = Array(parts[0])
-        for part in parts.dropFirst() {
-            let digits = part.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-            guard digits.count == 2 else { return nil }
-            bytes.append(UInt8(digits[0] * 16 + digits[1]))
-            bytes += part.dropFirst(2)
-        }
-        return String(validating: bytes, as: UTF8.self)
     }
 
     /// Whether a sink of the mesh `source` published this body. It checks only the first bytes, so

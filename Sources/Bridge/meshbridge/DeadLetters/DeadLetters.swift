@@ -46,10 +46,6 @@ actor DeadLetters<Payload: Codable & Sendable> {
         self.change = change
     }
 
-    init(mesh: MeshSession, monitor: Monitor, ack: String?) where Payload == FeedEvent {
-        self.init(mesh: mesh, monitor: monitor, ack: ack) { DeadLetterChange($0) }
-    }
-
     var isDue: Bool { !queue.isEmpty || .now >= nextPoll }
 
     func contains(_ id: String) -> Bool { index.entries[id] != nil }
@@ -122,10 +118,6 @@ actor DeadLetters<Payload: Codable & Sendable> {
     func supersede(subjects: [String]) async throws {
         try await markSuperseded(
             index.entries.values.map(\.letter).filter { subjects.contains($0.subject) })
-    }
-
-    func serveRequests(replay: @escaping @Sendable (Payload) async throws -> String?) async throws {
-        try await serve { payload, _ in try await replay(payload) }
     }
 
     /// Carries out operators' requests for one time slice, if a poll is due.

@@ -67,11 +67,10 @@ struct NATSStream {
             jsStreamConfig_Init(&config)
             (config.Name, config.Replicas) = (arena.string(name), spec.replicas)
             if let bytesMax { (config.MaxBytes, config.Discard) = (bytesMax, js_DiscardNew) }
-            var (subjects, code) = (arena.string(subject), jsErrCode(rawValue: 0))
-            let status = withUnsafeMutablePointer(to: &subjects) { subjects in
-                (config.Subjects, config.SubjectsLen) = (subjects, 1)
-                return js_AddStream(nil, connection.jetStream, &config, nil, &code)
-            }
+            let subjects: [UnsafePointer<CChar>?] = [arena.string(subject)]
+            (config.Subjects, config.SubjectsLen) = (arena.array(subjects), 1)
+            var code = jsErrCode(rawValue: 0)
+            let status = js_AddStream(nil, connection.jetStream, &config, nil, &code)
             if code == JSStreamMaxBytesRequiredErr { return false }
             try connection.check(status)
             return true

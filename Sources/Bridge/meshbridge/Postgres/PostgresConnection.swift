@@ -71,6 +71,12 @@ extension PostgresConnection {
         rows.map { $0.map { String(decoding: $0 ?? [], as: UTF8.self) } }
     }
 
+    /// Takes a session's advisory lock, or throws `Standby` if another bridge holds it.
+    func takeLock(named name: String) throws {
+        let sql = "SELECT pg_try_advisory_lock(hashtextextended($1::text, 0))"
+        guard try query(sql, text: name) == [["t"]] else { throw Standby() }
+    }
+
     static func identifier(_ name: String) -> String {
         let escaped = name.utf8.flatMap { $0 == UInt8(ascii: "\"") ? [$0, $0] : [$0] }
         return "\"\(String(decoding: escaped, as: UTF8.self))\""

@@ -54,10 +54,7 @@ actor PostgresSink: CheckpointingSink {
             SET statement_timeout = '5min'; SET tcp_keepalives_idle = 20;
             SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 4
             """)
-        let isElected = try schema.connection.query(
-            "SELECT pg_try_advisory_lock(hashtextextended($1::text, 0))",
-            text: "\(schema.sinksTable) \(sinkName)")
-        guard isElected == [["t"]] else { throw Standby() }
+        try schema.connection.takeLock(named: "\(schema.sinksTable) \(sinkName)")
         do { current = try prepare(schema) } catch let failure as PQError {
             // If the check finds the cause, its message includes the remedy.
             if (try? schema.connection.run("ROLLBACK")) != nil { try schema.check() }

@@ -44,14 +44,7 @@ struct MirrorState: Sendable {
     {
         var write = try BatchWrite.put(key, json: checkpoint)
         write.ifMatch = ifMatch
-        var options = NodeClient.WriteOptions()
-        (options.ack, options.wait) = (ack ?? "local", MeshSession.ackWait)
-        let batch = BatchRequest(namespace: mesh.namespace, writes: [write])
-        let result = try await mesh.site.ask { [options] in
-            try await $0.batch(batch, options: options)
-        }
-        try result.requireDurable()
-        return result.etags.first
+        return try await mesh.writeBatch([write], ack: ack).etags.first
     }
 
     /// Verifies that the stored checkpoint is an expected one, and returns its ETag.
@@ -82,10 +75,9 @@ struct MirrorState: Sendable {
                 && checkpoint.covers(namespace: $0.name)
         }
         guard !namespaces.isEmpty else { return }
-        var request = FeedRequest()
-        (request.namespaces, request.follow) = (namespaces.map(\.name), false)
+        let request = FeedRequest(namespaces: namespaces.map(\.name), follow: false)
         var isComplete = false
-        for try await page in try await mesh.site.ask({ [request] in try await $0.feed(request) }) {
+        for try await page in try await mesh.site.ask({ try await $0.feed(request) }) {
             if let missing = page.missing?.first { throw BridgeError(missing.message) }
             try consume(
                 page.events.filter {

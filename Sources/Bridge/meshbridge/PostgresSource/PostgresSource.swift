@@ -70,12 +70,6 @@ actor PostgresSource: RowSource {
         }
     }
 
-    nonisolated func write(for message: Message) throws(BridgeError) -> MappedWrite? {
-        try source.mapping.write(forRow: message)
-    }
-
-    nonisolated func address(of message: Message) -> RecordAddress? { message.record }
-
     func check() async throws {
         try await checkNamespace()
         _ = try SourceDatabase(settings, names: names, mapping: source.mapping).requirements()
@@ -87,7 +81,7 @@ actor PostgresSource: RowSource {
         try await checkNamespace()
         current = try SourceDatabase(settings, names: names, mapping: source.mapping)
         try reportRetainedWAL()
-        try database.lock()
+        try database.connection.takeLock(named: names.slot)
         (checkpoint, etag) = try await state.load()
     }
 
@@ -116,10 +110,8 @@ actor PostgresSource: RowSource {
         } catch let reason as SnapshotNeeded {
             Log.info(source.name, "taking a snapshot: \(reason)")
             try await beginSnapshot()
-            var received = Received(waiting: 1)
             // The snapshot rereads every row, so the table's dead letters are obsolete.
-            received.supersededTopics = [settings.topic]
-            return received
+            return Received(waiting: 1, supersededTopics: [settings.topic])
         }
     }
 

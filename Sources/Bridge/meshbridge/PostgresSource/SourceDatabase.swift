@@ -24,11 +24,6 @@ final class SourceDatabase {
         try connection.run("SET statement_timeout = '30s'")
     }
 
-    func lock() throws {
-        let sql = "SELECT pg_try_advisory_lock(hashtextextended($1::text, 0))"
-        guard try connection.query(sql, text: names.slot) == [["t"]] else { throw Standby() }
-    }
-
     func requirements() throws -> SourceRequirements {
         let rows = try connection.query(
             CatalogQuery.source, text: settings.schema, settings.table, names.publication,

@@ -27,30 +27,22 @@ struct ConnectorTask: Sendable {
         monitor.update { ($0.reported.state, $0.reported.error) = (.stopped, nil) }
         try await withThrowingTaskGroup { group in
             group.addTask { await reporter.run() }
+            let identity = try await monitor.retrying { try await mesh.identify() }
             for sink in settings.sinks where sink.name == monitor.name {
-                try await run(sink)
+                let skipped: Set<String> = Set(
+                    settings.sourcesEchoed(by: sink).map(identity.origin))
+                try await SinkRunner(
+                    makeSink(sink, identity: identity), filter: sink.filter,
+                    destination: SinkDestination(sink), skippedOrigins: skipped, mesh: mesh,
+                    monitor: monitor
+                ).run()
             }
             for source in settings.sources where source.name == monitor.name {
-                try await run(source)
+                try await SourceRunner(
+                    makeSource(source, identity: identity, mesh: mesh, monitor: monitor),
+                    settings: source, identity: identity, mesh: mesh, monitor: monitor
+                ).run()
             }
         }
-    }
-
-    private func run(_ sink: SinkSettings) async throws {
-        let identity = try await monitor.retrying { try await mesh.identify() }
-        try await SinkRunner(
-            makeSink(sink, identity: identity), filter: sink.filter,
-            destination: SinkDestination(sink),
-            skippedOrigins: Set(settings.sourcesEchoed(by: sink).map(identity.origin)), mesh: mesh,
-            monitor: monitor
-        ).run()
-    }
-
-    private func run(_ source: SourceSettings) async throws {
-        let identity = try await monitor.retrying { try await mesh.identify() }
-        try await SourceRunner(
-            makeSource(source, identity: identity, mesh: mesh, monitor: monitor), settings: source,
-            identity: identity, mesh: mesh, monitor: monitor
-        ).run()
     }
 }

@@ -39,7 +39,7 @@ struct IntakeDriver {
             }
         }
         // A source that reads table rows has filtered them already, and counts its own matches.
-        if mapper.rows == nil {
+        if !mapper.readsRows {
             matches.record(
                 received.messages, mapping: mapper.mapping, ownSource: mapper.identity.eventSource)
             monitor.setWarning("no_match", matches.warning(for: mapper.mapping))

@@ -88,13 +88,26 @@ final class MeshSession: Sendable {
 
     /// Applies writes to the bridge's namespace in order.
     func write(_ writes: [BatchWrite], ack: String? = nil) async throws {
+        for chunk in writes.chunks(of: Self.batchRecordsMax) {
+            _ = try await writeBatch(Array(chunk), ack: ack)
+        }
+    }
+
+    /// Applies writes to the bridge's namespace in one request, and requires their durability.
+    func writeBatch(_ writes: [BatchWrite], ack: String?) async throws -> WriteView {
         var options = NodeClient.WriteOptions()
         (options.ack, options.wait) = (ack ?? "local", Self.ackWait)
-        for chunk in writes.chunks(of: Self.batchRecordsMax) {
-            let batch = BatchRequest(namespace: namespace, writes: Array(chunk))
-            try await site.ask { [options] in try await $0.batch(batch, options: options) }
-                .requireDurable()
-        }
+        let batch = BatchRequest(namespace: namespace, writes: writes)
+        let result = try await site.ask { [options] in try await $0.batch(batch, options: options) }
+        try result.requireDurable()
+        return result
+    }
+
+    /// Tests the permission to write a key. No record has the ETag "0", so nothing is written.
+    func probeWrite(_ key: String, in namespace: String, site owner: String?) async throws {
+        let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
+        let batch = BatchRequest(namespace: namespace, site: owner, writes: [write])
+        _ = try await site.withShardFailover { try await $0.batch(batch) }
     }
 }
 

@@ -2,19 +2,19 @@
 
 import MeshBridgeCore
 
-/// Turns a source's messages into writes, with the configured mapping or a `RowSource`'s own.
+/// Turns a broker's messages or a `RowSource`'s rows into writes.
 struct MessageMapper: Sendable {
-    let rows: (any RowSource)?
+    let readsRows: Bool
     let mapping: Mapping
     let identity: BridgeIdentity
 
     func write(for message: Message) throws(BridgeError) -> MappedWrite? {
-        if let rows { return try rows.write(for: message) }
+        if readsRows { return try mapping.write(forRow: message) }
         return try mapping.write(for: message, ownSource: identity.eventSource)
     }
 
     func address(of message: Message) -> RecordAddress? {
-        if let rows { return rows.address(of: message).map(withSite) }
+        if readsRows { return message.record.map(withSite) }
         return mapping.address(of: message, ownSource: identity.eventSource).map(withSite)
     }
 

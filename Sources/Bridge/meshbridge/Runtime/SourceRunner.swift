@@ -19,7 +19,7 @@ struct SourceRunner: Sendable {
         monitor: Monitor
     ) {
         let mapper = MessageMapper(
-            rows: source as? any RowSource, mapping: settings.mapping, identity: identity)
+            readsRows: source is any RowSource, mapping: settings.mapping, identity: identity)
         (self.source, self.settings, self.mapper) = (source, settings, mapper)
         (self.mesh, self.monitor) = (mesh, monitor)
         letters = DeadLetters(mesh: mesh, monitor: monitor, ack: settings.ack) { message in
@@ -32,7 +32,7 @@ struct SourceRunner: Sendable {
             mesh: mesh, source: settings.name, origin: mapper.identity.origin(of: settings.name),
             ack: settings.ack)
         var driver = IntakeDriver(
-            plan: RequestPlan(concurrency: settings.concurrency, batchesWrites: mapper.rows != nil),
+            plan: RequestPlan(concurrency: settings.concurrency, batchesWrites: mapper.readsRows),
             mapper: mapper, writer: writer, letters: letters, monitor: monitor)
         try await monitor.retrying {
             try await requireWriteAccess()
@@ -85,10 +85,7 @@ struct SourceRunner: Sendable {
                 try WriteGrants(token.allow).require(target: target, letters: mesh.namespace)
             }
             guard let (namespace, site, key) = settings.mapping.sample else { return }
-            // Test the permission on a sample key. No record has this ETag, so nothing is written.
-            let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
-            let batch = BatchRequest(namespace: namespace, site: site, writes: [write])
-            _ = try await mesh.site.withShardFailover { try await $0.batch(batch) }
+            try await mesh.probeWrite(key, in: namespace, site: site)
         } catch let problem as Problem
             where problem.refusesRequest && problem.code != ErrorCode.notGranted.rawValue
         {

@@ -32,7 +32,9 @@ actor EventReplayer {
             return await letters.maintain()
         }
         do {
-            try await letters.store.serveRequests { try await self.replay($0, planner: planner) }
+            try await letters.store.serve { event, _ in
+                try await self.replay(event, planner: planner)
+            }
             monitor.setWarning("replay", nil)
         } catch is Postponed {}
     }

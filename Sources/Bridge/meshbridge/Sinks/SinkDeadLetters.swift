@@ -15,7 +15,9 @@ actor SinkDeadLetters {
     private var isFull = false
 
     init(filter: FeedFilter, mesh: MeshSession, monitor: Monitor) {
-        store = DeadLetters(mesh: mesh, monitor: monitor, ack: nil)
+        store = DeadLetters<FeedEvent>(mesh: mesh, monitor: monitor, ack: nil) {
+            DeadLetterChange($0)
+        }
         erasureReceipts = ErasureReceipts(filter: filter, mesh: mesh, monitor: monitor)
         self.monitor = monitor
     }
