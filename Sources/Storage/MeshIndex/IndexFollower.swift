@@ -384,11 +384,10 @@ package final class IndexFollower: Sendable {
         return database
     }
 
-    private static func catalogue(_ whereClause: String, _ db: Database) throws -> [(
+    private static func catalogue(_ filter: String, _ db: Database) throws -> [(
         String, IndexTables
     )] {
-        try db.rows("SELECT name, number, definition, audience FROM namespace \(whereClause)") {
-            row in
+        try db.rows("SELECT name, number, definition, audience FROM namespace \(filter)") { row in
             let definition = try IndexDefinition(decoding: row.bytes(2))
             return (row.text(0), IndexTables(number: row.int(1), definition, audience: row.text(3)))
         }

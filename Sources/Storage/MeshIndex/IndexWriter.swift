@@ -33,20 +33,16 @@ struct IndexWriter {
     /// from per-site to all sites, records that were written for the old audience are skipped.
     mutating func put(_ state: KeyState?, of key: RecordKey, in scope: Scope) throws {
         guard IndexTables.audience(of: scope) == tables.audience else { return }
-        let rowKey: [SQLValue] = Self.rowKey(of: key, in: scope)
-        try remove(rowKey)
+        let name = KeyName(scope: scope, key: key)
+        try remove(Self.rowKey(of: name))
         for (entry, version) in (state?.listed ?? []).enumerated() {
-            try add(tables.extractor.extract(version.record.body), rowKey + [.int(Int64(entry))])
+            try add(tables.extractor.extract(version.record.body), of: name, entry: entry)
         }
     }
 
-    mutating func add(_ extract: ExtractedFields, of name: KeyName, entry: Int) throws {
-        try add(extract, Self.rowKey(of: name.key, in: name.scope) + [.int(Int64(entry))])
-    }
-
-    private static func rowKey(of key: RecordKey, in scope: Scope) -> [SQLValue] {
-        let site = if case .site(let name) = scope.audience { name } else { "" }
-        return [.text("\(key)"), .text(site)]
+    private static func rowKey(of name: KeyName) -> [SQLValue] {
+        let site = if case .site(let siteName) = name.scope.audience { siteName } else { "" }
+        return [.text("\(name.key)"), .text(site)]
     }
 
     func finish() throws {
@@ -83,7 +79,8 @@ struct IndexWriter {
         }
     }
 
-    private mutating func add(_ extract: ExtractedFields, _ rowKey: [SQLValue]) throws {
+    mutating func add(_ extract: ExtractedFields, of name: KeyName, entry: Int) throws {
+        let rowKey: [SQLValue] = Self.rowKey(of: name) + [.int(Int64(entry))]
         let countedKeys = Self.statisticKeys(of: extract, tables.extractor)
         for statistic in countedKeys { countDeltas[statistic, default: 0] += 1 }
         let counted: [UInt8] = countedKeys.flatMap { [$0.field, $0.shape] }

@@ -100,11 +100,9 @@ package struct PostgresBackend: StorageBackend {
     /// number twice. A failure only causes a warning, because a hosted database may deny the query.
     private func identifyCopy(of store: Store) {
         do {
-            let description: String = try Transaction.run(
-                .read, on: ConnectionPool(settings, size: 1)
-            ) {
-                try MetadataTable.copyDescription(in: $0)
-            }
+            let pool = ConnectionPool(settings, size: 1)
+            let description = try Transaction.run(
+                .read, on: pool, body: MetadataTable.copyDescription)
             store.identifyCopy(as: description)
         } catch {
             warn("Cannot identify the database, so receipt numbers start a new series: \(error)")

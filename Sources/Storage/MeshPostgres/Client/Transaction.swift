@@ -111,8 +111,7 @@ final class Transaction {
 
     private func flush() throws {
         if let failure { throw failure }
-        let batch = queued
-        queued = []
+        let batch = exchange(&queued, with: [])
         do {
             let statements = batch.map(\.statement)
             let results = try connection?.run(statements) ?? begin(with: statements)

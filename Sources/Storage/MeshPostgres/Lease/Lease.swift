@@ -62,11 +62,10 @@ final class Lease: Sendable {
             let row = LeaseRow(
                 store: settings.store, token: token, ctid: rows.first?.text(2) ?? "(0,0)",
                 feedLimit: counter.feedEnd)
-            let isFirst = state.withLock { state in
-                defer { state = LeaseState(row: row, counter: counter) }
-                return state.row.token.isEmpty
+            let previous: LeaseState = state.withLock {
+                exchange(&$0, with: LeaseState(row: row, counter: counter))
             }
-            if isFirst { scheduleRenewal() }
+            if previous.row.token.isEmpty { scheduleRenewal() }
             return result
         }
     }
@@ -191,11 +190,10 @@ final class Lease: Sendable {
         let current: LeaseState = state.withLock { $0 }
         let leaseCheck = fence(current, isLocking: true, accepted: accepted)
         return try Transaction.run(.write, on: writer, openingCheck: leaseCheck) { transaction in
-            let rows: Deferred<[Row]> = transaction.queue(
-                CommitCounter.query(store: settings.store))
+            let counterQuery: Deferred<CommitCounter> = transaction.commitCounter()
             // A restore may have begun during the outage.
             if current.outage != nil { try Schema.requireComplete(in: transaction) }
-            let counter = CommitCounter(try rows.get())
+            let counter: CommitCounter = try counterQuery.get()
             try commit(transaction, at: counter, renewing: current.row)
             return counter.commits
         }

@@ -23,8 +23,7 @@ struct StandbyHeartbeat {
     mutating func sendIfDue(
         after observed: ObservedLease, erased: ErasureMarks, on pool: ConnectionPool
     ) throws {
-        let previous: ObservedLease? = lastObserved
-        lastObserved = observed
+        let previous: ObservedLease? = exchange(&lastObserved, with: observed)
         guard observed.holder != nil, previous != nil, previous != observed else { return }
         if let lastSent, .now - lastSent < observed.duration, erased == lastErased { return }
         let lifetimeSeconds: Int64 = 3 * observed.duration.components.seconds

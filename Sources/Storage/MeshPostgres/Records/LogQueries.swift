@@ -65,13 +65,11 @@ struct LogQueries {
             """)
         let evidence = session.queue(
             for: ids,
-            """
-            SELECT e.* FROM \(SQL.inputTable(ids)), LATERAL (\(selectEvidence(where: ofInputNode))) e
-            """)
+            "SELECT e.* FROM \(SQL.inputTable(ids)), LATERAL (\(selectEvidence(where: ofInputNode))) e"
+        )
         return Deferred {
-            var heads = Dictionary(ids.map { ($0, [WriterGeneration: LogHead]()) }) { first, _ in
-                first
-            }
+            var heads: [NodeLogsID: [WriterGeneration: LogHead]] = [:]
+            for id in ids { heads[id] = [:] }
             for row in try logs.get() {
                 guard var headRow = try verify(row) else { continue }
                 // A log's first commit lists the earlier logs that it continues.

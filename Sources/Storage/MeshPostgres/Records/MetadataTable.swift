@@ -6,9 +6,7 @@ internal import MeshStore
 struct MetadataTable {
     let session: Session
 
-    func value(of name: String) throws -> [UInt8]? { try queueValue(of: name).get() }
-
-    func queueValue(of name: String) -> Deferred<[UInt8]?> {
+    func value(of name: String) -> Deferred<[UInt8]?> {
         session.queue(
             "SELECT value FROM holdfast.mark WHERE store = \(session.store) AND name = \(Array(name.utf8))"
         ).map { $0.first?.bytes(0) }

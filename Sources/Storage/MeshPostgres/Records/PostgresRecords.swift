@@ -30,8 +30,6 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         let state: WriterState
         let revoked: RevokedLogs
         let dirtyLeaves: Set<LogSlot>
-
-        var feedEnd: UInt64 { state.feedEnd.column }
     }
 
     /// Above this, digests are refreshed without waiting for anti-entropy to ask.
@@ -143,7 +141,8 @@ package final class PostgresRecords: RecordStore, LeasedStore {
             var state = writer.state.take()
             var attempts = 0
             do {
-                let outcome = try lease.write(feedEnd: \Outcome.feedEnd) { transaction in
+                let outcome = try lease.write(feedEnd: \Outcome.state.feedEnd.column) {
+                    transaction in
                     attempts += 1
                     if attempts > 1 { trust.forgetRevocations() }
                     let session = session(transaction)

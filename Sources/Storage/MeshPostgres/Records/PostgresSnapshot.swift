@@ -68,21 +68,18 @@ final class PostgresSnapshot: RecordSnapshot {
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [[UInt8]] {
         let bound: SQL = including ? "key >= \(start)" : "key > \(start)"
-        let keys = try session.rows(
-            """
-            SELECT DISTINCT key FROM holdfast.record WHERE \(within(scope)) AND gone IS NULL
-            AND \(bound) ORDER BY key LIMIT \(limit)
-            """
-        ).map { $0.bytes(0) }
-        expectLookups(keys, in: scope)
-        return keys
+        return try liveKeys(in: scope, where: "\(bound) ORDER BY key LIMIT \(limit)")
     }
 
     func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]] {
+        try liveKeys(in: scope, where: "key < \(end) ORDER BY key DESC LIMIT \(limit)")
+    }
+
+    private func liveKeys(in scope: Scope, where condition: SQL) throws -> [[UInt8]] {
         let keys = try session.rows(
             """
             SELECT DISTINCT key FROM holdfast.record WHERE \(within(scope)) AND gone IS NULL
-            AND key < \(end) ORDER BY key DESC LIMIT \(limit)
+            AND \(condition)
             """
         ).map { $0.bytes(0) }
         expectLookups(keys, in: scope)
@@ -215,7 +212,7 @@ final class PostgresSnapshot: RecordSnapshot {
     }
 
     func metadata(_ name: String) throws -> [UInt8]? {
-        try MetadataTable(session: session).value(of: name)
+        try MetadataTable(session: session).value(of: name).get()
     }
 
     func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {

@@ -54,42 +54,33 @@ struct ReadSetLoader {
         return loaded
     }
 
-    private func collector<Value>(
-        _ result: Deferred<Value>, into path: WritableKeyPath<ReadResults, Value>
-    ) -> Collector {
-        { $0[keyPath: path] = try result.get() }
-    }
-
     private func queueIndependent(_ reads: ReadSet) -> [Collector] {
-        let responses = ResponseTable(session: session)
+        var collectors: [Collector] = []
+        func collect<Value>(
+            _ result: Deferred<Value>, into path: WritableKeyPath<ReadResults, Value>
+        ) {
+            collectors.append { $0[keyPath: path] = try result.get() }
+        }
+        let (responses, forks) = (ResponseTable(session: session), ForkTables(session: session))
         let versions = records.versions(of: Array(reads.keys), cache: liveRecords)
-        let losingCommits = ForkTables(session: session).losingCommits(
-            withHashes: Array(reads.losingCommits))
-        var collectors: [Collector] = [
-            collector(versions.map { $0.mapValues { $0.map(\.version) } }, into: \.keys),
-            collector(
-                records.emptyLogs(among: Array(reads.emptyLogs), liveOnly: false), into: \.emptyLogs
-            ),
-            collector(
-                responses.responses(to: Array(reads.idempotencyEntries)), into: \.idempotencyEntries
-            ),
-            collector(
-                losingCommits.map { $0.mapValues { $0?.presentOffsets ?? [] } },
-                into: \.losingCommits),
-        ]
+        let losingCommits = forks.losingCommits(withHashes: Array(reads.losingCommits))
+        collect(versions.map { $0.mapValues { $0.map(\.version) } }, into: \.keys)
+        collect(
+            records.emptyLogs(among: Array(reads.emptyLogs), liveOnly: false), into: \.emptyLogs)
+        collect(
+            responses.responses(to: Array(reads.idempotencyEntries)), into: \.idempotencyEntries)
+        collect(
+            losingCommits.map { $0.mapValues { $0?.presentOffsets ?? [] } }, into: \.losingCommits)
         for node in reads.allLogsOfNodes {
-            collectors.append(
-                collector(logs.frontiers(of: node).map { $0 }, into: \.allLogsOfNodes[node]))
+            collect(logs.frontiers(of: node).map { $0 }, into: \.allLogsOfNodes[node])
         }
         for (log, range) in reads.supersededByRange {
             let rows = records.superseded(by: log, range)
-            collectors.append(
-                collector(rows.map { $0.map(\.withScope) }, into: \.supersededByRange[log]))
+            collect(rows.map { $0.map(\.withScope) }, into: \.supersededByRange[log])
         }
         for name in reads.supersededOfNode {
             let rows = records.superseded(of: name)
-            collectors.append(
-                collector(rows.map { $0.map(\.withScope) }, into: \.supersededOfNode[name]))
+            collect(rows.map { $0.map(\.withScope) }, into: \.supersededOfNode[name])
         }
         for (bucket, count) in reads.oldestSuperseded.sorted(by: { $0.key.number < $1.key.number })
         {
@@ -98,15 +89,13 @@ struct ReadSetLoader {
         }
         if reads.unsignedRecordsMax > 0 {
             let rows = records.recordsWithLostCommit(limit: reads.unsignedRecordsMax)
-            collectors.append(collector(rows.map { $0.map(\.withScope) }, into: \.unsignedRecords))
+            collect(rows.map { $0.map(\.withScope) }, into: \.unsignedRecords)
         }
         for name in reads.metadata {
-            collectors.append(
-                collector(
-                    MetadataTable(session: session).queueValue(of: name), into: \.metadata[name]))
+            collect(MetadataTable(session: session).value(of: name), into: \.metadata[name])
         }
         if reads.oldestIdempotencyEntry {
-            collectors.append(collector(responses.oldest(), into: \.oldestIdempotencyEntry))
+            collect(responses.oldest(), into: \.oldestIdempotencyEntry)
         }
         return collectors
     }

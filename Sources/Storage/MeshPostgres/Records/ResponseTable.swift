@@ -82,11 +82,10 @@ struct ResponseTable {
     /// Evicts the entries that became too old when a counter rose from `old` to `new`. The range
     /// has two bounds, so that PostgreSQL does not rescan the index entries of earlier evictions.
     private func expire(from old: Int, to new: Int, sign: Int) {
-        let (first, last) = (
-            old - StoreLimits.idempotencyKeys + 1, new - StoreLimits.idempotencyKeys
-        )
-        guard last >= max(first, 1) else { return }
-        let ends = [sign * max(first, 1), sign * last].sorted()
+        let first: Int = max(old - StoreLimits.idempotencyKeys + 1, 1)
+        let last: Int = new - StoreLimits.idempotencyKeys
+        guard last >= first else { return }
+        let ends = [sign * first, sign * last].sorted()
         session.queue(
             """
             DELETE FROM holdfast.answer
