@@ -40,8 +40,8 @@ struct ChangeCapture {
     /// Call this after the commit.
     func report() {
         guard let observer else { return }
-        // Nothing was captured: the changes were too large, or no live query existed at the start.
-        // One may exist by now, so report that any row may have changed.
+        // Either the changes were too large to capture, or no live query existed at the start. A
+        // live query may exist by now, so report that any row may have changed.
         guard isCapturing else { return observer.indexReplaced(namespace) }
         let collator = Collator(locale: tables.definition.locale)
         observer.indexChanged(

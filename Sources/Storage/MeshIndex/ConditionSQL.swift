@@ -16,9 +16,9 @@ struct Bindings {
 
 /// Translates conditions on one namespace into SQL.
 ///
-/// It omits the terms for kinds of values that, by the statistics, a field never holds. Uniform
-/// data therefore gets a plain index range. Each field has a value column and a *shape* column,
-/// which tells what kind of JSON the field held.
+/// Each field has a value column and a *shape* column, which tells what kind of JSON the field
+/// held. If `statistics` show that a field never holds a list, for example, the SQL omits the test
+/// for lists. A condition on uniform data thus becomes a plain index range.
 struct ConditionSQL {
     let tables: IndexTables
     let statistics: FieldStatistics

@@ -6,8 +6,9 @@ internal import MeshStore
 
 /// Saves two positions of the store's change feed in the index file's table `place`.
 ///
-/// Row 1 says how far the feed has been applied. Row 2 is where the feed ended when records were
-/// last read. The index may hold data up to there, so restoring an older store invalidates it.
+/// `appliedRow` says how far the feed has been applied. `readRow` says where the feed ended when
+/// the index last read records. The index may contain data as new as `readRow`. If the store is
+/// restored to an earlier position, the index must therefore be rebuilt.
 enum IndexCheckpoint {
     private static let appliedRow: Int64 = 1
     private static let readRow: Int64 = 2

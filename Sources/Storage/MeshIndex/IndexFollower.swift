@@ -25,7 +25,7 @@ package final class IndexFollower: Sendable {
     /// The number of records per transaction.
     private static let batchSize = 500
     /// The saved position may lag for this many calls of `maintain`.
-    private static let unsavedStepsMax = 600
+    private static let unsavedTicksMax = 600
 
     struct NamespaceIndex {
         let tables: IndexTables
@@ -38,14 +38,14 @@ package final class IndexFollower: Sendable {
         var database: DatabasePool?
         var indexes: [String: NamespaceIndex] = [:]
         var position = FeedPosition.beginning
-        /// The feed epoch of `position`. A new epoch may expose records that the feed never
-        /// reported.
+        /// The ID of the feed that `position` refers to. When the ID changes, the store may contain
+        /// records that the feed never reported, so the index is rebuilt.
         var epoch: [UInt8] = []
-        /// The position in the file. It lags while only namespaces without an index change.
+        /// The position saved in the file. Skipping changes to unindexed namespaces saves nothing.
         var savedPosition = FeedPosition.beginning
-        var stepsSinceSave = 0
+        var ticksSinceSave = 0
         /// Whether a namespace is being added to `indexes`, so that no change may be skipped.
-        var isAdding = false
+        var isAddingNamespace = false
         /// Signalled and replaced when an index becomes complete or is dropped.
         var progress = DispatchSemaphore(value: 0)
     }
@@ -53,8 +53,9 @@ package final class IndexFollower: Sendable {
     let store: any IndexSource
     /// The database file. With encryption at rest it is nil, and the index is kept in memory.
     let path: String?
-    /// Whether the feed has dropped removal entries after a position, which forces a rebuild. A
-    /// standby's feed throws instead.
+    /// Returns whether the feed has forgotten removals after the given position. The index would
+    /// keep the removed records, and must be rebuilt. On a standby, reading the feed throws
+    /// instead.
     private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     private let observer: (any IndexObserver)?
     /// Serialises all changes to the index.
@@ -116,11 +117,11 @@ package final class IndexFollower: Sendable {
 
     /// Applies the changes since the last call.
     func catchUp() throws {
-        let (position, epoch, isUsed) = state.withLock {
+        let (position, epoch, hasIndexes) = state.withLock {
             ($0.position, $0.epoch, !$0.indexes.isEmpty)
         }
-        if isUsed, epoch != store.epoch { discard() }
-        guard isUsed, position < store.lastPosition, !skipUnrelated() else { return }
+        if hasIndexes, epoch != store.epoch { discard() }
+        guard hasIndexes, position < store.lastPosition, !skipUnrelated() else { return }
         try queue.sync { try self.follow() }
     }
 
@@ -130,7 +131,7 @@ package final class IndexFollower: Sendable {
         let (end, epoch) = (store.lastPosition, store.epoch)
         return state.withLock { state in
             let position: FeedPosition = state.position
-            guard !state.isAdding, state.epoch == epoch, !state.indexes.isEmpty,
+            guard !state.isAddingNamespace, state.epoch == epoch, !state.indexes.isEmpty,
                 state.indexes.keys.allSatisfy({ store.lastChange(in: $0) <= position })
             else { return false }
             state.position = max(position, end)
@@ -147,8 +148,8 @@ package final class IndexFollower: Sendable {
         if let known, known.tables.definition == definition, known.tables.audience == audience {
             return
         }
-        state.withLock { $0.isAdding = true }
-        defer { state.withLock { $0.isAdding = false } }
+        state.withLock { $0.isAddingNamespace = true }
+        defer { state.withLock { $0.isAddingNamespace = false } }
         // The feed covers the scopes that appear after this position.
         let (position, epoch) = (store.lastPosition, store.epoch)
         let scopes = try store.scopes().filter {
@@ -232,8 +233,9 @@ package final class IndexFollower: Sendable {
                 indexes[$0.namespace] != nil
             }
             if hasMissedPurge(position) { return deleteDatabase() }
-            // Advance no further than the target. For later changes the store's caches may still be
-            // stale, so those are applied again, and live queries get a second notification.
+            // The page may include changes after `target`, for which the store's caches may still
+            // be stale. Stop at `target`, so that the next call applies those changes again and
+            // notifies live queries again.
             let reached = page.position == position ? target : min(page.position, target)
             var captures: [ChangeCapture] = []
             try database.write { db in
@@ -254,12 +256,12 @@ package final class IndexFollower: Sendable {
             for capture in captures { capture.report() }
             state.withLock { state in
                 state.position = max(state.position, reached)
-                (state.savedPosition, state.stepsSinceSave) = (reached, 0)
+                (state.savedPosition, state.ticksSinceSave) = (reached, 0)
             }
         }
     }
 
-    /// Adds a composite index in the background. Queries work without it.
+    /// Adds a multi-column SQLite index in the background. Queries keep working meanwhile.
     func build(_ key: IndexKey, in namespace: String, for composites: CompositeIndexes) {
         queue.async { [self] in
             let (index, database) = state.withLock { ($0.indexes[namespace], $0.database) }
@@ -309,12 +311,12 @@ package final class IndexFollower: Sendable {
         guard let database = state.withLock({ $0.database }) else { return }
         skipUnrelated()
         if path == nil { return }
-        let (saved, position, steps) = state.withLock { state in
-            state.stepsSinceSave += 1
-            return (state.savedPosition, state.position, state.stepsSinceSave)
+        let (saved, position, ticks) = state.withLock { state in
+            state.ticksSinceSave += 1
+            return (state.savedPosition, state.position, state.ticksSinceSave)
         }
         // Save now and then, or a restart would reread the skipped changes or have to rebuild.
-        if saved < position, steps >= Self.unsavedStepsMax || hasMissedPurge(saved) {
+        if saved < position, ticks >= Self.unsavedTicksMax || hasMissedPurge(saved) {
             // After a failure the older position stays valid, and the next call tries again.
             try? queue.sync { try savePosition() }
         }
@@ -325,7 +327,7 @@ package final class IndexFollower: Sendable {
     private func savePosition() throws {
         let (database, position, epoch) = state.withLock { ($0.database, $0.position, $0.epoch) }
         try database?.write { try IndexCheckpoint.save(position, of: epoch, from: store, in: $0) }
-        state.withLock { ($0.savedPosition, $0.stepsSinceSave) = (position, 0) }
+        state.withLock { ($0.savedPosition, $0.ticksSinceSave) = (position, 0) }
     }
 
     /// The catalogue of indexed namespaces. `whole` is 1 once the backfill is complete.
@@ -384,10 +386,11 @@ package final class IndexFollower: Sendable {
         return database
     }
 
-    private static func catalogue(_ filter: String, _ db: Database) throws -> [(
+    private static func catalogue(_ whereClause: String, _ db: Database) throws -> [(
         String, IndexTables
     )] {
-        try db.rows("SELECT name, number, definition, audience FROM namespace \(filter)") { row in
+        try db.rows("SELECT name, number, definition, audience FROM namespace \(whereClause)") {
+            row in
             let definition = try IndexDefinition(decoding: row.bytes(2))
             return (row.text(0), IndexTables(number: row.int(1), definition, audience: row.text(3)))
         }

@@ -5,8 +5,8 @@ package import MeshStore
 
 /// Removes from this host's index file the records that other hosts of a shared store have erased.
 ///
-/// The store's `ErasureMarks` hold a value for each namespace that changes with every erasure. The
-/// table `erased` saves them as of each namespace's last rebuild.
+/// `ErasureMarks` holds one value per namespace, and every erasure changes the value. The table
+/// `erased` saves the value from the namespace's last rebuild. A mismatch triggers a new rebuild.
 package struct IndexScrub: Sendable {
     private static let schema: String =
         "CREATE TABLE IF NOT EXISTS erased(namespace TEXT PRIMARY KEY, mark BLOB NOT NULL)"

@@ -8,10 +8,10 @@ internal import MeshSQL
 
 /// Updates a namespace's query index within a transaction. Call `finish` before it commits.
 ///
-/// A record has one row of indexed fields in `tables.rows`. Its JSON lists get one row per item: in
-/// `elements` if the index declares a list (`tags[]`), and in `members` if it declares a plain
-/// field (`tags`). A key in an append-only namespace can have several records; `entry` numbers
-/// them.
+/// A record has one row of indexed fields in `tables.rows`. Each item of a JSON list gets a further
+/// row. The item goes to `tables.elements` if the index declares a list (`tags[]`), and to
+/// `tables.members` if the index declares a plain field (`tags`). In an append-only namespace, a
+/// key can have several records (`KeyState.listed`), and `entry` is a record's index in that array.
 struct IndexWriter {
     /// The key of one statistics counter: a position in `IndexTables.allFields`, and the kind of
     /// JSON value found in that field (a `Cell.Shape`, such as null or list).

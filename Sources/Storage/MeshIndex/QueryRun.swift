@@ -37,8 +37,9 @@ package struct ResultPage: Sendable {
     var indexUse: IndexUse?
 }
 
-/// Finds a query's matches in the SQLite index, and then loads those records from the store. In the
-/// SQL, `d` is a row of the queried namespace, `s` one of a joined namespace, and `x` a match.
+/// Finds a query's matches in the SQLite index, and then loads the records from the store. In the
+/// SQL, `d` is a row of the queried namespace, `s` is a row of the joined namespace, and `x` is a
+/// match.
 struct QueryRun {
     private typealias RecordLocation = (name: KeyName, entry: Int)
 

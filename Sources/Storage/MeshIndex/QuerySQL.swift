@@ -7,14 +7,16 @@ internal import MeshQuery
 struct QuerySQL {
     let query: Query
     let primary: ConditionSQL
-    private let other: ConditionSQL?
+    private let joined: ConditionSQL?
     private let search: TextSearch?
     private var condition: Condition
     /// If the join's key comes from a list element, the condition that the same element must meet.
     private var element = Condition.matchAll
 
     init(_ query: Query, primary: ConditionSQL, joined: ConditionSQL?) throws {
-        (self.query, self.primary, other, condition) = (query, primary, joined, query.condition)
+        (self.query, self.primary, self.joined, condition) = (
+            query, primary, joined, query.condition
+        )
         search = try query.text.map { try TextSearch($0, primary.tables.definition.tokenizer) }
         guard let list = query.join?.key.path.list else { return }
         var parts = if case .all(let all) = condition { all } else { [condition] }
@@ -69,7 +71,7 @@ struct QuerySQL {
 
     /// Plain joins, so that SQLite can begin with whichever table has the fewest matches.
     private func addJoin(to sources: inout [String], terms: inout [String], bind: inout Bindings) {
-        guard let join = query.join, let other else { return }
+        guard let join = query.join, let joined else { return }
         let path = join.key.path
         if let list = primary.tables.list(path.list) {
             sources.append("\(primary.tables.elements(list)) e ON e.doc = d.id")
@@ -79,13 +81,13 @@ struct QuerySQL {
         var key = "CAST(\(column?.value ?? "NULL") AS TEXT)"
         if !join.key.prefix.isEmpty { key = "\(bind.add(.text(join.key.prefix))) || \(key)" }
         if !join.key.suffix.isEmpty { key = "\(key) || \(bind.add(.text(join.key.suffix)))" }
-        sources.append("\(other.tables.rows) s ON s.key = \(key)")
-        if other.tables.isPerSite {
+        sources.append("\(joined.tables.rows) s ON s.key = \(key)")
+        if joined.tables.isPerSite {
             switch query.sites {
             case .one(let site): terms.append("s.site = \(bind.add(.text(site)))")
             case .all: if primary.tables.isPerSite { terms.append("s.site = d.site") }
             }
         }
-        terms.append(other.sql(join.condition, bind: &bind))
+        terms.append(joined.sql(join.condition, bind: &bind))
     }
 }

@@ -12,10 +12,12 @@ package struct SQLSandboxError: Error, Sendable {
 
 /// Runs an untrusted SQL statement against the query index, with limits on size, memory and time.
 ///
-/// Each statement gets its own read-only connection, on which every namespace that the caller may
-/// read is a view. That view selects from an inner view with a random name, and the authorizer
-/// allows tables to be read only through inner views. Their names must be secret: SQLite gives the
-/// authorizer only the name of the enclosing view, which a `WITH` clause could imitate.
+/// Each statement gets a new read-only connection, with one public view per namespace that the
+/// caller may read. A public view selects from a secret view, which has a random name. The
+/// authorizer allows a table to be read only through a secret view.
+///
+/// SQLite tells the authorizer only the name of the enclosing view. If a statement knew a secret
+/// view's name, the statement could imitate the view with a `WITH` clause.
 ///
 /// Source: sqlite.org, "Defense Against The Dark Arts".
 final class SQLSandbox {
@@ -174,8 +176,8 @@ final class SQLSandbox {
                 sandbox.noteRead(of: column, in: name)
                 return SQLITE_OK
             }
-            // Counting rows names no column and no view, and the table may be the statement's own
-            // `WITH` table. `checkOpenedTables` refuses any other.
+            // For `count(*)`, SQLite reports no column and no view. The table may be a harmless
+            // `WITH` table, so allow the read. `checkOpenedTables` rejects forbidden tables later.
             if column.isEmpty { return SQLITE_OK }
             let view = inside.map { String(cString: $0) } ?? ""
             return sandbox.secretViews.contains(view) ? SQLITE_OK : SQLITE_DENY

@@ -9,9 +9,9 @@ internal import Synchronization
 
 /// Reads and encodes the index definitions that are stored in `_indexes@all`.
 ///
-/// The key `NAME` holds the part that version 0.1.0 can parse, so such servers keep answering
-/// queries on those fields. If that is not everything, `NAME/2` holds the full definition. It is
-/// used only while the two agree, because an older central server replaces `NAME` alone.
+/// The key `NAME` holds the part of a definition that version 0.1.0 can parse, so that old servers
+/// keep answering queries. If the definition has more parts, `NAME/2` holds the full definition. An
+/// old central server updates only `NAME`, so `NAME/2` is ignored if the two keys disagree.
 package enum StoredDefinition {
     private static let scope = Scope(namespace: NamespacePolicy.indexNamespace, audience: .all)
 

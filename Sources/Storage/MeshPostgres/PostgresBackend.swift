@@ -13,7 +13,7 @@ package struct PostgresBackend: StorageBackend {
     private let expectedLease: ObservedLease
     private let warn: @Sendable (String) -> Void
 
-    /// For validating a configuration. Its `open` succeeds only if the lease was never taken.
+    /// Creates a backend for validating settings. `open` fails if the lease was ever taken.
     package init(_ settings: PostgresSettings) {
         self.init(settings, replacing: .unused, warn: { _ in })
     }
@@ -64,7 +64,7 @@ package struct PostgresBackend: StorageBackend {
         }
     }
 
-    /// Takes the lease, provided that it has not changed since the standby saw it.
+    /// Takes the lease and opens the store. Fails if the lease no longer equals `expectedLease`.
     package func open(
         _ request: StorageRequest, notify: (StorageEvent) -> Void
     ) throws -> any NodeStorage {
@@ -78,8 +78,8 @@ package struct PostgresBackend: StorageBackend {
         let records = PostgresRecords(
             settings, identity: identity, cipher: request.cipher, replacing: expectedLease)
         do {
-            // Every start begins a new writer generation. Continuing the last one needs proof that
-            // no write was lost, and state on this host cannot prove that of a remote database.
+            // Every start writes to new logs. Appending to the old logs is safe only if no write
+            // was lost, and this host cannot tell whether a remote database has lost writes.
             let store = try Store(
                 records: records, localState: PostgresLocalState(records.lease, cipher: cipher),
                 identity: identity, lock: request.lock, cipher: request.cipher,
@@ -96,8 +96,9 @@ package struct PostgresBackend: StorageBackend {
         }
     }
 
-    /// Lets the store detect a restored database, so that it does not issue a sales receipt's
-    /// number twice. A failure only causes a warning, because a hosted database may deny the query.
+    /// Tells `store` which copy of the database is in use. A restored copy may have forgotten the
+    /// latest sales receipt numbers, so `store` must notice a restore to avoid reusing a number. A
+    /// hosted database may deny the query, so a failure is only a warning.
     private func identifyCopy(of store: Store) {
         do {
             let pool = ConnectionPool(settings, size: 1)

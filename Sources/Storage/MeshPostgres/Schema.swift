@@ -5,16 +5,19 @@ internal import MeshStore
 /// The tables, in the schema `holdfast`, and their migrations.
 ///
 /// Several servers can share the tables. Every key starts with `store`, the ID of one server's
-/// data, and no transaction spans two stores. A log is identified by `scope` and `author`, which is
-/// a node ID followed by the little-endian writer generation. `arrival` is a change feed position.
+/// data, and no transaction spans two stores. These columns occur in many tables:
+/// - `scope` and `author` identify a log. `author` is a node ID followed by the little-endian
+///   writer generation, which changes whenever the node starts new logs.
+/// - `arrival` is a position in the change feed.
 ///
-/// Since all indexes start with `store`, a planner with stale statistics might pick any of them. So
-/// each secondary index has a WHERE clause, which restricts it to queries on that column.
+/// All indexes start with `store`, so a planner with stale statistics might pick the wrong index.
+/// The WHERE clause of each secondary index makes that index unusable for unrelated queries.
 enum Schema {
     /// Each step raises the version by one. Append new steps; never change a released one.
     static let migrations: [[SQL]] = [initial]
 
-    /// The tables with a server's data. `store` is copied last, as its row marks the data present.
+    /// The tables that hold a server's data. A row in `store` means that the server's data is
+    /// present, so a backup copies `store` last.
     static let tables: [String] = [
         "epoch", "record", "batch", "log", "tally", "notice", "digest", "dirty", "hole", "evidence",
         "loser", "certificate", "revocation", "answer", "mark", "note", "store",
@@ -27,9 +30,11 @@ enum Schema {
         ]
 
     private static let initial: [SQL] = [
-        // The lease that lets one process write to a store. `term` counts takeovers and `beats`
-        // renewals. `seal` is the encryption key's ID, and `life` the writer generation. `commits`
-        // (a transaction count) and `arrival` are approximate; `CommitCounter` has exact values.
+        // One row per server, with the lease that lets a single process write.
+        // - `term` counts takeovers of the lease, and `beats` counts renewals.
+        // - `seal` is the ID of the encryption key, and `life` is the writer generation.
+        // - `commits` counts transactions, and `arrival` is the end of the change feed. Ordinary
+        //   writes do not update these two columns. `CommitCounter` stores the exact values.
         """
         CREATE TABLE holdfast.store(store bigint PRIMARY KEY, node bytea NOT NULL, seal bytea,
             holder bytea, lease_seconds bigint NOT NULL DEFAULT 0, term bigint NOT NULL DEFAULT 0,
@@ -42,9 +47,10 @@ enum Schema {
         CREATE TABLE holdfast.epoch(store bigint, name bytea, start bigint NOT NULL,
             term bigint NOT NULL, PRIMARY KEY(store, name))
         """,
-        // Records, with their hash in `id`. A superseded record is kept in case its successor
-        // (`by_…`) is revoked. Only such a record has `gone`, the feed position at which it was
-        // superseded, and `share`, the space quota that it counts against.
+        // Records, with the record's hash in `id`. When record B overwrites record A, A is kept in
+        // case B is revoked. A's row then names B in `by_author` and `by_sequence`. `gone` is the
+        // feed position of the overwrite, and `share` is the space quota that A counts against. All
+        // four columns are NULL until a record is overwritten.
         """
         CREATE TABLE holdfast.record(store bigint, sequence bigint, arrival bigint NOT NULL,
             merge bigint NOT NULL, gone bigint, share bigint, by_sequence bigint, author bytea,
@@ -59,7 +65,7 @@ enum Schema {
         CREATE INDEX record_by ON holdfast.record(store, by_author, scope, by_sequence)
             WHERE by_author IS NOT NULL
         """,
-        // Signed commits. `parity` can restore the lost hash of one of their records.
+        // Signed commits. If one record hash of a commit is lost, `parity` can restore the hash.
         """
         CREATE TABLE holdfast.batch(store bigint, first bigint, last bigint NOT NULL,
             scope text COLLATE "C", author bytea, header bytea NOT NULL, signature bytea NOT NULL,
@@ -119,8 +125,8 @@ enum Schema {
         CREATE TABLE holdfast.revocation(store bigint, hash bytea, bytes bytea NOT NULL,
             PRIMARY KEY(store, hash))
         """,
-        // Responses by the hash of their idempotency key. `number` runs 1, 2, … for this server's
-        // requests, and -1, -2, … for those that a neighbouring server applied.
+        // Saved responses, by the hash of the idempotency key. `number` runs 1, 2, … for this
+        // server's requests, and -1, -2, … for requests that another server of the site applied.
         """
         CREATE TABLE holdfast.answer(store bigint, number bigint NOT NULL, name bytea,
             bytes bytea NOT NULL, PRIMARY KEY(store, name))

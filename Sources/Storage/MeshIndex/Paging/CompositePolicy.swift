@@ -2,10 +2,11 @@
 
 /// Decides which composite indexes a namespace has, from the cost of its queries in SQLite steps.
 ///
-/// Below `indexesMax`, the first expensive query gets its index at once (`isEager`). Otherwise the
-/// steps that queries waste without an index are summed, and at a threshold that index replaces the
-/// least recently used one, unless that was used meanwhile. Each replacement doubles the threshold,
-/// up to a limit, so that alternating queries cause few builds.
+/// While there are fewer than `indexesMax` indexes, an expensive query gets an index at once
+/// (`isEager`). After that, the policy sums the steps that queries waste for lack of an index A.
+/// When the sum reaches `threshold`, A replaces the least recently used index B. However, B stays
+/// if a query has used B since A was first needed. Each replacement doubles `threshold`, up to a
+/// limit, so that alternating queries cause few builds.
 package struct CompositePolicy: Sendable {
     /// Each index adds one B-tree entry to each record.
     package static let indexesMax = 8

@@ -10,9 +10,9 @@ struct PagePlan {
     private static let equalitiesMax = 4
 
     private enum Role: Equatable {
-        /// It fixes a column to a few values, so the column can precede the sort fields.
+        /// The filter fixes a column to a few values, so the column can precede the sort fields.
         case equality(String)
-        /// It limits the first sort field, and excludes null there.
+        /// The filter restricts the first sort field to a range that excludes null.
         case bound
         case other
     }
@@ -20,7 +20,7 @@ struct PagePlan {
     /// An index that yields rows in the page's order, or at least by the first sort field.
     struct Scan {
         let index: String
-        /// The equality filters that it applies.
+        /// The leading columns of the index, which equality filters fix.
         var prefix: [String] = []
         var isComposite = false
     }

@@ -13,16 +13,18 @@ extension SQLRow {
 /// Finds the rows of one result page, plus one to detect a next page. Each row has the id and then
 /// the columns of `SortOrder.terms`.
 ///
-/// SQLite's statistics cannot tell a rare value from a common one, so this type tries plans under a
-/// budget of steps of SQLite's virtual machine. It sorts the matches if they are few, scans in
-/// order while they are frequent, and otherwise sorts them all.
+/// SQLite's statistics cannot tell a rare value from a common value. So this type tries up to three
+/// plans, and abandons a plan that takes too many steps of SQLite's virtual machine:
+/// 1. Find all matches and sort them. This is fast if few rows match.
+/// 2. Scan an index in the sort order until the page is full. This is fast if many rows match.
+/// 3. Repeat the first plan without a limit on steps.
 struct PageSearch {
     /// A page is cheap up to this many steps for each row. A fitting index needs about 11.
     private static let cheapStepsPerRow = 30
     /// A scan continues while it finds a match in this many steps, which is about 150 rows.
     private static let scanStepsPerMatch = 1000
     /// A scan may fall behind that rate by this many matches.
-    private static let scanCredit = 4
+    private static let scanSlackMatches = 4
 
     private let sql: QuerySQL
     private let order: SortOrder
@@ -68,7 +70,7 @@ struct PageSearch {
             let segments = order.segments(from: query.page, Bindings()).filter(plan.canMatch)
             return try read(segments) { plan.matches(in: &$0, of: scan) }
         }
-        let budget: Int = Self.scanStepsPerMatch * (Self.scanCredit + query.page.offset)
+        let budget: Int = Self.scanStepsPerMatch * (Self.scanSlackMatches + query.page.offset)
         if plan.hasSeekableFilter(besides: scan) {
             if let few = try meter.attempt(budget: cheapSteps, sortMatches) { return few }
             return try meter.attempt(budget: budget, scanInOrder) ?? sortMatches()

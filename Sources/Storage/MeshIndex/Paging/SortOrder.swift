@@ -70,7 +70,8 @@ struct SortOrder {
             }
             tie.constantCount += 1
         }
-        let placeholders = cursor.values.suffix(3).map { tie.bind.add($0) }.joined(separator: ", ")
+        let placeholders = cursor.values.suffix(Self.tieBreakers.count).map { tie.bind.add($0) }
+            .joined(separator: ", ")
         add("(d.key, d.site, d.entry) > (\(placeholders))")
         // An offset counts across all segments.
         return page.offset > 0 ? [Self.union(of: all.reversed())] : all.reversed()

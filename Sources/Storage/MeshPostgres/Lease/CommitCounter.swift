@@ -2,10 +2,12 @@
 
 /// A store's transaction count and last change feed position, which every commit updates.
 ///
-/// They are stored in one row of the metadata table `mark`. Its name is `commits/` and the count.
-/// Its value is the feed position and the writer's lease term. Each of these parts has 8 bytes. The
-/// name changes with each commit, because PostgreSQL keeps old row versions while a snapshot is
-/// open, and a lookup of a fixed name would have to read them all.
+/// Both numbers are stored in one row of the key-value table `mark`. Each part has 8 bytes:
+/// - The name is `commits/` followed by the transaction count.
+/// - The value is the feed position followed by the term, which counts takeovers of the lease.
+///
+/// While a snapshot is open, PostgreSQL keeps old row versions. A lookup of a fixed name would read
+/// every old version, so each commit renames the row.
 struct CommitCounter: Sendable {
     private static let prefix: SQL = "'commits/'::bytea"
     /// Matches the prefix as a range: `0` is the character after `/`.

@@ -6,15 +6,20 @@ internal import MeshCrypto
 internal import MeshStore
 internal import Synchronization
 
-/// Ensures that only one process writes to a store, although standbys share its database. It runs
-/// the store's transactions under a lease, and renews that lease.
+/// Ensures that only one process writes to a store, although standby processes share the database.
+/// This class takes the lease, renews the lease, and runs every transaction of the store.
 ///
-/// Every writing transaction starts by locking the lease row, conditional on this process's token.
-/// The lock orders it against a takeover, so a replaced holder cannot commit. The transaction also
-/// increments the `CommitCounter`, which shows whether an unanswered COMMIT took effect and whether
-/// the database was rolled back. Only renewals update the lease row. Safety depends on no clock.
+/// The lease is a database row that contains the holder's random token. Every write transaction
+/// first locks the row and checks the token. A takeover needs the same lock. So once process B has
+/// taken over from process A, A cannot commit, whatever the two clocks say.
+///
+/// Every write transaction also increments the `CommitCounter`, which is a separate row. The count
+/// shows whether an unanswered COMMIT took effect, and whether the database has lost transactions.
+/// Only renewals update the lease row.
 final class Lease: Sendable {
     private static let attemptsMax = 8
+    private static let outageAttemptsMax: Int = 3
+    private static let tokenByteCount: Int = 16
     private static let tickMilliseconds = 250
     private static let readerCount = 12
 
@@ -44,7 +49,7 @@ final class Lease: Sendable {
     /// Takes the lease in one transaction with `body`, which must lock the row and may refuse.
     func acquire<T: Sendable>(_ body: (Transaction) throws -> T) throws -> T {
         try writeLock.withLock { _ in
-            let token = Sodium.random(16)
+            let token = Sodium.random(Self.tokenByteCount)
             let (result, rows) = try Transaction.run(.write, on: writer) { transaction in
                 let result = try body(transaction)
                 // `beats` counts the lease's heartbeats, and `arrival` is the change feed's end.
@@ -70,7 +75,7 @@ final class Lease: Sendable {
         }
     }
 
-    /// Runs `body` on one snapshot, which has everything that this process has committed.
+    /// Runs `body` on a snapshot that includes every transaction this process has committed.
     func read<T>(_ body: (Transaction) throws -> T) throws -> T {
         let current = state.withLock { $0 }
         if let lossReason = current.lossReason { throw StoreError.unavailable(lossReason) }
@@ -78,7 +83,7 @@ final class Lease: Sendable {
         if case .expired(let reason) = availability, current.outage == nil {
             throw recordFailure(PostgresFailure(.timedOut, reason), isOutage: false)
         }
-        let leaseCheck = fence(
+        let leaseCheck = makeLeaseCheck(
             current, isLocking: false, accepted: current.counter.commits...Int.max)
         do {
             return try Transaction.run(.read, on: readers, openingCheck: leaseCheck, body: body)
@@ -87,21 +92,20 @@ final class Lease: Sendable {
         }
     }
 
-    /// Opens a snapshot like that of `read`, which lasts until it is released.
+    /// Opens a snapshot with the same guarantee as `read`. Release the result to end the snapshot.
     func snapshot() throws -> Transaction {
         if let error = availability.error { throw error }
         let current: LeaseState = state.withLock { $0 }
-        let leaseCheck = fence(
+        let leaseCheck = makeLeaseCheck(
             current, isLocking: false, accepted: current.counter.commits...Int.max)
         return try Transaction.snapshot(settings, openingCheck: leaseCheck)
     }
 
-    /// Runs `body` in a fenced transaction and commits it. `body` may run several times.
+    /// Checks the lease, runs `body` and commits. A retry runs `body` again.
     ///
-    /// - Parameter feedEnd: The path to the feed's end in the result, if `body` can move it.
-    /// - Throws: `StoreError.unavailable` also if the outcome stays unknown. Should the transaction
-    ///   turn out to have committed, the lease counts as lost, because its effects were not applied
-    ///   in memory.
+    /// - Parameter feedEnd: If `body` extends the change feed, where the result holds the new end.
+    /// - Throws: `StoreError.unavailable` in an outage, even if the COMMIT may have succeeded. If
+    ///   the COMMIT did succeed, this process's caches are stale, so the lease counts as lost.
     func write<T: Sendable>(
         feedEnd: KeyPath<T, UInt64>? = nil, _ body: (Transaction) throws -> T
     ) throws -> T {
@@ -116,7 +120,8 @@ final class Lease: Sendable {
                     let canRetry = [.conflict, .duplicate, .disconnected].contains(failure.kind)
                     let isOutage = failure.isConnectionError || failure.kind == .readOnly
                     guard canRetry, attempt < Self.attemptsMax,
-                        !isOutage || (attempt < 3 && availability == .available)
+                        !isOutage
+                            || (attempt < Self.outageAttemptsMax && availability == .available)
                     else { throw recordFailure(failure, isOutage: isOutage) }
                     if failure.kind == .conflict { usleep(.random(in: 0...1000 << attempt)) }
                 }
@@ -131,7 +136,7 @@ final class Lease: Sendable {
         let commitsBefore: Int = current.counter.commits
         var resultInDoubt: T?
         do {
-            let leaseCheck = fence(
+            let leaseCheck = makeLeaseCheck(
                 current, isLocking: true, accepted: commitsBefore...commitsBefore)
             return try Transaction.run(.write, on: writer, openingCheck: leaseCheck) {
                 transaction in
@@ -170,8 +175,9 @@ final class Lease: Sendable {
 
     /// Finds the outcome of a COMMIT whose response was lost.
     ///
-    /// The renewal waits for the row lock of that transaction. It also commits after it, so with
-    /// synchronous replication both are on the replica when it returns.
+    /// This renews the lease. The renewal needs the lock on the lease row, and therefore waits for
+    /// the unanswered transaction to end. The renewal is also the later commit. With synchronous
+    /// replication, a successful renewal thus proves that the replica has both transactions.
     private func hasCommitted(after commitsBefore: Int) throws -> Bool {
         let deadline = ContinuousClock.now + settings.lease
         while true {
@@ -188,7 +194,7 @@ final class Lease: Sendable {
     /// Renews the lease, and returns the store's number of committed transactions.
     private func renew(accepted: ClosedRange<Int>) throws -> Int {
         let current: LeaseState = state.withLock { $0 }
-        let leaseCheck = fence(current, isLocking: true, accepted: accepted)
+        let leaseCheck = makeLeaseCheck(current, isLocking: true, accepted: accepted)
         return try Transaction.run(.write, on: writer, openingCheck: leaseCheck) { transaction in
             let counterQuery: Deferred<CommitCounter> = transaction.commitCounter()
             // A restore may have begun during the outage.
@@ -199,9 +205,10 @@ final class Lease: Sendable {
         }
     }
 
-    /// Verifies that this process holds the lease, and that the commit count is in `accepted`. A
-    /// second statement reads the count, so that it sees a transaction that the first waited for.
-    private func fence(
+    /// Returns a check that this process holds the lease and that the commit count is in
+    /// `accepted`. The first statement may have to wait for another transaction. Only a later
+    /// statement can see that transaction's changes, so a second statement reads the count.
+    private func makeLeaseCheck(
         _ current: LeaseState, isLocking: Bool, accepted: ClosedRange<Int>
     ) -> Transaction.Guard {
         Transaction.Guard(statements: [
@@ -269,9 +276,8 @@ final class Lease: Sendable {
             if current.isClosed || current.row.token.isEmpty || current.outage?.kind == .timedOut {
                 return
             }
-            // If this fails, the lease simply expires. It is also left to expire while the store
-            // has `HotRowOverlay` rows, because release 0.2.0 cannot read them and must not take
-            // over.
+            // If this fails, the lease simply expires. The UPDATE does nothing while the store has
+            // `HotRowOverlay` rows. Version 0.2.0 cannot read such rows, and must not take over.
             try? Transaction.run(.write, on: writer) { transaction in
                 transaction.queue(
                     """

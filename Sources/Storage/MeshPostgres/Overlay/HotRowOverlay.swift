@@ -5,21 +5,23 @@ internal import MeshCrypto
 
 /// Keeps updates of hot rows fast while a long snapshot, such as that of `pg_dump`, is open.
 ///
-/// PostgreSQL then keeps every version of a row, and an update by primary key has to visit them
-/// all. Almost every commit updates a log's head (table `log`) and a record count (table `tally`).
-/// So each such row gets an *entry* in the key-value table `mark`, which holds its newest value. An
-/// update renames the entry to end in the writer's transaction ID. The current version thus sorts
-/// last, and a descending index scan finds it without visiting the dead ones.
+/// Almost every commit updates two hot rows: a log's head in the table `log`, and a record count in
+/// the table `tally`. While a snapshot is open, PostgreSQL keeps every old version of a row. An
+/// update by primary key visits all the old versions, so each commit is slower than the last.
 ///
-/// The row `overlay` of `mark` holds the name prefix of all entries. Without it there are none. In
-/// all SQL fragments, `r` is a hot row, `o` is its entry, and `c` holds the values to write.
+/// The overlay leaves a hot row unchanged, and writes the new value to an *entry* in the key-value
+/// table `mark`. Each update renames the entry so that the name ends in the transaction ID. The
+/// current version then sorts last, and a descending index scan stops before any old version.
+///
+/// While the overlay is in use, the row named `overlay` in `mark` holds the name prefix of all
+/// entries. In the SQL, `r` is a hot row, `o` is the row's entry, and `c` is the values to write.
 struct HotRowOverlay {
     /// Added to `lease_seconds` while an overlay exists. A standby of release 0.2.0 would ignore
     /// the overlay and read outdated rows, so the huge lease keeps it from taking over.
     static let leaseFlag: Int = 1 << 32
 
     let transaction: Transaction
-    /// The prefix, if it is known. Otherwise each statement looks it up.
+    /// The name prefix of all entries. If nil, each statement reads the prefix from the database.
     var prefix: [UInt8]?
 
     private var store: SQL { transaction.store }
@@ -43,7 +45,7 @@ struct HotRowOverlay {
         """
     }
 
-    /// Decodes the first 8 bytes of the entry `o`: a log's frontier, or a change in a count.
+    /// Decodes the first 8 bytes of entry `o`: a log's last sequence number, or a count's delta.
     private var entryLeadingInteger: SQL {
         "('x' || encode(substring(o.value FOR 8), 'hex'))::bit(64)::bigint"
     }
@@ -61,7 +63,7 @@ struct HotRowOverlay {
         """
     }
 
-    /// The table `tally` with its current values. An entry holds the difference from its row.
+    /// The table `tally` with the overlay applied. An entry holds a delta to add to the row.
     var liveCounts: SQL {
         """
         (SELECT store, scope, o.ctid AS entry, live + coalesce(\(entryLeadingInteger), 0) AS live
@@ -146,7 +148,8 @@ struct HotRowOverlay {
             newRow: "0, scope")
     }
 
-    /// Replaces entries. A first entry also creates the row through which readers find it.
+    /// Inserts or replaces entries. Readers reach an entry by a join from the hot row, so the
+    /// statement also creates the hot row if necessary.
     private func upsert(_ inputRows: SQL, key: SQL, value: SQL, table: String, newRow: SQL) -> SQL {
         """
         WITH c AS (SELECT r.*, o.ctid AS entry, \(key) || int8send(txid_current()) AS name,

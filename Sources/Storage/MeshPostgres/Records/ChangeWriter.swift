@@ -9,12 +9,13 @@ internal import MeshTrust
 
 /// Applies one transaction's `StoreChange`s, and updates feed positions, counts and digest leaves.
 ///
-/// Frequent changes are buffered. A rare one runs as its own statement; if it touches buffered
-/// tables, it calls `flush` first.
+/// Frequent kinds of change are buffered and written in bulk. A rare change runs as a separate
+/// statement, and must call `flush` first if the statement touches a buffered table.
 ///
-/// A superseded record stays stored for a while, in case its successor is revoked. It counts
-/// against a quota, its undo bucket (column `share`, which is NULL for a live record). The column
-/// `arrival` is a record's position in the change feed, and `life` is the writer generation.
+/// When record B supersedes record A, A stays stored for a while in case B is revoked. A then
+/// counts against a space quota, the `UndoBucket` in the column `share`. A current record has a
+/// NULL `share`. The column `arrival` is a change feed position, and `life` is the writer
+/// generation.
 final class ChangeWriter {
     var state: WriterState
     private(set) var dirtyLeaves: Set<LogSlot> = []

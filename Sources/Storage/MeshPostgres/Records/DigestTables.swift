@@ -62,8 +62,8 @@ struct DigestTables {
         ).map { try $0.map { LogSlot(try $0.log(), $0.unsigned(2)) } }
     }
 
-    /// Reads the hashes of each leaf's live records (`share IS NULL`), in order. It omits those
-    /// that the table `hole` lists as corrupt, so that anti-entropy fetches them again.
+    /// Reads the hashes of the current records (`share IS NULL`) in each leaf, in order. Corrupt
+    /// records (table `hole`) are omitted, so that anti-entropy sees a difference and refetches.
     func records(in leaves: [LogSlot]) -> Deferred<[LogSlot: [(offset: UInt8, id: Digest)]]> {
         let span = DigestTree.leafSpan
         // Bounded: PostgreSQL does this arithmetic, on the leaves of valid sequence numbers.
@@ -154,8 +154,9 @@ struct DigestTables {
 
     /// Returns the inner nodes to recompute, lowest first.
     ///
-    /// The leftmost node of each level is always included, because the tree may have grown. Leaves
-    /// beyond the log's frontier count too, as they are not marked dirty again when it advances.
+    /// The tree may have grown taller, so the leftmost node of each level is always included. A
+    /// leaf may lie past `frontier`, the log's last sequence number. Nothing marks that leaf dirty
+    /// again when `frontier` advances, so the leaf's ancestors are included now.
     private static func ancestors(of leaves: [UInt64], in log: LogName, frontier: UInt64)
         -> [TreeNode]
     {

@@ -5,9 +5,11 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Reads the change feed, which merges live records with notices that a key's record was removed.
-/// The column `arrival` holds the feed position of both. Two columns are NULL until a record is
-/// superseded: `gone`, the feed position of that event, and `share`, the quota that retains it.
+/// Reads the change feed. The feed merges two tables by the position in the column `arrival`:
+/// `record` supplies current records, and `notice` supplies keys whose records were removed.
+///
+/// `record` also keeps overwritten records, which `share IS NULL` filters out. An overwrite uses up
+/// a feed position too, which is stored in the column `gone` of the overwritten record.
 struct FeedQueries {
     let session: Session
 
@@ -15,8 +17,8 @@ struct FeedQueries {
         after position: FeedPosition, limit: Int
     ) throws -> [(key: KeyName, entry: FeedEntry)] {
         let records = RecordQueries(session: session)
-        let next: SQL = "arrival > \(position.column) ORDER BY arrival LIMIT \(limit)"
-        let live: SQL = "store = \(session.store) AND share IS NULL AND \(next)"
+        let pageRange: SQL = "arrival > \(position.column) ORDER BY arrival LIMIT \(limit)"
+        let live: SQL = "store = \(session.store) AND share IS NULL AND \(pageRange)"
         // `octet_length` reads the size of a long value without fetching it.
         let lastThatFits: SQL = """
             SELECT max(arrival) FROM (
@@ -25,11 +27,11 @@ struct FeedQueries {
                 ) sizes
             ) totals WHERE earlier < \(StoreLimits.pageBytes)
             """
-        let pending = records.matching("arrival <= (\(lastThatFits)) AND \(live)")
+        let recordQuery = records.matching("arrival <= (\(lastThatFits)) AND \(live)")
         let removals = try session.rows(
-            "SELECT scope, key, arrival FROM holdfast.notice WHERE store = \(session.store) AND \(next)"
+            "SELECT scope, key, arrival FROM holdfast.notice WHERE store = \(session.store) AND \(pageRange)"
         )
-        let rows = try pending.get()
+        let rows = try recordQuery.get()
         var entries: [(key: KeyName, entry: FeedEntry)] = try rows.compactMap(records.verify).map {
             (
                 KeyName(scope: $0.log.scope, key: $0.version.record.key),
@@ -67,11 +69,13 @@ struct FeedQueries {
         session.queue("DELETE FROM \(removalRows(through: position))")
     }
 
-    /// Whether a consumer's cursor is still valid. Each start begins a new *epoch* of the feed. The
-    /// cursor must not lie past its epoch's end, and must name a stored entry or an epoch boundary.
+    /// Returns whether a consumer may continue reading from `position`.
+    ///
+    /// An *epoch* is the part of the feed that one run of the server wrote. `position` must not lie
+    /// past the end of `epoch`, and must match either a stored row or the boundary of an epoch.
     func canResume(at position: FeedPosition, of epoch: [UInt8]) throws -> Bool {
         let (store, number): (SQL, UInt64) = (session.store, position.column)
-        let pending = session.queue(
+        let epochQuery = session.queue(
             "SELECT name, start FROM holdfast.epoch WHERE store = \(store) ORDER BY start, term")
         let counter: Deferred<CommitCounter> = session.transaction.commitCounter()
         let isStored: Bool = try session.rows(
@@ -80,7 +84,7 @@ struct FeedQueries {
             OR EXISTS (SELECT FROM holdfast.record WHERE store = \(store) AND gone = \(number))
             OR EXISTS (SELECT FROM holdfast.notice WHERE store = \(store) AND arrival = \(number))
             """)[0].bool(0)
-        let epochs = try pending.get()
+        let epochs = try epochQuery.get()
         guard let index = epochs.firstIndex(where: { $0.bytes(0) == epoch }) else { return false }
         let end: UInt64 =
             try epochs.dropFirst(index + 1).first?.unsigned(1) ?? counter.get().feedEnd

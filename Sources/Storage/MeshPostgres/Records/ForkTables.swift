@@ -8,8 +8,9 @@ internal import MeshRules
 /// Stores the remains of forks. A log forks if its author signs two commits for one sequence
 /// number, as after a VM snapshot is restored. The table `evidence` holds the conflicting headers.
 ///
-/// Only one commit stays in the log. The table `loser` keeps the other under its hash (`name`), so
-/// that its author can fetch it and rewrite the records. `number` orders a node's rows by age.
+/// One of the two commits wins and stays in the log. The table `loser` keeps the losing commit, so
+/// that the author can fetch the lost records and write them again. In that table, `name` is the
+/// commit's hash, and `number` orders the rows of a node by age.
 struct ForkTables {
     let session: Session
 
@@ -61,10 +62,11 @@ struct ForkTables {
         ).map { ($0.unsigned(0), message(in: $0)) }
     }
 
-    /// Stores a losing commit, and returns how many of the node's older ones were evicted.
+    /// Stores a losing commit of `node`, and returns the number of older commits evicted.
     ///
-    /// - Parameter message: Nil stores only `hash`, which is then that of a record. An author thus
-    ///   remembers having rewritten the record. These small rows have a higher limit.
+    /// - Parameter message: The commit. An author passes nil to remember that a lost record has
+    ///   been written again, and `hash` is then the record's hash. Such rows are small, so more are
+    ///   kept.
     func addLosingCommit(_ hash: Digest, of node: NodeID, message: CommitsMessage?) throws -> Int {
         let existing = try losingCommits(withHashes: [hash]).get()[hash]
         if existing != nil, message == nil { return 0 }

@@ -21,8 +21,9 @@ struct LogQueries {
 
     let session: Session
 
-    /// Matches lineage summaries. A summary records where a node's old logs end, so that those can
-    /// be deleted. It is stored as a log whose generation has the top 16 bits (bytes 39, 40) set.
+    /// Matches *summaries*. A summary records where a node's old logs end, so that the old logs can
+    /// be deleted. A summary is stored as a log whose generation has the top 16 bits set. Those
+    /// bits are bytes 39 and 40 of `author`.
     static let isSummary: SQL = "substring(author FROM 39) = '\\xffff'::bytea"
 
     /// Selects the heads of the matching logs, each with its first corrupt record (from `hole`) and
@@ -65,8 +66,9 @@ struct LogQueries {
             """)
         let evidence = session.queue(
             for: ids,
-            "SELECT e.* FROM \(SQL.inputTable(ids)), LATERAL (\(selectEvidence(where: ofInputNode))) e"
-        )
+            """
+            SELECT e.* FROM \(SQL.inputTable(ids)), LATERAL (\(selectEvidence(where: ofInputNode))) e
+            """)
         return Deferred {
             var heads: [NodeLogsID: [WriterGeneration: LogHead]] = [:]
             for id in ids { heads[id] = [:] }

@@ -15,8 +15,9 @@ internal import Synchronization
 /// two round trips: `ReadSetLoader` loads what it reads, and `ChangeWriter` sends its changes with
 /// the COMMIT. The cached `WriterState` survives only a transaction that commits.
 ///
-/// While any session holds an old snapshot, PostgreSQL cannot prune row versions, and hot rows get
-/// slow to update. Their new values then go to separate rows, the *overlay* (`HotRowOverlay`).
+/// While any session holds an old snapshot, PostgreSQL cannot prune row versions, and frequently
+/// updated rows become slow. The writer then puts new values in temporary rows, called the
+/// *overlay* (`HotRowOverlay`).
 package final class PostgresRecords: RecordStore, LeasedStore {
     private struct Writer {
         /// The number of the current `WriterLease`.

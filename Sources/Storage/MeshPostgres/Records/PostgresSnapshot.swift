@@ -9,10 +9,10 @@ internal import MeshTrust
 
 /// Implements `RecordSnapshot`, which documents these reads, on one PostgreSQL transaction.
 ///
-/// A record is *live* until another supersedes it. The old row is kept, with `gone` set to the
-/// change-feed position of that event and `share` to the quota that it counts against. Both are
-/// NULL while it is live, so a query tests whichever suits its index. `arrival` is the record's own
-/// feed position.
+/// A record is *live* until a newer record overwrites it. The overwritten row stays in the table,
+/// and two NULL columns get values: `gone` is the change feed position of the overwrite, and
+/// `share` is the row's space quota. So `gone IS NULL` and `share IS NULL` both select live
+/// records, but match different indexes. `arrival` is the feed position of the record itself.
 final class PostgresSnapshot: RecordSnapshot {
     private let session: Session
     private let revoked: RevokedLogs
@@ -46,7 +46,7 @@ final class PostgresSnapshot: RecordSnapshot {
         var logsByNode: [NodeLogsID: NodeLogs] = [:]
         var loaded = try ReadSetLoader(session).load(reads, logsByNode: &logsByNode)
         loaded.revokedLogs = revoked
-        // Uncached: an old snapshot must not fill the cache that the writer relies on.
+        // This snapshot may be out of date, so bypass the certificate cache that the writer uses.
         for node in reads.certificates {
             loaded.certificates[node] = try session.trust.storedCertificates(of: node, trustRows)
         }
@@ -107,8 +107,11 @@ final class PostgresSnapshot: RecordSnapshot {
 
     // MARK: Logs
 
-    /// Returns the heads of a scope's logs, except for two kinds: *summaries*, which only list
-    /// where a node's old logs end, and the listed logs that have no live record left to sync.
+    /// Returns the head of each log in `scope`, newest log first.
+    ///
+    /// A *summary* is a log without records that lists where a node's old logs end. The result
+    /// omits summaries. The result also omits an old log that a summary covers, unless the old log
+    /// still has live records.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         let evidenceQuery = logs.evidence(where: within(scope))
         let headRows = try logs.headRows(where: "\(within(scope)) ORDER BY number DESC").get()

@@ -40,11 +40,11 @@ struct ReadSetLoader {
         let commitsNeedingRows = reads.commits.keys.filter { reads.commitsWithoutRows[$0] == nil }
             .flatMap { loaded.commits[$0] ?? [] }
         let withRows = records.withRows(commitsNeedingRows)
-        let ranges = records.records(in: Self.recordSpans(reads, loaded))
+        let recordQuery = records.records(in: Self.recordSpans(reads, loaded))
         logsByNode.merge(try referencedHeads.get()) { $1 }
         for id in neededIDs { loaded.logsByNode[id] = logsByNode[id] }
         loaded.commits.merge(Dictionary(grouping: try withRows.get(), by: \.header.log)) { $1 }
-        let recordsByLog = try ranges.get()
+        let recordsByLog = try recordQuery.get()
         for log in reads.records.keys {
             // The flag means "is live": only a superseded record has an undo bucket.
             loaded.records[log] = (recordsByLog[log] ?? []).map {

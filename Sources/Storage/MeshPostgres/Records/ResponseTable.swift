@@ -15,7 +15,7 @@ struct ResponseTable {
     /// The last numbers that were assigned, as magnitudes.
     struct Counters {
         var own = 0
-        var neighbours = 0
+        var otherServers = 0
     }
 
     private enum Flag {
@@ -33,7 +33,7 @@ struct ResponseTable {
             SELECT max(number), min(number) FROM holdfast.answer
             WHERE store = \(session.store) AND number <> 0
             """
-        ).map { Counters(own: max(0, $0[0].int(0)), neighbours: -min(0, $0[0].int(1))) }
+        ).map { Counters(own: max(0, $0[0].int(0)), otherServers: -min(0, $0[0].int(1))) }
     }
 
     func responses(to names: [String]) -> Deferred<[String: IdempotencyEntry]> {
@@ -64,8 +64,8 @@ struct ResponseTable {
         var rows: [String: (number: Int, bytes: [UInt8])] = [:]
         for (name, response) in responses {
             let isOwn = !name.hasPrefix(IdempotencyEntry.neighbourPrefix)
-            if isOwn { counters.own += 1 } else { counters.neighbours += 1 }
-            rows[name] = (isOwn ? counters.own : -counters.neighbours, Self.encode(response))
+            if isOwn { counters.own += 1 } else { counters.otherServers += 1 }
+            rows[name] = (isOwn ? counters.own : -counters.otherServers, Self.encode(response))
         }
         session.queue(
             for: rows,
@@ -76,7 +76,7 @@ struct ResponseTable {
             DO UPDATE SET number = excluded.number, bytes = excluded.bytes
             """)
         expire(from: before.own, to: counters.own, sign: 1)
-        expire(from: before.neighbours, to: counters.neighbours, sign: -1)
+        expire(from: before.otherServers, to: counters.otherServers, sign: -1)
     }
 
     /// Evicts the entries that became too old when a counter rose from `old` to `new`. The range
@@ -105,10 +105,10 @@ struct ResponseTable {
         }
         writer.append(response.requestHash)
         writer.u8(response.attempts == nil ? 0 : 1)
-        if let trace = response.attempts {
-            writer.u64(trace.fingerprint.bits)
-            writer.u64(trace.firstStamp.value)
-            write(trace.startDots)
+        if let attempts = response.attempts {
+            writer.u64(attempts.fingerprint.bits)
+            writer.u64(attempts.firstStamp.value)
+            write(attempts.startDots)
         }
         for receipt in response.receipts {
             write(receipt.dot.map { [$0] } ?? [])
@@ -134,7 +134,7 @@ struct ResponseTable {
         }
         do {
             let request: Digest = try reader.bytes32()
-            let trace: RequestAttempts? =
+            let attempts: RequestAttempts? =
                 try reader.u8() == 0
                 ? nil
                 : RequestAttempts(
@@ -153,7 +153,7 @@ struct ResponseTable {
                         value: value,
                         tag: tag.isEmpty ? nil : tag, number: number))
             }
-            return IdempotencyEntry(requestHash: request, receipts: receipts, attempts: trace)
+            return IdempotencyEntry(requestHash: request, receipts: receipts, attempts: attempts)
         } catch { return nil }
     }
 }

@@ -27,7 +27,7 @@ struct Takeover {
         let observed = try Standby.readLease(
             in: session.transaction, of: node, store: settings.store, isLocking: true)
         guard expected == nil || expected == observed else { throw StoreError.leaseLost }
-        // The last holder may have left newer log heads and counts in separate rows. Merge them.
+        // The previous process may have left the newest log heads and counts in temporary rows.
         try session.transaction.overlay.merge()
         let frontiers = LogQueries(session: session).frontiers(of: node)
         let counterRows: Deferred<[Row]> = session.queue(CommitCounter.query(store: settings.store))
@@ -62,8 +62,8 @@ struct Takeover {
         return lease
     }
 
-    /// Each start gives the feed a new ID (epoch). Recent ones are kept, so that cursors can
-    /// resume.
+    /// Saves the lease and the change feed's new ID (epoch). The most recent epochs are kept, so
+    /// that a consumer can resume from a cursor that an earlier process issued.
     private func save(_ lease: WriterLease, commits: Int) {
         let (store, start) = (session.store, lease.start)
         session.queue(

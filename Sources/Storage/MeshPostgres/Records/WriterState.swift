@@ -4,16 +4,16 @@ internal import MeshRules
 
 /// What the writer keeps in memory between transactions.
 ///
-/// A transaction takes the state and hands it back only if it commits. After a failure the next
-/// transaction loads it again, so nothing has to be undone.
+/// Each transaction modifies the state, and `PostgresRecords` keeps the result only after a commit.
+/// After a failure, the next transaction reloads the state from the database.
 struct WriterState: Sendable {
     var feedEnd: FeedPosition
     var lastLogNumber: Int
     var responseCounters: ResponseTable.Counters
     var undoLedger: UndoLedger
     var logsByNode: [NodeLogsID: NodeLogs] = [:]  // Cached log heads, by node and scope.
-    /// The name prefix of the rows of `HotRowOverlay`; nil if it is not in use. The overlay stands
-    /// in for hot rows, which PostgreSQL is slow to update while a long snapshot is open.
+    /// The name prefix of the temporary rows that `HotRowOverlay` writes; nil without an overlay.
+    /// The temporary rows avoid in-place updates, which are slow while a long snapshot is open.
     var overlayPrefix: [UInt8]?
     /// The primary keys of often overwritten records, cached only while the overlay is in use.
     var liveRecords: LiveRecordCache = LiveRecordCache()
@@ -33,12 +33,12 @@ struct WriterState: Sendable {
     }
 }
 
-/// Tracks the space of superseded records, which are kept in case their successor is revoked or
-/// loses a fork.
+/// Tracks the space that overwritten records use. When record B overwrites record A, the store
+/// keeps A. If B is later revoked or loses to a conflicting commit, the overwrite can be undone.
 ///
-/// There are three quotas (`UndoClass`): for records that their own author overwrote, for those
-/// that another node overwrote, and for system records. Within a class, each pair of author and
-/// overwriting node has a bucket (column `share`). A full class trims its largest buckets.
+/// Each `UndoClass` has a quota. The three classes are system records, records that the same author
+/// overwrote, and records that another node overwrote. A class has one `UndoBucket` (column
+/// `share`) per pair of author and overwriting node. In a full class, the largest buckets shrink.
 struct UndoLedger: Sendable {
     private(set) var byBucket: [UndoBucket: UndoUsage] = [:]
     private(set) var byClass: [UndoClass: UndoUsage] = [:]
