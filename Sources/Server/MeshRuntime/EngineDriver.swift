@@ -44,15 +44,12 @@ package struct EngineDriver {
         var rest: ArraySlice<Effect> = effects[...]
         while let effect = rest.popFirst() { perform(effect, followedBy: &rest, on: host) }
         if case .cloneBeaconReceived = input { incidents.countCloneBeacon() }
-        if case .tick = input, incidents.detectClone(of: engine, now: scheduler.now) {
-            scheduler.post(.cloneDetected)
-        }
-        if case .tick = input, let work = incidents.nextPass(of: engine, now: scheduler.now) {
+        guard case .tick = input else { return }
+        if incidents.detectClone(of: engine, now: scheduler.now) { scheduler.post(.cloneDetected) }
+        if let work = incidents.nextPass(of: engine, now: scheduler.now) {
             scheduler.runStoreWork(mayBlock: true, work)
         }
-        if case .tick = input, let work = catchUp.nextPass(of: engine) {
-            scheduler.runStoreWork(mayBlock: true, work)
-        }
+        if let work = catchUp.nextPass(of: engine) { scheduler.runStoreWork(mayBlock: true, work) }
     }
 
     /// Saves the reports that the engine holds only in memory. This blocks on the disk.

@@ -233,12 +233,12 @@ package struct CounterCell: Hashable, Sendable {
         {
             return false
         }
-        let mine = Dictionary(
-            entries.map { ($0.generation, $0.count) }, uniquingKeysWith: { first, _ in first })
-        let theirs = Dictionary(
-            other.entries.map { ($0.generation, $0.count) }, uniquingKeysWith: { first, _ in first }
-        )
-        return mine.filter { $0.value > 0 } == theirs.filter { $0.value > 0 }
+        return nonzeroCounts == other.nonzeroCounts
+    }
+
+    private var nonzeroCounts: [WriterGeneration: UInt64] {
+        let counts: [(WriterGeneration, UInt64)] = entries.map { ($0.generation, $0.count) }
+        return Dictionary(counts, uniquingKeysWith: { first, _ in first }).filter { $0.value > 0 }
     }
 
     /// Counts the increments added since the node's `earlier` cells whose IDs are no longer listed.

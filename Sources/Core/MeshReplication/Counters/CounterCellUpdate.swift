@@ -35,9 +35,8 @@ extension CounterCell {
     ) -> CounterCell {
         var (result, separate) = (CounterCell([]), cells.filter { $0.author.node != author.node })
         // Start with the current generation's cell, then the longest, which likely includes others.
-        let ownCells = cells.filter { $0.author.node == author.node }.sorted { candidate, other in
-            let (mine, theirs) = (candidate.mergeOrder(for: author), other.mergeOrder(for: author))
-            return mine > theirs
+        let ownCells = cells.filter { $0.author.node == author.node }.sorted {
+            $0.mergeOrder(for: author) > $1.mergeOrder(for: author)
         }
         for candidate in ownCells {
             guard hasAllCells || candidate.author.generation == author.generation else {

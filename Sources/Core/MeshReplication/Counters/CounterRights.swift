@@ -65,15 +65,8 @@ package struct CounterRights: Sendable {
         // Credit each author (a server writing one log) with its total, which cells may repeat.
         for (author, versions) in CounterSum.entriesByAuthor(cells).sorted(by: { $0.key < $1.key })
         {
-            var balance: Int128 = 0
-            for version in versions.count == 1 ? versions : CounterCell.withoutOverlap(versions) {
-                balance += Int128(version.total)
-            }
             // An increment that two servers applied counts once, for the lower author.
-            for increment in Set(versions.flatMap(\.listed)) where !seen.insert(increment).inserted
-            {
-                balance -= Int128(increment.amount)
-            }
+            var balance: Int128 = CounterSum.total(of: versions, seen: &seen)
             for (receiver, amount) in Self.transfers(versions) {
                 balance -= Int128(amount)
                 byServer[receiver, default: 0] += Int128(amount)
@@ -98,11 +91,8 @@ package struct CounterRights: Sendable {
 
     /// A generation's transfers by receiver. Totals only grow, so the greatest is the latest.
     private static func transfers(_ versions: [CounterCell.Entry]) -> [UInt64: Int64] {
-        versions.reduce(into: [:]) { all, version in
-            for transfer in version.transfers {
-                all[transfer.receiver] = max(all[transfer.receiver] ?? 0, transfer.amount)
-            }
-        }
+        let all: [CounterCell.Transfer] = versions.flatMap(\.transfers)
+        return Dictionary(all.map { ($0.receiver, $0.amount) }, uniquingKeysWith: max)
     }
 
     /// A server's rights: negative if it is in debt, and zero while it is barred from using them.

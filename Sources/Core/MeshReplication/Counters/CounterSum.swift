@@ -23,16 +23,19 @@ package struct CounterSum: Sendable {
         }
         var seen: Set<Increment> = []
         for versions in Self.entriesByAuthor(cells).values {
-            for version in versions.count == 1 ? versions : CounterCell.withoutOverlap(versions) {
-                sum += Int128(version.total)
-            }
-            // Subtract each increment that another generation has already contributed.
-            for increment in Set(versions.flatMap(\.listed)) where !seen.insert(increment).inserted
-            {
-                sum -= Int128(increment.amount)
-            }
+            sum += Self.total(of: versions, seen: &seen)
         }
         value = Self.clamped(sum)
+    }
+
+    /// Sums the versions of one entry, except the increments already in `seen`, and updates `seen`.
+    static func total(of versions: [CounterCell.Entry], seen: inout Set<Increment>) -> Int128 {
+        let disjoint = versions.count == 1 ? versions : CounterCell.withoutOverlap(versions)
+        var sum: Int128 = disjoint.reduce(0) { $0 + Int128($1.total) }
+        for increment in Set(versions.flatMap(\.listed)) where !seen.insert(increment).inserted {
+            sum -= Int128(increment.amount)
+        }
+        return sum
     }
 
     static func clamped(_ sum: Int128) -> Int64 {

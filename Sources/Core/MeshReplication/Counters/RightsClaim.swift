@@ -85,10 +85,8 @@ extension CounterCell {
             guard total <= CounterSpecification.amountMax,
                 earlier != nil || claims.count < RightsClaim.countMax
             else { continue }
-            claims = RightsClaim.merged(
-                claims + [
-                    RightsClaim(generation: generation, source: holder.shortID, amount: total)
-                ])
+            let added = RightsClaim(generation: generation, source: holder.shortID, amount: total)
+            claims = RightsClaim.merged(claims + [added])
         }
     }
 }

@@ -177,9 +177,7 @@ package struct RightsDirectory: Sendable {
         servers(of: site).filter { $0.isUnreachable && released.contains($0.node) }.map(\.node)
     }
 
-    package var heir: Server? {
-        servers(of: site).first { $0.state != .former && !released.contains($0.node) }
-    }
+    package var heir: Server? { members.first { !released.contains($0.node) } }
 
     /// Works out who uses the rights of former, released and stopped servers in a scope.
     package func succession(in scope: Scope) -> RightsSuccession {

@@ -381,10 +381,9 @@ extension SyncSession {
         if isResponse { return }
         if !behind.isEmpty {
             add(.authors(scope: number, path: path, isResponse: true, behind), &outcome)
-        }
-        guard behind.isEmpty, !outcome.streams.contains(where: { $0.scope == scope }) else {
             return
         }
+        if outcome.streams.contains(where: { $0.scope == scope }) { return }
         for state in diverged {
             try beginDescent(state, in: scope, at: number, index, outcome: &outcome)
         }
