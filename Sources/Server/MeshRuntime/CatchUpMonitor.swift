@@ -17,14 +17,16 @@ package protocol CatchUpMarker: Sendable {
 
 /// Tracks a new, restored or rebuilt database until it has caught up with the server's peers.
 ///
-/// It tracks two things, and saves both so that a restart does not end the wait:
-/// - Access data. A scope of tokens, revocations or policies is *unconfirmed* while it may lack
-///   records, because a key that looks absent may exist at a peer. A marker file records this.
-/// - Bounded counters. Missing decrements would overstate this server's *rights*, the amount that
-///   it may subtract. `counterState`, a row of local state, says whether they are safe to use.
+/// Two kinds of data must catch up. The state is saved, so that a restart does not end the wait.
+/// - Tokens, revocations and policies. A key that is absent locally may exist at a peer, so a scope
+///   that may lack records is *unconfirmed*. `markerFile` exists during this wait.
+/// - Bounded counters. If decrements are missing, this server overestimates its *rights*, the
+///   amount that it may subtract. The row `counterState` says whether the rights are safe to use.
 final class CatchUpMonitor: Sendable {
     /// The marker's content if the database began empty. A restore leaves the marker empty.
     private static let beganEmpty: [UInt8] = Array("new\n".utf8)
+    /// Counters may wait days for an absent server, so they are not checked on every tick.
+    private static let ticksPerCounterCheck: Int = 25
 
     private let store: StoreReader
     private let markerFile: any CatchUpMarker
@@ -93,8 +95,8 @@ final class CatchUpMonitor: Sendable {
                 savedCounterState.withLock { $0 } == counterState.currentValue, ordering: .relaxed)
             return nil
         }
-        // Counter rights may wait days for an absent server, so only every 25th tick checks them.
-        let isDue: Bool = ticks.wrappingAdd(1, ordering: .relaxed).oldValue.isMultiple(of: 25)
+        let tick: Int = ticks.wrappingAdd(1, ordering: .relaxed).oldValue
+        let isDue: Bool = tick.isMultiple(of: Self.ticksPerCounterCheck)
         guard isDue || scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty || hasUnsavedState,
             !isPassPending.exchange(true, ordering: .relaxed)
         else { return nil }
@@ -117,8 +119,8 @@ final class CatchUpMonitor: Sendable {
 
     private func hasCaughtUp(with peers: SyncedPeers) throws -> Bool {
         if try isOnlyReplica(of: NamespacePolicy.scope) { return true }
-        // Matching a neighbour proves little if its database is new too. So an edge server that
-        // still has unconfirmed scopes must also match the centre.
+        // Another server of this site may have a new database too, and lack the same records. So a
+        // non-central server with unconfirmed scopes must also be in sync with a central server.
         return peers.sufficeForCatchUp
             && (isCentral || scopes.unconfirmed.isEmpty || peers.includeCentre)
     }
@@ -135,7 +137,8 @@ final class CatchUpMonitor: Sendable {
         }
     }
 
-    /// Whether no other server can store a scope. The centre stores those of every site.
+    /// Whether only this server can store `scope`. That is possible only for a central server,
+    /// because the centre stores the scopes of every site.
     private func isOnlyReplica(of scope: Scope) throws -> Bool {
         guard isCentral else { return false }
         let ownNode = store.identity.certificate.node
@@ -143,13 +146,15 @@ final class CatchUpMonitor: Sendable {
             $0.node != ownNode && $0.allows(.read, scope) && !store.revoked.contains($0)
         }
         if isShared { return false }
-        // A database without policies has not learnt of the other servers yet.
+        // A database without policies has not received the other servers' certificates either. In
+        // that case, assume that other servers exist if any peer address is known.
         if try scopes.hasPolicies() { return true }
         return try !hasConfiguredSeeds && store.identity.seeds.isEmpty
             && store.peers.addresses().isEmpty
     }
 
-    /// On a first start the file stays until counters catch up too, so its removal means "ready".
+    /// Whether `markerFile` should exist. On a server's first start, the file also stays until the
+    /// counters have caught up, so that the removal of the file means that the server is ready.
     private var needsMarker: Bool {
         markerExists.load(ordering: .relaxed) && store.rights.directory.isFirstStart
             ? isBehind : scopes.isNewOrRestored

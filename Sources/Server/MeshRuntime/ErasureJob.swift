@@ -8,9 +8,9 @@ package import MeshStore
 /// Performs the pending erasures, which are an operator's signed orders to destroy some keys'
 /// records, and publishes receipts that confirm them.
 ///
-/// A run deletes the rows, which adds a notice with each key to the change feed. A key may itself
-/// be personal data, so after consumers have had time to read the notices, it deletes those too.
-/// Finally it has the files scrubbed.
+/// A run first deletes the rows. Each deletion adds a notice with the key to the change feed. A key
+/// may itself be personal data, so the run waits for consumers to read the notices and then deletes
+/// the notices too. Finally the caller scrubs the deleted bytes from the files.
 ///
 /// When `begin` returns true, call `nextStep` and perform each step until there is none. If a call
 /// or a step throws, the next `begin` starts over.
@@ -110,8 +110,8 @@ package struct ErasureJob: Sendable {
         return nil
     }
 
-    /// Publishes the receipts. With a shared database, standby hosts have query indexes of their
-    /// own. A receipt covers those too, so it is withheld until the standbys have erased.
+    /// Publishes the receipts. Standby hosts that share the database have their own query indexes.
+    /// A receipt also vouches for those indexes, so it is withheld until every standby has erased.
     private mutating func finish(_ goal: Goal) throws {
         running = nil
         let mayPublish: Bool =
@@ -136,8 +136,8 @@ package struct ErasureJob: Sendable {
         ErasureReceipts(of: store.fleetConfig.certificate, in: store)
     }
 
-    /// Replaces a receipt with an empty one if it confirms erasures that are pending again. That
-    /// happens when a restored backup has brought the data back.
+    /// Restoring a backup can bring back data that a published receipt declares erased. In that
+    /// case, this method withdraws the receipt by publishing an empty receipt in its place.
     private func withdrawReceipt(for scope: Scope, ifItConfirms erasures: ErasureSet) throws {
         let confirmed = try receipts.receipt(for: scope)?.confirmed(among: erasures.ids)
         guard confirmed?.count == erasures.ids.count else { return }

@@ -103,9 +103,10 @@ final class IncidentPublisher: Sendable {
         let serverSite: String = try log.ticket(of: incident.server)?.site ?? store.site
         var report: Incident = incident
         report.reporters = [store.author.node]
-        // An incident is filed at the site of the server concerned. If we may not write there, we
-        // drop it: the proof of a fork replicates to that site, which then reports it. Discarded
-        // records may be known only here, so they are filed at our own site instead.
+        // An incident is normally filed at `serverSite`. If this server may not write to that site,
+        // the incident is dropped. A forked log is still reported, because the conflicting commits
+        // replicate to `serverSite`. Discarded records may be known only to this server, so a
+        // `.discarded` incident is filed at this server's own site instead.
         guard log.isWritable(serverSite) || incident.kind == .discarded,
             let request = try log.request(
                 changing: incident, at: log.isWritable(serverSite) ? serverSite : store.site,
@@ -114,7 +115,7 @@ final class IncidentPublisher: Sendable {
         writer.write(request) { [self] result in
             switch result {
             case .success: removeFromPending(incident)
-            // The next pass merges with the version that came first.
+            // Another write changed the record first. The next pass merges with that version.
             case .failure(.preconditionFailed), .failure(.exists): break
             case .failure: store.report(result, of: Self.operation)
             }

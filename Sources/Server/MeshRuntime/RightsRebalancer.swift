@@ -10,9 +10,9 @@ internal import Synchronization
 /// Evens out *rights* among the servers of a site. A server's rights are the amount that it may
 /// subtract from a bounded counter without coordination.
 ///
-/// An increment normally spreads its new rights. That misses a server that was down or not yet
-/// enrolled, and earlier releases did not spread them. So after a server has appeared, this class
-/// scans the counters of that server's site in the background, one page at a time.
+/// An increment normally divides the new rights among the site's servers. A server that was down or
+/// not yet enrolled gets nothing, and older versions did not divide rights at all. So when a server
+/// appears, this class scans the counters of its site in the background, a page at a time.
 final class RightsRebalancer: Sendable {
     private struct Scan {
         let scope: Scope
@@ -101,8 +101,8 @@ final class RightsRebalancer: Sendable {
 
     private func scanPage(now: Instant) throws {
         let directory: RightsDirectory = store.rights.directory
-        // Pause while this server cannot write or is unsure of its rights: another may be using
-        // them, or the last decrements of a removed neighbour may be missing.
+        // Pause if this server cannot write, if another server may be using this server's rights,
+        // or if the last decrements of a server that was removed from the site may be missing.
         guard let scan = state.withLock({ $0.scanStack.last }), !directory.areRightsSuspended,
             !directory.awaitsFormerServers, store.writeRefusal == nil
         else { return state.withLock { $0.next = now } }

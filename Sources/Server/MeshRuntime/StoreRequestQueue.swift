@@ -9,9 +9,9 @@ internal import Synchronization
 
 /// Orders the engine's work for the store, so that the disk never holds up the links.
 ///
-/// The work of one link stays in order, so anti-entropy sees the commits that arrived before it.
-/// Links take turns, so a neighbour's commits do not wait behind another's flood. Commits that wait
-/// together share a transaction, and are verified while the previous one is being written.
+/// The work of one link stays in order, so an anti-entropy request sees all earlier commits. Links
+/// take turns, so one busy peer cannot delay the other peers. Commits that wait together share a
+/// transaction, and are verified while the previous transaction is being written.
 ///
 /// Normally each link's flow control bounds the queue. While the disk is stalled, new links could
 /// add work without end, so fixed limits apply.
@@ -140,9 +140,9 @@ final class StoreRequestQueue: Sendable {
                 if let response { scheduler.post(response) }
             case .ingest(let ingests):
                 let current: [Ingest] = verified(ingests)
-                // Verify the next batch while this one is written. Meanwhile `count` includes it,
-                // so the queue stays busy. The next `run` cannot start before the batch is put
-                // back, because both calls are on the same serial dispatch queue.
+                // Verify `following` while `current` is being written. `count` still includes
+                // `following`, so the queue stays busy. The next `run` is on the same serial
+                // dispatch queue, so that call cannot start before `following` is back in `next`.
                 let following: [Ingest] = state.withLock { $0.takeIngests() }
                 submit(current)
                 if following.isEmpty { return }

@@ -10,10 +10,10 @@ internal import Synchronization
 
 /// Coordinates the writes that wait for other servers.
 ///
-/// A write may wait for rights (the part of a bounded counter's value that this server may
-/// subtract), for replicas' acknowledgements, or for fences, the promises of the site's servers
-/// never to apply a refused request. Every reply is called exactly once, on any thread, even if the
-/// node stops.
+/// A decrement of a bounded counter may wait for *rights*, the amount that this server may
+/// subtract. A stored write may wait for acknowledgements from replicas. A refused write may wait
+/// for a *fence*: each other server of the site (*neighbour*) promises never to apply the request.
+/// Every reply is called exactly once, on any thread, even if the node stops.
 package final class WriteCoordinator: Sendable {
     package typealias Reply = @Sendable (Result<[Receipt], StoreError>) -> Void
 
@@ -83,8 +83,8 @@ package final class WriteCoordinator: Sendable {
         AckTracker.Status(holders: [store.identity.certificate.node], isMet: false)
     }
 
-    /// Replies, or asks neighbours for missing counter rights and retries until the deadline. It
-    /// retries once even after a failed search, to learn whether the counter itself is too low.
+    /// Replies, or asks neighbours for missing rights and retries the write until `deadline`. After
+    /// a failed search, one last attempt shows whether the counter's value itself is too low.
     private func handleResult(
         _ request: WriteRequest, _ result: Result<[Receipt], StoreError>, deadline: Instant,
         maySeekRights: Bool, reply: @escaping Reply
@@ -119,8 +119,9 @@ package final class WriteCoordinator: Sendable {
         _ request: WriteRequest, with error: StoreError, deadline: Instant, reply: @escaping Reply
     ) {
         guard let key = request.idempotency?.name else { return reply(.failure(error)) }
-        // The shortage is uncertain while this server is catching up on the counter's records. It
-        // may also be about to inherit rights, once a removed neighbour's last decrements arrive.
+        // Do not report a definite refusal if this server may have more rights than it knows.
+        // Records of the counter may still be missing. This server may also inherit the rights of a
+        // removed neighbour, once the last decrements of that neighbour arrive.
         if case .floor(let shortage) = error.cause,
             store.rights.directory.isCatchingUp(on: shortage.missingRights.scope)
                 || (store.rights.directory.awaitsFormerServers && !shortage.isValueTooLow)
@@ -138,7 +139,7 @@ package final class WriteCoordinator: Sendable {
         }
     }
 
-    /// This server stores the fence last, so that after a failed round it can still apply a retry.
+    /// Stores `fence` at the neighbours first. If that fails, this server can still apply a retry.
     private func fenceSite(
         _ fence: RequestFence, within wait: Duration, reply: @escaping @Sendable (Bool) -> Void
     ) {

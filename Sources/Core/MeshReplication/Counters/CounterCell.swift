@@ -6,7 +6,7 @@ internal import MeshCrypto
 package struct Increment: Hashable, Sendable {
     /// Derived from the idempotency key, so a retry at another server has the same ID.
     package let id: UInt64
-    /// Zero if it only records a `CounterCell.Transfer`, which does not change the counter's value.
+    /// Zero for an increment that leaves the value unchanged, as when recording a `Transfer`.
     package let amount: Int64
 
     package init(id: UInt64, amount: Int64) {
@@ -27,9 +27,9 @@ package struct Increment: Hashable, Sendable {
 
 /// One node's contribution to a replicated counter, whose value is the sum of all cells.
 ///
-/// Only the node itself writes its cell. The cell has an entry for each of the node's writer
-/// generations, which begin, for example, at a restart. It also lists the IDs of recent increments,
-/// so that a retry counts once even if two nodes applied it.
+/// Each node writes only its own cell. A node starts a new *generation* whenever it may have lost
+/// writes, and the cell has one `Entry` per generation. An entry also lists the IDs of recent
+/// increments. If a client's retry makes two nodes apply an increment, readers count the ID once.
 ///
 /// A generation *forks* if two copies of a machine write in it, as after a restore from a memory
 /// snapshot. The article `CounterFormat` has the layout.
@@ -57,7 +57,7 @@ package struct CounterCell: Hashable, Sendable {
     /// The contribution of one writer generation.
     package struct Entry: Hashable, Sendable {
         package let generation: WriterGeneration
-        /// The number of increments that it has applied.
+        /// The number of increments that the generation has applied.
         package var count: UInt64
         /// The sum of those increments.
         package var total: Int64
@@ -102,7 +102,7 @@ package struct CounterCell: Hashable, Sendable {
             extensions: field.map(extensions.setting) ?? extensions)
     }
 
-    /// Whether peers accept the cell. One that they refuse blocks its author's log.
+    /// Whether peers accept the cell. An invalid cell would stop replication of the author's log.
     package var isValid: Bool { (try? CounterCell(decoding: encoded))?.entries == entries }
 
     package var encoded: [UInt8] {
@@ -263,11 +263,11 @@ extension CounterCell.Entry {
 
     package var listed: [Increment] { recent + pinned }
 
-    /// The increments that another version of the same entry lacks, or nil if it lacks none.
+    /// Returns the increments that `other`, a version of the same entry, lacks; nil if none.
     ///
-    /// Increments are numbered from 1 to `count`, and `recent` lists the last ones. Normally one
-    /// version is a prefix of the other, but after a fork the same number can have different IDs.
-    /// Only numbers that both versions list can be compared. Older ones are assumed to be equal.
+    /// Increments are numbered from 1 to `count`, and normally one version is a prefix of the
+    /// other. After a fork, one version may list [x, y] and the other [x, z]. Only the `recent`
+    /// lists can reveal such a difference, so older increments are assumed to be equal.
     package func subtracting(_ other: Self) -> Self? {
         var difference = Self(generation: generation)
         let unlisted = count - UInt64(recent.count)

@@ -4,10 +4,10 @@ package import MeshCore
 
 /// How a node updates its cell, which holds its own contribution to a replicated counter.
 ///
-/// A node begins a new *generation* whenever it may have lost writes, and its cell has an entry
-/// with the total of each. A client's retry can make two nodes apply one increment, so entries also
-/// *list* increments by ID, and readers count each ID once. `recent` lists the latest increments,
-/// and `pinned` keeps older ones that another entry or cell lists too.
+/// A node begins a new *generation* whenever it may have lost writes. The cell has one entry with a
+/// total for each generation. A client's retry can make two nodes apply the same increment. Entries
+/// therefore list increments by ID, and readers count each ID once. `recent` lists the latest
+/// increments. `pinned` lists older increments that also appear in another entry or cell.
 ///
 /// A cell also records the duplicates that its node has undone (`cancellations`), and the rights to
 /// decrement that it has given away (`transfers`) or taken over from absent nodes (`claims`).
@@ -26,15 +26,16 @@ extension CounterCell {
     /// A node can have several live cells, for example after a restore from a backup. As many as
     /// possible are merged into the new cell, which then supersedes them.
     ///
-    /// - Parameter hasAllCells: False if the database may lack cells. Those of earlier generations
-    ///   are then not merged: they may be outdated, and trimming their lists could drop the ID of a
-    ///   duplicate whose other copy is in a missing cell.
+    /// - Parameter hasAllCells: False if the database may lack cells. The cells of earlier
+    ///   generations may then be outdated, so they are not merged. Merging also trims the ID lists.
+    ///   If a missing cell listed a trimmed ID too, that increment would count twice.
     package static func incremented(
         by increment: Increment, of author: Author, liveCells cells: [WithAuthor],
         hasAllCells: Bool = true
     ) -> CounterCell {
         var (result, separate) = (CounterCell([]), cells.filter { $0.author.node != author.node })
-        // Start with the current generation's cell, then the longest, which likely includes others.
+        // Merge the current generation's cell first. Continue with the cell that has the most
+        // increments, because that cell probably includes the remaining cells.
         let ownCells = cells.filter { $0.author.node == author.node }.sorted {
             $0.mergeOrder(for: author) > $1.mergeOrder(for: author)
         }
@@ -45,8 +46,8 @@ extension CounterCell {
             }
             let merged = result.merging(candidate, current: author.generation)
             let earlierCount = merged.entries.count { $0.generation != author.generation }
-            // Merge only if the result is within the size limits and includes both inputs. That can
-            // fail after a fork, in which two clones of a machine wrote in the same generation.
+            // Keep `candidate` separate if `merged` is too large or has lost an increment. A merge
+            // can lose increments after a fork, when two clones wrote in the same generation.
             if earlierCount < CounterTuning.generationsMax, merged.isWithinTransferLimit,
                 merged.includes(result),
                 merged.includes(candidate.cell),
@@ -87,8 +88,8 @@ extension CounterCell {
         entries.reduce(0) { $0 + $1.transfers.count } <= CounterSpecification.transfersMax
     }
 
-    /// Merges two cells by taking the newer entry of each generation. The current generation's
-    /// entry is taken only from a cell that this generation wrote, as no other is authoritative.
+    /// Merges two cells by taking the newer entry of each generation. If a different generation
+    /// wrote `other`, the entry for `generation` in `other` is not authoritative and is ignored.
     private func merging(_ other: WithAuthor, current generation: WriterGeneration) -> CounterCell {
         var merged = self
         merged.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }
@@ -112,7 +113,7 @@ extension CounterCell {
             if (earlier.count, earlier.recent.count) > (later.count, later.recent.count) {
                 swap(&later, &earlier)
             }
-            // Keep the pins of both, but never list more increments than the entry has applied.
+            // Combine both `pinned` lists. A valid entry lists at most `count` increments.
             let listed = Set(later.listed)
             let unlistedCount = later.count - min(later.count, UInt64(later.listed.count))
             later.pinned += earlier.pinned.filter { !listed.contains($0) }
@@ -130,7 +131,7 @@ extension CounterCell {
             while excess > 0, !entries[index].recent.isEmpty {
                 let oldest = entries[index].recent.removeFirst()
                 excess -= 1
-                if cellIndex(listing: oldest, exceptEntry: index, others) != nil {
+                if otherCopy(of: oldest, exceptEntry: index, others) != .nowhere {
                     entries[index].pinned.append(oldest)
                 }
             }
@@ -138,13 +139,13 @@ extension CounterCell {
         trimPinned(otherCells: others)
     }
 
-    /// Removes increments from the lists. The recent list must stay contiguous, so it loses the
-    /// increments before them too; those that are listed elsewhere are pinned.
+    /// Removes `increments` from the ID lists. `recent` must have no gaps, so removing y from [x,
+    /// y, z] also removes x. If another entry or cell lists x, then x moves to `pinned`.
     mutating func stopListing(_ increments: Set<Increment>, otherCells others: [WithAuthor]) {
         for index in entries.indices {
             if let last = entries[index].recent.lastIndex(where: increments.contains) {
                 let toPin = entries[index].recent[...last].filter {
-                    cellIndex(listing: $0, exceptEntry: index, others) != nil
+                    otherCopy(of: $0, exceptEntry: index, others) != .nowhere
                 }
                 entries[index].pinned += toPin
                 entries[index].recent.removeSubrange(...last)
@@ -154,40 +155,42 @@ extension CounterCell {
         trimPinned(otherCells: others)
     }
 
-    /// Finds where else an increment is listed. Returns an index into `others`, -1 for another
-    /// entry of this cell, or nil for nowhere.
-    private func cellIndex(
-        listing increment: Increment, exceptEntry index: Int, _ others: [WithAuthor]
-    ) -> Int? {
+    /// Where a second copy of an increment is listed. The order breaks ties in `trimPinned`.
+    private enum OtherCopy: Hashable, Comparable {
+        case inThisCell
+        case inCell(index: Int)
+        case nowhere
+    }
+
+    private func otherCopy(
+        of increment: Increment, exceptEntry index: Int, _ others: [WithAuthor]
+    ) -> OtherCopy {
         if let match = others.firstIndex(where: { $0.cell.lists(increment) }) {
-            return match
+            return .inCell(index: match)
         }
         let isInThisCell = entries.indices.contains {
             $0 != index && entries[$0].listed.contains(increment)
         }
-        return isInThisCell ? -1 : nil
+        return isInThisCell ? .inThisCell : .nowhere
     }
 
-    /// Shortens the pinned lists to their limit. It groups the pins by the other cell that lists
-    /// them and evicts from the largest group, so a hostile node cannot crowd out the other pins.
+    /// Shortens the `pinned` lists to their limit. A hostile node could fill the lists by repeating
+    /// this node's IDs in its own cell. So the pinned increments are grouped by the cell that has
+    /// the second copy, and each eviction comes from the largest group.
     private mutating func trimPinned(otherCells others: [WithAuthor]) {
         let count = entries.reduce(0) { $0 + $1.pinned.count }
         guard count > CounterSpecification.pinnedMax else { return }
-        var listings: [(entry: Int, increment: Increment, cell: Int)] = []
+        var listings: [(entry: Int, increment: Increment, otherCopy: OtherCopy)] = []
         for index in entries.indices {
             for item in entries[index].pinned {
-                listings.append(
-                    (index, item, cellIndex(listing: item, exceptEntry: index, others) ?? .max))
+                listings.append((index, item, otherCopy(of: item, exceptEntry: index, others)))
             }
         }
         for _ in CounterSpecification.pinnedMax..<count {
-            // The group `.max` has the pins that are listed nowhere else any more. They go first.
-            let groups = Dictionary(grouping: listings.indices) { listings[$0].cell }
-            let largest = groups.max { item, other in
-                (item.key == .max ? 1 : 0, item.value.count, item.key)
-                    < (other.key == .max ? 1 : 0, other.value.count, other.key)
-            }
-            guard let first = largest?.value.min() else { return }
+            // An increment that is listed nowhere else no longer needs its pin, so it goes first.
+            let groups = Dictionary(grouping: listings.indices) { listings[$0].otherCopy }
+            let largest = groups.max { ($0.value.count, $0.key) < ($1.value.count, $1.key) }
+            guard let first = (groups[.nowhere] ?? largest?.value)?.min() else { return }
             let dropped = listings.remove(at: first)
             entries[dropped.entry].pinned.removeAll { $0 == dropped.increment }
         }

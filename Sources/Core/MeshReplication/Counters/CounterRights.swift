@@ -41,10 +41,10 @@ package struct CounterRights: Sendable {
         if succession.chargesDebts { chargeDebts() }
     }
 
-    /// Deducts negative balances (debts) from the positive ones. A debt arises if a server
-    /// subtracts with a write that ignores the bound, or gives away the rights of an addition that
-    /// proves to be a duplicate. Servers are charged in order of ID, not of balance, so that one
-    /// server's decrement cannot shift its charge to another server.
+    /// Deducts negative balances (debts) from the positive balances. A server gets into debt by
+    /// subtracting with a write that ignores the bound, or by giving away the rights from an
+    /// addition that proves to be a duplicate. Servers are charged in order of ID. If the order
+    /// depended on balances, a decrement at server A could shift A's charge to server B.
     private mutating func chargeDebts() {
         // Bounded: 128 bits hold the sum of far more amounts than a key has.
         var debt: Int128 = balances.values.reduce(0) { $0 - min(0, $1) }
@@ -62,7 +62,8 @@ package struct CounterRights: Sendable {
     ) -> [UInt64: Int128] {
         var byServer: [UInt64: Int128] = [:]
         var seen: Set<Increment> = []
-        // Credit each author (a server writing one log) with its total, which cells may repeat.
+        // An author is one server in one writer generation. Several cells may hold versions of the
+        // author's entry, but the author's total is credited only once.
         for (author, versions) in CounterSum.entriesByAuthor(cells).sorted(by: { $0.key < $1.key })
         {
             // An increment that two servers applied counts once, for the lower author.
@@ -73,11 +74,11 @@ package struct CounterRights: Sendable {
             }
             byServer[CounterCell.Transfer.shortID(of: author.node), default: 0] += balance
         }
-        // A server may have undone its copy of a duplicate. Count it after all if no other is left.
+        // If B undid a duplicate of A's increment and A's copy is now missing, B's copy counts.
         for (node, amount) in Cancellation.amountsToRestore(in: cells) {
             byServer[CounterCell.Transfer.shortID(of: node), default: 0] += amount
         }
-        // A claim records that a server has taken over rights from an absent one, the source.
+        // A claim moves rights from an absent server, `claim.source`, to the server that took over.
         let claimants = Dictionary(grouping: cells.filter { !$0.cell.claims.isEmpty }) { $0.node }
         for (claimant, claimantCells) in claimants {
             for claim in RightsClaim.merged(claimantCells.flatMap { $0.cell.claims }) {
@@ -112,8 +113,8 @@ package struct CounterRights: Sendable {
         return usableAmounts
     }
 
-    /// The rights that pass to a server from former and absent ones, by previous holder. It records
-    /// them in a `RightsClaim` when it uses them.
+    /// The rights that `node` takes over from former and absent servers, by previous holder. When
+    /// `node` uses these rights, it records the takeover in a `RightsClaim`.
     package func inherited(by node: NodeID) -> [Holder] {
         let ownID: UInt64 = CounterCell.Transfer.shortID(of: node)
         guard ownID != succession.suspendedServer else { return [] }
@@ -125,8 +126,9 @@ package struct CounterRights: Sendable {
     /// Whether a server has ever written the counter or received rights to it.
     func mentions(_ shortID: UInt64) -> Bool { recordedBalances[shortID] != nil }
 
-    /// How much of a transfer would go to cover debts, so that the giver must send that much more.
-    /// A receiver with a lower ID is charged before the giver. Any other only pays its own debt.
+    /// Returns the extra amount that `giver` must send, because debts will absorb part of the
+    /// transfer. `chargeDebts` charges lower IDs first, so a `receiver` with a lower ID takes over
+    /// the giver's whole charge. A `receiver` with a higher ID only pays off its own debt.
     package func debtCompensation(from giver: NodeID, to receiver: NodeID) -> Int64 {
         let source: UInt64 = CounterCell.Transfer.shortID(of: giver)
         let target: UInt64 = CounterCell.Transfer.shortID(of: receiver)

@@ -8,9 +8,10 @@ package import MeshCore
 /// begins one whenever it may have lost writes). An entry *lists* the IDs of its `recent`
 /// increments, and of older known duplicates (`pinned`). Readers count a listed ID only once.
 ///
-/// Suppose that nodes A and B both added 5. The lists are bounded, so the ID will drop out and the
-/// counter will show 10. To prevent that, the node with the higher ID, B, adds -5 and stops listing
-/// the increment. A keeps its copy, and lists it again if necessary so that B notices it.
+/// Suppose that nodes A and B both applied the same increment of 5. The lists are bounded, so the
+/// increment's ID will drop out and the counter will show 10. To prevent that, the node with the
+/// higher node ID, B, *cancels* its copy: B adds -5 and stops listing the increment. A keeps its
+/// copy. If the ID has left A's lists, A lists the ID again so that B notices the duplicate.
 package struct DuplicateIncrements: Sendable {
     /// An increment that this node applied and has not cancelled, and that `otherNode` applied too.
     package struct Duplicate: Sendable {
@@ -31,11 +32,11 @@ package struct DuplicateIncrements: Sendable {
         }
     }
 
-    /// They must be written in order, and each must reach the other servers of the site.
+    /// The corrected cells, in write order. Every cell must reach the other servers of the site.
     package private(set) var cellsToWrite: [CounterCell] = []
-    /// The increments that those cells cancel.
+    /// The increments that `cellsToWrite` cancels.
     package private(set) var cancelled: [Increment] = []
-    /// The increments that count twice until missing cells arrive and they can be cancelled.
+    /// The increments that cannot be cancelled until missing cells arrive. They count twice so far.
     package private(set) var deferred: Set<Increment> = []
     /// How many duplicates no valid cell can correct.
     package private(set) var failureCount = 0
@@ -59,13 +60,14 @@ package struct DuplicateIncrements: Sendable {
             $0.otherNode < author.node && seen.insert($0.increment).inserted
         }
         let toKeep = duplicates.filter { seen.insert($0.increment).inserted }
-        // Cancel only once readers can no longer deduplicate them all by the `recent` lists.
-        // Cancelling removes IDs from that list, and if this node's machine is cloned, those IDs
-        // are needed to tell which clone applied which increment.
+        // While both nodes still list every duplicate, readers compute the right value, so
+        // cancelling can wait. Waiting is safer, because cancelling removes IDs from `recent`. If
+        // this machine is cloned, only those IDs show which clone applied which increment.
         if toCancel.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(toCancel) }
-        // List the kept increments again if they have dropped out. After a restore, skip those of
-        // earlier generations, which may have been corrected long ago. If one was not, the other
-        // node will find it in an older version of this node's cell.
+        // If an increment in `toKeep` has left this node's lists, list the increment again. A
+        // restored database skips the increments of earlier generations, because the other node may
+        // have cancelled its copies long ago. Skipping is safe: the other node can still find such
+        // a duplicate in an older version of this node's cell.
         let unlisted = toKeep.filter { duplicate in
             (hasAllCells || duplicate.generation == author.generation)
                 && !ownCells.contains { $0.lists(duplicate.increment) }
@@ -79,7 +81,7 @@ package struct DuplicateIncrements: Sendable {
         cells.filter { $0.author.node == author.node }.map(\.cell)
     }
 
-    /// Whether this node and one with a lower ID both list the increment, so that it counts once.
+    /// Whether readers count `increment` once, because this node and a lower node both list it.
     private func isDeduplicatedByID(_ increment: Increment) -> Bool {
         ownCells.contains { $0.entries.contains { $0.recent.contains(increment) } }
             && isListedByLowerNode(increment)
@@ -89,7 +91,7 @@ package struct DuplicateIncrements: Sendable {
         cells.contains { $0.author.node < author.node && $0.cell.lists(increment) }
     }
 
-    /// Builds a correcting increment. Its ID is deterministic, in case a restored node repeats it.
+    /// Builds a correcting increment. The ID is deterministic, as a restored node may repeat it.
     private func adjustment(_ duplicates: [Duplicate], amount: Int64) -> Increment {
         let id = duplicates.reduce(CounterCell.Transfer.shortID(of: author.node)) {
             $0 ^ $1.increment.id
@@ -103,9 +105,10 @@ package struct DuplicateIncrements: Sendable {
 
     /// Plans a cell that subtracts the duplicates and no longer lists them.
     private mutating func cancel(_ candidates: [Duplicate]) {
-        // A new cell may not replace all of this node's cells; adding 0 shows which would remain.
-        // An increment that those list cannot be cancelled. That is harmless while the other node
-        // lists it too. Otherwise, if cells are missing, defer it until they arrive.
+        // This node may have several cells, and a new cell does not always replace them all. Build
+        // a trial cell that adds 0 to find the `unreplaced` cells. An increment that an unreplaced
+        // cell lists cannot be cancelled. The value stays right while the other node also lists the
+        // increment. If the other node does not, and cells are missing, try again when they arrive.
         let trialCell = incremented(by: adjustment(candidates, amount: 0))
         let unreplaced = ownCells.filter { !trialCell.includes($0) }
         for increment in hasAllCells ? [] : candidates.map(\.increment)
@@ -129,7 +132,8 @@ package struct DuplicateIncrements: Sendable {
             Set(duplicates.map(\.increment)),
             otherCells: cells.filter { $0.author.node != author.node }
         )
-        // Record where the kept copies are, so that readers can undo this if those get lost.
+        // Record which entries of the other nodes still count the increments. If such an entry is
+        // lost, readers ignore the cancellation, so that the increment still counts once.
         let groups = Dictionary(grouping: duplicates) {
             Author(node: $0.otherNode, generation: $0.otherCopy.generation)
         }

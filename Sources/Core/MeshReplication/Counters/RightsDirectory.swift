@@ -5,12 +5,12 @@ package import MeshTrust
 
 /// What one server knows about the servers that can hold rights to decrement bounded counters.
 ///
-/// A server's *rights* are the amount that it may subtract from a counter on its own. They would be
-/// unusable while it is away, so they pass to another server of its site in three cases:
-/// - It is gone for good. The site's earliest enrolled server succeeds it.
-/// - It is unreachable, and an operator *releases* its rights. The earliest enrolled unreleased
-///   server, the *heir*, uses them until it returns.
-/// - It shuts down and lends them to a neighbour. A `RightsCustody` record tracks the loan.
+/// A server's *rights* are the amount that the server may subtract from a counter without
+/// coordination. While server A is away, another server of the same site uses A's rights:
+/// - If A is gone for good (`former`), the site's earliest enrolled server is A's *successor*.
+/// - If A is unreachable, an operator can *release* A's rights. The earliest enrolled server that
+///   is not released, the `heir`, then uses the rights until A returns.
+/// - If A shuts down cleanly, A lends the rights. A `RightsCustody` record names the borrower.
 ///
 /// Neither a new server nor a network partition changes who enrolled first, so servers agree on
 /// successors and heirs without coordination.
@@ -18,10 +18,10 @@ package struct RightsDirectory: Sendable {
     package struct Server: Hashable, Sendable {
         package enum State: Hashable, Sendable {
             case alive
-            /// It may be running, so its rights are neither added to nor taken.
+            /// The server may still be running. It gets no new rights, but keeps the rights it has.
             case suspect
             case unreachable(since: Instant)
-            /// It was replaced or revoked, or has left.
+            /// The server was replaced or revoked, or has left.
             case former
         }
 
@@ -47,7 +47,7 @@ package struct RightsDirectory: Sendable {
         case shardMap(ShardMap)
         /// The servers of this site whose rights an operator has released.
         case released(Set<NodeID>)
-        /// Whether this server has yet to hear from its neighbours since it started.
+        /// True from startup until this server has heard from the other servers of its site.
         case starting(Bool)
         /// This database may lack decrements, because it is new, restored, rebuilt or a copy.
         case catchUpNeeded
@@ -57,7 +57,7 @@ package struct RightsDirectory: Sendable {
         case confirmed(Set<Scope>?)
         /// No earlier process has used this server's identity.
         case firstStart
-        /// These former neighbours' last decrements have arrived, so their rights can be used.
+        /// The last decrements of these former servers have arrived, so their rights can be used.
         case caughtUpWithFormer(Set<NodeID>)
         /// The latest record for each server of this site that has ever lent its rights.
         case custody([NodeID: RightsCustody])
@@ -71,7 +71,7 @@ package struct RightsDirectory: Sendable {
     let own: NodeID
     let site: String
     private var sites: [String: [Server]] = [:]
-    /// Each shard of the centre counts as a site, so these are keys of `sites`.
+    /// The central shards that have lost a server. `sites` lists each shard as a site.
     private var shardsWithFormerServers: Set<String> = []
     package private(set) var shardMap: ShardMap?
     package private(set) var released: Set<NodeID> = []
@@ -81,8 +81,8 @@ package struct RightsDirectory: Sendable {
     package private(set) var isFirstStart: Bool = false
     /// The servers of this site (*neighbours*) that are gone for good, except central servers.
     package private(set) var formerNeighbours: Set<NodeID> = []
-    /// The former neighbours whose last decrements have arrived. In a database that is new or from
-    /// release 0.3.0, it is nil until the first link to a peer, and no server is awaited.
+    /// The `formerNeighbours` whose last decrements have arrived. A database that is new or from
+    /// version 0.3.0 has nil until the first peer connects. Nil means that no server is awaited.
     package private(set) var caughtUpWithFormer: Set<NodeID>?
     package private(set) var custody: [NodeID: RightsCustody] = [:]
     private var givingAway: [NodeID: RightsCustody] = [:]
@@ -123,7 +123,7 @@ package struct RightsDirectory: Sendable {
 
     package var memberCustodies: [RightsCustody] { members.map { custody(of: $0.node) } }
 
-    /// Who holds a server's rights. If it has never lent them, that is the server itself.
+    /// Returns who holds the rights of `owner`. Rights that were never lent are with `owner`.
     package func custody(of owner: NodeID) -> RightsCustody {
         custody[owner] ?? RightsCustody(of: owner, serial: 0, from: owner, to: owner)
     }
@@ -148,10 +148,10 @@ package struct RightsDirectory: Sendable {
     package var mayLackDecrements: Bool { isCatchingUp || awaitsFormerServers }
     package var hasNoHistory: Bool { isFirstStart && formerNeighbours.isEmpty }
 
-    /// Whether a scope may lack decrements, and so overstate rights. This server then uses none.
+    /// Whether `scope` may lack decrements. If so, this server must not use its rights in `scope`.
     package func isCatchingUp(on scope: Scope) -> Bool { confirmedScopes?.contains(scope) == false }
 
-    /// Whether this server must neither use nor give rights, since another may have claimed them.
+    /// Whether this server's rights are frozen, because another server may be using them.
     package var areRightsSuspended: Bool {
         isStarting || released.contains(own) || !mayUse(custody(of: own))
     }
@@ -160,9 +160,9 @@ package struct RightsDirectory: Sendable {
     package var blockerByOwner: [UInt64: UInt64] {
         var blockerByOwner: [UInt64: UInt64] = [:]
         for record in memberCustodies {
-            // Rights are blocked if their holder or the server that handed them over is down. The
-            // heir acts for a former or released server. It does so even if the released server has
-            // returned, because a release cannot end while the heir is down.
+            // Rights are blocked while `record.holder` or `record.giver` is unreachable. If either
+            // server is former or released, check `heir` in its place. This applies even after a
+            // released server has returned, because a release cannot end while `heir` is down.
             let needed: [Server] = [record.holder, record.giver].compactMap { node in
                 released.contains(node) ? heir : members.first { $0.node == node } ?? heir
             }
@@ -209,8 +209,8 @@ package struct RightsDirectory: Sendable {
         return succession
     }
 
-    /// Lets each borrower use its lender's rights, even if those were also released to the heir. A
-    /// loan does not include a central server's rights to other sites' counters.
+    /// Lets each borrower use the lender's rights. A loan takes precedence over an operator's
+    /// release. A central server does not lend its rights to the counters of other sites.
     private func addLoans(to succession: inout RightsSuccession, in scope: Scope) {
         if case .site(let scopeSite) = scope.audience, scopeSite != site { return }
         for record in memberCustodies where !record.isWithOwner {
@@ -225,8 +225,9 @@ package struct RightsDirectory: Sendable {
         servers(of: site).first { $0.state != .former }?.shortID
     }
 
-    /// Chooses who gets new rights to a site's counters: its running servers or, if it is offline,
-    /// those seen last. Nobody does if the scope spans sites or only the centre writes it.
+    /// Chooses the servers that share the rights created by an increment. Normally these are the
+    /// running servers of the scope's site. If the whole site is offline, they are the servers seen
+    /// last. No server is chosen if the scope spans sites or only the centre may write it.
     package func spread(in scope: Scope, under policy: NamespacePolicy) -> RightsSpread {
         guard case .site(let scopeSite) = scope.audience, policy.merge == .counter,
             policy.writers == .site || policy.writers == .any

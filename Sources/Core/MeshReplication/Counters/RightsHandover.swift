@@ -4,19 +4,19 @@ package import MeshCore
 
 /// Decides which rights this server lends, accepts or returns now.
 ///
-/// A server's *rights* are the amounts that it may subtract from bounded counters. When it stops,
-/// it lends them all to a neighbour, so that the site can still use them.
+/// A server's *rights* are the amounts that it may subtract from bounded counters. A stopping
+/// server lends its rights to a *neighbour*, another server of its site, to keep them in use.
 ///
 /// Each step is a `RightsCustody` record with a higher `serial`. To lend to B, A writes an *offer*
 /// (owner A, giver A, holder B). The offer states the lengths of A's logs, so that B can tell when
 /// it has all of A's decrements. B then accepts (owner A, giver B, holder B). B returns the rights
 /// or passes them on in the same two steps. See the article `CounterFormat`.
 package struct RightsHandover: Sendable {
-    /// A linked server of this site, or a central one.
+    /// A connected server, which is either a neighbour or a central server.
     package struct Peer: Sendable {
         package var isNeighbour: Bool = true
         package var isStopping: Bool = false
-        /// Whether it would borrow rights; nil until it responds. Version 0.3.0 never responds.
+        /// Whether the peer agrees to borrow; nil until it responds. Version 0.3.0 never responds.
         package var isWilling: Bool?
         /// Whether the link is idle after an anti-entropy round.
         package var isCaughtUp: Bool = false
@@ -31,7 +31,8 @@ package struct RightsHandover: Sendable {
     /// Lets servers that are stopped together notice that, and keep their own rights.
     private static let lendingDelay: Duration = .seconds(1)
     private static let responseTimeout: Duration = .seconds(2)
-    /// What a takeover adds to the serial, to exceed any that the old holder wrote but never sent.
+    /// A lost borrower may have written records that never arrived. The server that takes over
+    /// advances `serial` by this much, so that the takeover outranks those records.
     private static let takeoverStep: UInt64 = 1 << 16
 
     private let directory: RightsDirectory
@@ -46,13 +47,13 @@ package struct RightsHandover: Sendable {
         self.stoppingFor = stoppingFor
     }
 
-    /// The records to write now; none while starting, or if an operator has reassigned (`released`)
-    /// this server's own rights.
+    /// The custody records to write now. A server writes none while it is starting, or after an
+    /// operator has reassigned its rights to another server (`directory.released`).
     package var changes: [CustodyChange] {
         if directory.isStarting || directory.released.contains(own) { return [] }
         return directory.memberCustodies.compactMap { custody in
             guard custody.holder == own else {
-                // If a borrower is gone, `RightsDirectory.heir` takes over.
+                // If the borrower is gone, one agreed server, `directory.heir`, takes the rights.
                 guard !custody.isWithOwner, isGone(custody.holder), directory.heir?.node == own,
                     isCaughtUpWithPeers
                 else { return nil }
@@ -72,14 +73,14 @@ package struct RightsHandover: Sendable {
     package var mayStop: Bool {
         guard let stoppingFor else { return false }
         if stoppingFor >= Self.timeout { return true }
-        // Keep waiting while this server has borrowed rights. If it has just taken over the site's
-        // link to the centre, it needs a moment to connect before it can return them.
+        // Borrowed rights should be returned first, so wait even if no peer is connected. This
+        // server may have just become the site's gateway, and may still be dialling the centre.
         if directory.memberCustodies.contains(where: { $0.holder == own && $0.owner != own }) {
             return false
         }
         if peers.isEmpty { return true }
-        // Wait for a linked holder to accept. For an unlinked one, a running peer must have the
-        // offer, so that it can deliver it later.
+        // If the recipient of an offer is connected, wait until the recipient accepts. Otherwise
+        // wait until a running peer has stored the offer, because that peer can deliver it later.
         let peerHasOffers: Bool = peers.values.contains { $0.hasEqualDigests && !$0.isStopping }
         guard openOffers.allSatisfy({ peers[$0.holder] == nil && peerHasOffers }) else {
             return false
@@ -98,7 +99,8 @@ package struct RightsHandover: Sendable {
         peers.values.allSatisfy { !$0.isNeighbour || $0.isStopping || $0.isWilling != nil }
     }
 
-    /// The oldest willing neighbour. The oldest also gets the rights if this server is replaced.
+    /// The earliest enrolled neighbour that agrees to borrow. If this server is replaced, its
+    /// rights pass to the earliest enrolled server, so the rights usually need not move again.
     private var borrower: NodeID? {
         guard haveAllResponded else { return nil }
         return directory.members.map(\.node).first { node in
@@ -107,21 +109,22 @@ package struct RightsHandover: Sendable {
         }
     }
 
-    /// Whom to offer rights that this server holds, preferably their owner; nil to keep them.
+    /// Chooses the server to offer the rights to, preferably the owner. Nil means keep the rights.
     private func nextHolder(of custody: RightsCustody) -> NodeID? {
         if let owner = peers[custody.owner], !owner.isStopping {
             return owner.isCaughtUp || stoppingFor != nil ? custody.owner : nil
         }
         guard let stoppingFor else { return nil }
         if let borrower { return stoppingFor >= Self.lendingDelay ? borrower : nil }
-        // If nobody will borrow them, return borrowed rights to their stopped owner. It may be the
-        // first to start again, and can then fetch the offer from a peer.
+        // No neighbour will borrow, so offer borrowed rights back to the stopped owner. If the
+        // owner restarts before this server does, the owner can fetch the offer from a peer.
         let isDoneWaiting: Bool = haveAllResponded || stoppingFor >= Self.responseTimeout
         return custody.owner != own && isDoneWaiting && !peers.isEmpty ? custody.owner : nil
     }
 
-    /// Accepts an offer, or returns nil while the giver's decrements may be missing. Equal digests
-    /// prove that none is. Otherwise the store checks the log lengths, unless the giver is gone.
+    /// Accepts an offer, or returns nil while this server may lack some of the giver's decrements.
+    /// If both servers have equal digests, nothing is missing. Otherwise `condition` makes the
+    /// store check the log lengths in the offer. That check is skipped if the giver is gone.
     private func acceptance(of custody: RightsCustody) -> CustodyChange? {
         var acceptance: CustodyChange = change(custody, to: own)
         if let giver = peers[custody.giver] {
@@ -133,7 +136,7 @@ package struct RightsHandover: Sendable {
         return isCaughtUpWithPeers ? acceptance : nil
     }
 
-    /// Any peer may have the last decrements of an absent server, so all must be caught up with.
+    /// Checks every peer, because any peer may store the last decrements of an absent server.
     private var isCaughtUpWithPeers: Bool {
         !directory.awaitsFormerServers && peers.values.allSatisfy(\.isCaughtUp)
     }

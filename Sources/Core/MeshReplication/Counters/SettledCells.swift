@@ -4,10 +4,11 @@ package import MeshCore
 
 /// Pre-sums the old cells (per-node subtotals) of a counter, so that a write need not add them up.
 ///
-/// A cell gains an entry for each writer generation of its node, for example after a restart. It is
-/// full at 64 entries, and the node then starts another. A full cell is *settled*, and adds a
-/// constant amount, unless deduplication involves it: it shares a generation or an increment ID
-/// with another cell, or it holds or is named by a `Cancellation`, which undoes a duplicate.
+/// A cell gains an entry for each writer generation of its node, for example after a restart. At 64
+/// entries the cell is full, and the node starts a new cell. A full cell normally contributes a
+/// constant amount, and is then called *settled*. A cell is not settled if readers need it to
+/// detect duplicate increments. That is the case if the cell shares a generation or an increment ID
+/// with another cell, contains a `Cancellation`, or is referred to by a `Cancellation`.
 package struct SettledCells: Sendable {
     /// The indices of the settled cells among those that were summed.
     package private(set) var indices: [Int] = []
@@ -16,7 +17,7 @@ package struct SettledCells: Sendable {
     private var generations: Set<WriterGeneration> = []
     private var incrementIDs: Set<UInt64> = []
 
-    /// - Parameter currentGeneration: The one that this node still writes. Its cell never settles.
+    /// - Parameter currentGeneration: This node's active generation, whose cell can still change.
     package init(
         among cells: [(node: NodeID, cell: CounterCell)], currentGeneration: WriterGeneration
     ) {
@@ -49,7 +50,7 @@ package struct SettledCells: Sendable {
 
     package func contains(_ increment: Increment) -> Bool { incrementIDs.contains(increment.id) }
 
-    /// Whether a cell refers to no settled generation or increment. If it does, `sums` is unusable.
+    /// Whether `cell` mentions no settled generation or increment. `sums` is valid only if so.
     package func isIndependent(of cell: CounterCell) -> Bool {
         !cell.cancellations.contains { contains($0.keptCopy.generation) }
             && !cell.entries.contains { entry in

@@ -36,9 +36,10 @@ package struct PurgeList: Hashable, Sendable {
         key(of: log, part: String((sequence - 1) / sequencesPerList))
     }
 
-    /// The key of a side list, which purges nothing. It remembers the log's last entry that expired
-    /// while its timestamp was in the future. An operator's `Erasure` selects records by time, so
-    /// it would miss backups of such entries. It therefore also covers the log up to this entry.
+    /// The key of an extra list, which purges nothing. An operator's `Erasure` selects records by
+    /// timestamp. If a record expired while its timestamp was still in the future, an erasure would
+    /// miss the copies of that record in backups. The extra list names the last such record of
+    /// `log`, and an erasure also covers `log` up to that record.
     package static func futureDatedKey(of log: LogName) -> RecordKey {
         key(of: log, part: futureDatedPart)
     }

@@ -9,8 +9,9 @@ package import MeshCore
 /// entry (A2, 7) covers records 1 to 7 of node A's second generation. It also covers the records of
 /// A1 that A2 inherited at its start (see `NodeGenerations`). The writer's own history is implied.
 ///
-/// Another node's write keeps an entry for A1 even if its entry for A2 makes that redundant.
-/// Otherwise a revocation that invalidates A2 would bring back the superseded versions of A1.
+/// Suppose that node B overwrites versions from both A1 and A2. B keeps an entry for A1, even if
+/// the entry for A2 covers the same records. A revocation may later invalidate A2, and without the
+/// entry for A1 the overwritten versions from A1 would then reappear.
 package struct Context: Hashable, Sendable {
     package static let entriesMax = 4096
 
@@ -35,8 +36,8 @@ package struct Context: Hashable, Sendable {
 
     /// Limits the context to `entriesMax` entries.
     ///
-    /// - Parameter keeping: The versions that the write replaces, which have priority. If even they
-    ///   exceed the limit, the last are left for the next write to replace.
+    /// - Parameter keeping: The versions that the write replaces, which are kept first. If
+    ///   `keeping` alone exceeds the limit, the excess versions stay live until the next write.
     package func truncated(keeping: Set<Dot>) -> Context {
         guard dots.count > Self.entriesMax else { return self }
         let needed = dots.filter(keeping.contains).prefix(Self.entriesMax)

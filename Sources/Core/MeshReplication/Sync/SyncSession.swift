@@ -19,7 +19,7 @@ package struct SyncSession: Sendable {
     }
 
     package struct Outcome: Sendable {
-        /// The responder always sends this. The initiator ends the round if it is empty.
+        /// The responder always sends `reply`. The initiator ends the round if `reply` is empty.
         package var reply = SyncMessage()
         /// The records to send to the peer.
         package var streams: [StreamRequest] = []
@@ -37,8 +37,8 @@ package struct SyncSession: Sendable {
         package var scopeAgreement: ScopeAgreement?
         /// The store adds this if the session has `comparesCounters`.
         package var counters: CounterComparison?
-        /// The ranges of neighbours' logs to request again with their superseded counter records.
-        /// Only those reveal that a client's retried increment was applied by two servers.
+        /// Ranges to fetch again from the logs of this site's other servers, including overwritten
+        /// counter records. These records reveal when two servers applied one retry.
         package var backfills: [LogName: ClosedRange<UInt64>] = [:]
 
         package init() {}
@@ -137,8 +137,8 @@ package struct SyncSession: Sendable {
         return Array(roots.prefix(SyncSpecification.scopesMax))
     }
 
-    /// Scopes to list as empty, so that the initiator does not send them in full: those that have
-    /// only paused logs, and those that are no longer shared.
+    /// Returns the scopes that have only paused logs or are no longer shared. The initiator sends
+    /// every unlisted scope in full, so the responder lists these scopes as empty.
     private func unwantedScopes(
         excluding roots: [(scope: Scope, root: Digest)], _ index: some RecordIndex
     ) throws -> [(scope: Scope, root: Digest)] {
@@ -173,7 +173,8 @@ package struct SyncSession: Sendable {
         return writer.bytes
     }
 
-    /// Hashes the roots with another domain byte, so that echoing the summary proves nothing.
+    /// Proves that the responder has the same roots. The first byte of the input differs from the
+    /// summary's first byte, so a responder cannot simply echo the initiator's hash.
     private func proof(_ list: [UInt8]) -> [UInt8] { salt.tag([1] + list.dropFirst()) }
 
     private mutating func receive(
@@ -334,8 +335,8 @@ extension SyncSession {
         }
     }
 
-    /// Compares frontiers, and descends into the Merkle trees only once they all agree. A missing
-    /// tail supersedes records of other logs, so their trees would differ until it arrives.
+    /// Compares the logs' frontiers. Merkle trees are compared only once all frontiers agree,
+    /// because records missing from log A may overwrite records of log B and so change B's tree.
     private mutating func compare(
         authors theirs: [SyncPart.AuthorEntry], _ path: AuthorTrie.Path, _ isResponse: Bool,
         at number: Int, index: some RecordIndex, outcome: inout Outcome
@@ -365,8 +366,9 @@ extension SyncSession {
                 outcome.weLack.addSaturating(frontier - state.frontier)
                 if own.isPaused { outcome.pausedCount += 1 } else { behind.append(own) }
             } else if their?.hash != own.hash, state.author.generation.isSummary {
-                // This special log has one commit, which lists the node's earlier logs. Two
-                // versions of it can keep other frontiers from agreeing, so it is sent at once.
+                // This log has a single commit, which lists the node's earlier logs. While the
+                // peers have different versions of the commit, the frontiers of other logs may
+                // never agree. So send the commit, at sequence number 1, without waiting.
                 outcome.streams.append(
                     .commits(scope, state.author, containing: [1], withRecords: false))
             } else if their?.hash != own.hash, state.frontier > 0 {
