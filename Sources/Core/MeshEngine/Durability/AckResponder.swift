@@ -129,7 +129,7 @@ struct AckResponder {
     private mutating func relay(
         _ request: AckRequest, from id: LinkID, links: LinkTable, _ out: inout Output
     ) {
-        let centres: [Link] = links.sorted {
+        let centres: [Link] = links.filter {
             $0.isCentral && $0.id != id && $0.peer.replicates(request.log.scope)
         }
         guard !centres.isEmpty else { return out.count(.ackRequestRefused) }

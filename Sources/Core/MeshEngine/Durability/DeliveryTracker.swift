@@ -48,16 +48,17 @@ struct DeliveryPolling {
 
 /// Learns how much of this site's logs the centre holds. The protocol is in `ServerReports`.
 ///
-/// A *confirmation* gives the sequence number (*position*) up to which the centre has a log. The
-/// *gateway*, the server that links this site to the centre, relays it to its neighbours.
+/// A *confirmation* gives the sequence number (*position*) up to which the centre has a log. One
+/// server, the *gateway*, links this site to the centre. The gateway relays each confirmation to
+/// its *neighbours*, the other servers of the site.
 struct DeliveryTracker {
     /// Keeps a poll across a WAN link to about a kilobyte.
     private static let logsPerWANPoll: Int = 16
     /// Neighbours other than the gateway are polled only for records of this age. Otherwise every
     /// write would cause a message between each pair of servers.
     private static let neighbourDelay: Duration = .seconds(2)
-    /// Saving costs four disk syncs. It can be rare while the centre is reachable, because the
-    /// centre repeats the confirmations that a crash loses.
+    /// Saving the confirmations costs four disk syncs, so we save rarely. If a crash loses some
+    /// confirmations, a reachable centre repeats them.
     private static let saveInterval: Duration = .seconds(300)
     /// Confirmations are saved at once if a record waits this long, as the centre may be down.
     private static let stallTime: Duration = .seconds(4)
@@ -79,7 +80,7 @@ struct DeliveryTracker {
         return reports.all[gateway].map { $0.report.content.wireVersion != nil } ?? true
     }
 
-    /// Polls a new neighbour at the next tick, to recover confirmations that a crash here lost.
+    /// Polls at the next tick, as a new neighbour may have confirmations that we lost in a crash.
     mutating func add(_ link: Link) { if link.isSameSite { polling.expedite() } }
 
     mutating func remove(_ id: LinkID) { frontiersAtRound[id] = nil }
@@ -133,7 +134,7 @@ struct DeliveryTracker {
         guard !links.isEmpty, let oldest = ledger.oldest else { return }
         let logs: [LogName] = ledger.frontiers.keys.sorted()
         let isLate: Bool = now.since(oldest) >= Self.neighbourDelay
-        let targets: [Link] = links.sorted {
+        let targets: [Link] = links.filter {
             $0.isCentral || ($0.isSameSite && (isLate || $0.node == gateway))
         }
         for link in targets {
@@ -144,7 +145,7 @@ struct DeliveryTracker {
             let limit: Int = link.isSameSite ? LinkMessage.deliveredMax : Self.logsPerWANPoll
             sendPositions(of: polling.page(of: logs, limit: limit), to: link, links: links, &out)
         }
-        let centres: [Link] = links.sorted(where: \.isCentral)
+        let centres: [Link] = links.filter(\.isCentral)
         guard !centres.isEmpty, polling.needsSync(oldest: oldest, now: now) else { return }
         for link in centres {
             replicator.requestRound(link.id)
@@ -153,8 +154,8 @@ struct DeliveryTracker {
         }
     }
 
-    /// The unconfirmed records that this site wrote for a group of sites before it left the group.
-    /// Anti-entropy no longer covers that group's scopes, so they must be sent separately.
+    /// Sites can share scopes by joining a group. Once our site leaves a group, anti-entropy skips
+    /// those scopes. Returns our unconfirmed records in such scopes, which the centre still needs.
     private func formerGroupTails(for link: Link, links: LinkTable) -> [LogTail] {
         let wasShared = links.everShared(on: link)
         return ledger.frontiers
@@ -164,9 +165,9 @@ struct DeliveryTracker {
             .map { LogTail(log: $0.key, after: ledger.confirmed[$0.key] ?? 0, through: $0.value) }
     }
 
-    /// Adopts the peer's positions where they are ahead, and replies where they are behind.
+    /// Adopts each position that is higher than ours. Answers each lower position with our own.
     ///
-    /// - Parameter seen: how far this server has each log, from which a central server answers.
+    /// - Parameter seen: the end of each local log. A central server answers with these positions.
     /// - Returns: the logs whose confirmed position has advanced.
     mutating func receive(
         _ positions: [LogName: UInt64], on link: Link, seen: SeenLogs, links: LinkTable,
@@ -195,7 +196,8 @@ struct DeliveryTracker {
         return advanced
     }
 
-    /// Notes the logs' ends as an anti-entropy round begins. Being in sync later confirms them.
+    /// Remembers where each log ends as an anti-entropy round begins. If the centre then turns out
+    /// to be in sync, `provenInSync` confirms the logs up to these positions.
     mutating func roundBegan(on link: Link, own: Certificate) {
         guard link.isCentral, frontiersAtRound[link.id] == nil else { return }
         frontiersAtRound[link.id] = ledger.frontiers.filter { own.allows(.read, $0.key.scope) }
@@ -216,7 +218,7 @@ struct DeliveryTracker {
         var advanced: [LogName] = []
         for (log, end) in positions where ledger.confirm(log, through: end) { advanced.append(log) }
         guard isRelayed, !advanced.isEmpty else { return advanced }
-        for link in links.sorted(where: { $0.id != source && $0.isSameSite && !$0.isCentral }) {
+        for link in links.filter({ $0.id != source && $0.isSameSite && !$0.isCentral }) {
             sendPositions(of: advanced, to: link, links: links, &out)
         }
         return advanced

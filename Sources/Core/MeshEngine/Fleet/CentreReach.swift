@@ -44,10 +44,10 @@ extension CentreReach {
         func responds(_ member: Member) -> Bool {
             member.state == .alive && !member.areAllPathsSilent && !overdue.contains(member.node)
         }
-        // Of the servers that claim to reach `centre`, returns those that can carry our records.
-        // Only a server of this site with a working WAN path does that. A claim is remembered after
-        // our link to its sender has ended, so we also need current proof: a link to that server,
-        // or fresh health reports of the centre and a link within the site.
+        // Returns the servers that can carry our records to `centre`. Such a server is in our site,
+        // has a working WAN link, and is listed in `reachableVia`. That list may be out of date. We
+        // therefore also require either a link to the server, or fresh health reports from `centre`
+        // together with any link within our site.
         func gateways(to centre: Member) -> [Member] {
             let getsCentreReports: Bool =
                 reports.all[centre.node]?.isFresh(now: now) == true

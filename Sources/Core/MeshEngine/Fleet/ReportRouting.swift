@@ -22,9 +22,9 @@ struct ReportRouting {
         return membership.byNode.values.allSatisfy { member in
             guard member.isCentral, member.state == .alive, !member.isLinked else { return true }
             let viaSites: [String] = member.reachableVia.compactMap(membership.site(of:))
-            // This central server has no link to us. Its reports need no relay if we reach it
-            // through its own shard. If we reach it only through servers of our shard, we leave it
-            // to the one with the WAN link to ask for a relay. (Each shard is a site of its own.)
+            // `member` is a central server without a link to us. (Each shard counts as a site.) If
+            // we reach `member` through its own shard, its reports arrive without a relay. If we
+            // reach `member` only through a server B of our shard, B asks for any relay.
             return viaSites.contains(member.site) || viaSites.allSatisfy { $0 == own.site }
         }
     }

@@ -26,11 +26,11 @@ struct SelfCheck {
     private var isFileContentMissing: Bool = false
     /// The issues that `IssueReporter` has posted. The report carries them beside its health codes.
     private var issues: [ReportedIssue] = []
-    /// The first report waits for `issues`, so that a restart does not briefly clear them.
+    /// Delays the first report until `issues` is set. Otherwise a restart would briefly clear them.
     private var awaitsIssues: Bool = false
     /// Whether the server's health has changed since the last report.
     var isReportDue: Bool = false
-    /// Whether a central server reported more records than this one had at the last count.
+    /// Whether a central server had more records than this server at the last `compareCounts`.
     private(set) var isBehindCentre: Bool = false
     private(set) var lag: LagWatch = LagWatch()
     /// The store's latest counts, which a report repeats while the disk gives no newer ones.
@@ -76,13 +76,14 @@ struct SelfCheck {
         return false
     }
 
-    /// Takes the store's counts, and compares them with those that other servers report.
+    /// Compares the local record counts with the counts in other servers' health reports.
     mutating func compareCounts(
         _ stored: StoreCounts, reports: ReportTable, progress: PeerProgress, links: LinkTable,
         membership: Membership, now: Instant, _ out: inout Output
     ) {
-        // The highest counts in fresh reports, except from servers found in sync since. The only
-        // system scopes included are those for all servers, which carry releases and revocations.
+        // Returns the highest record count that a fresh report gives for each scope. A report is
+        // skipped if we have since been in sync with its author. A built-in scope counts only if
+        // all servers share the scope, as they do for published files and revocations.
         func highestCounts(by isSource: (Member) -> Bool) -> [Scope: UInt64] {
             var counts: [Scope: UInt64] = [:]
             for (node, entry) in reports.all where entry.isFresh(now: now) {

@@ -9,9 +9,9 @@ internal import MeshTrust
 /// Decides whether this server needs its own links to other sites, or relies on the gateway, which
 /// is the server that carries the site's WAN traffic.
 ///
-/// `Membership` elects the gateway. This type feeds the election with the state of this server's
-/// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway. In a
-/// *trial*, the monitor tests that with a link of this server's own.
+/// `Membership` elects the gateway, using the `Uplink` state that each server announces. If data
+/// stops flowing, `GatewayMonitor` runs a *trial*: this server opens a WAN link of its own. If the
+/// trial shows that the gateway is at fault, this server bypasses the gateway.
 struct GatewayRole {
     /// The normal time for a write to be confirmed; only after it does the stall timer start. A
     /// gateway with a longer round trip counts as unresponsive.
@@ -44,9 +44,9 @@ struct GatewayRole {
 
     /// Closes the links to other sites of a server that relies on its gateway.
     ///
-    /// A central server keeps an incoming link from a site that its gateway does not reach, because
-    /// a load balancer may send that site to this server every time. A sharded centre needs no such
-    /// exception, because its servers have addresses of their own.
+    /// There is one exception. A load balancer may always send a site to the same central server.
+    /// That server keeps the incoming link unless the centre's gateway reaches the site too. In a
+    /// sharded centre every server has its own address, so the exception does not apply.
     static func closeWANLinks(
         _ links: LinkTable, membership: Membership, isDiskFailing: Bool, _ out: inout Output
     ) {
@@ -57,7 +57,7 @@ struct GatewayRole {
             servesSites && !link.isCentral && link.origin.dialled == nil
                 && membership.member(link.node)?.reachableVia.contains(gateway) == false
         }
-        for link in links.sorted(where: { !$0.isSameSite && !isKept($0) }) {
+        for link in links.filter({ !$0.isSameSite && !isKept($0) }) {
             out.close(link, .otherGateway)
         }
     }
@@ -88,7 +88,7 @@ struct GatewayRole {
         for log in logs { monitor.progressed(.upload(log), now: now) }
     }
 
-    /// The gateway fetches one release after another, so the progress of any counts for all.
+    /// Releases are fetched one at a time, so progress on one release counts for all of them.
     mutating func downloading(_ current: [Digest: UInt64], now: Instant) {
         if current.contains(where: { $0.value > releaseBytes[$0.key] ?? $0.value }) {
             for manifest in current.keys { monitor.progressed(.release(manifest), now: now) }
@@ -102,7 +102,7 @@ struct GatewayRole {
         monitor.wanIsBusy(now: now)
         if let lastBusySignal, now.since(lastBusySignal) < Self.busySignalInterval { return }
         lastBusySignal = now
-        for link in links.sorted(where: { $0.isSameSite && $0.peer.wireVersion >= 2 }) {
+        for link in links.filter({ $0.isSameSite && $0.peer.wireVersion >= 2 }) {
             out.send(.delivered([:]), to: link.id)
         }
     }
@@ -126,8 +126,8 @@ struct GatewayRole {
         func awaited(now: Instant) -> Set<AwaitedData> {
             var awaited = Set<AwaitedData>(lag.missing.keys.map(AwaitedData.download))
             if reports.areStale(centres, now: now) { awaited.insert(.centreReport) }
-            // No other route helps if the centre cannot write, and trials would give it a link from
-            // every server of the fleet.
+            // If the centre cannot write, no other route helps. Uploads are then left out, or every
+            // server of the fleet would start a trial and link to the centre.
             guard let ledger, !reports.areUnwritable(centres, now: now) else { return awaited }
             return awaited.union(
                 ledger.logs(waiting: transitTime, now: now).map(AwaitedData.upload))

@@ -54,7 +54,7 @@ struct AddressExchange {
     ) -> [Address] {
         let isFirstHop: Bool = source.node == node
         func forward(to isRecipient: (Link) -> Bool) {
-            for link in links.sorted(where: { isRecipient($0) && $0.node != node }) {
+            for link in links.filter({ isRecipient($0) && $0.node != node }) {
                 out.send(.addresses(node, addresses), to: link.id)
             }
         }

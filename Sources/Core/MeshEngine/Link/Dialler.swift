@@ -8,9 +8,10 @@ internal import MeshTrust
 
 /// Chooses the addresses to dial, from seeds, beacons, gossip and earlier links.
 ///
-/// A seed is an address, usually of the centre, from the settings or the server's enrolment ticket.
-/// An operator can announce new seeds to the whole fleet. They are `candidates` until one leads to
-/// the centre (`confirmSeed`), and then replace the old ones. A `FleetReceipt` reports the result.
+/// A beacon is a server's announcement on the LAN. A seed is a bootstrap address, usually of the
+/// centre, from the settings or from enrolment. An operator can announce new seeds to all servers.
+/// The new seeds are only `candidates` until a dial to one of them reaches the centre.
+/// `confirmSeed` then drops the old seeds, and reports the switch in a `FleetReceipt`.
 struct Dialler {
     /// Limits which servers of other sites are dialled.
     struct WANPolicy {
@@ -68,8 +69,8 @@ struct Dialler {
                 ? .wanted : .postpone
         }
         for address in due {
-            // A dial that reaches an avoided server makes no link. A new seed may link to an
-            // already linked server of another site, because the old address may be retired.
+            // Normally a dial is dropped if it reaches a server to which we already have a link. A
+            // candidate seed may replace a WAN link, however, as the old address may be retired.
             let avoided: Set<NodeID> =
                 seeds.candidates.contains(address)
                 ? linked.filter { membership.site(of: $0) == ownSite } : linked
@@ -77,8 +78,8 @@ struct Dialler {
         }
     }
 
-    /// Dials one address now and then. A newer root document may have withdrawn this server's
-    /// revocation, and peers present it in the handshake.
+    /// Dials one address now and then, in case our revocation has been withdrawn. A peer would tell
+    /// us so by presenting a newer root document in the handshake.
     mutating func dialWhileRevoked(
         random: inout SeededGenerator, now: Instant, _ out: inout Output
     ) {
@@ -102,7 +103,7 @@ struct Dialler {
         guard membership.isLargeSite,
             links.unordered.count(where: \.isSameSite) > MembershipSpecification.rings
         else { return }
-        let surplus: [Link] = links.sorted { link in
+        let surplus: [Link] = links.filter { link in
             link.isSameSite && own.node < link.node && now.since(link.since) > tuning.linkAgeMin
                 && !isBusy(link.id) && !membership.isOverlayNeighbour(link.node)
         }
@@ -181,8 +182,8 @@ struct Dialler {
 
     /// Plans to redial the peer at the addresses from which its beacons recently came.
     ///
-    /// - Parameter isTicketShared: whether another server has used this server's ticket. A peer
-    ///   that met that server first closes our links at once, so a short link is a failed dial.
+    /// - Parameter isTicketShared: whether another server B has enrolled with our one-time ticket.
+    ///   Peers that met B first close our links at once, so a short link counts as a failed dial.
     mutating func linkDown(_ link: Link, isTicketShared: Bool, now: Instant) {
         for beacon in beaconHistories[link.id]?.entries ?? []
         where now.since(beacon.at) < tuning.beaconAgeMax {
@@ -249,8 +250,7 @@ struct Dialler {
             // DHCP may move an address between servers of this site. An address that is known to
             // belong to another site's server is not reassigned.
             let previousOwner: NodeID? = plan.known.first { $0.address == address }?.node
-            guard previousOwner.flatMap(membership.site) ?? own.ticket.site == own.ticket.site
-            else {
+            if let site = previousOwner.flatMap(membership.site), site != own.ticket.site {
                 continue
             }
             plan.announced(node, at: address, now: now)
@@ -280,11 +280,11 @@ struct Dialler {
             adoptFleetSeeds(links: links, membership: membership, now: now)
             emitReceipt(for: links.fleet, &out)
         }
-        // The enrol key signed these addresses, so `mesh.networks` need not allow them.
+        // These addresses come from signed certificates, so the `networks` check does not apply.
         for centre in centres where centre.node != own.node {
             for address in centre.ticket.shard?.addresses ?? [] {
                 plan.add(centre.node, at: address, source: .remembered, now: now)
-                // The address may be known as that of a former member, which `centre` has replaced.
+                // The plan may still map this address to a server that `centre` has replaced.
                 plan.recordNode(centre.node, at: address)
             }
         }
@@ -302,8 +302,8 @@ struct Dialler {
         emitReceipt(for: links.fleet, &out)
     }
 
-    /// Whether no other central server exists. Such a server ignores the fleet's seeds, which lead
-    /// to a former server or to itself, and would be reported as down.
+    /// Whether we are the only central server. We then ignore the announced seeds. Each seed would
+    /// lead to a removed server or back to us, and would be reported as down.
     private func isOnlyCentre(_ membership: Membership) -> Bool {
         own.ticket.isCentral && !membership.members.contains { $0.isCentral && !$0.isFormer }
     }
@@ -330,7 +330,8 @@ struct Dialler {
 
     private mutating func scheduleSeeds(links: LinkTable, membership: Membership, now: Instant) {
         let linked: Set<Address> = Set(links.unordered.compactMap(\.origin.dialled))
-        // Keep old seeds of non-central servers: without multicast, they may be the only way there.
+        // Keep an old seed that leads to an edge server. Without multicast, we may have no other
+        // address for that server.
         plan.setSeeds(seeds.active, testing: seeds.candidates.subtracting(linked), now: now) {
             membership.member($0)?.isCentral == false
         }

@@ -67,7 +67,8 @@ struct LinkTable {
 
     func link(to node: NodeID) -> Link? { index.link(to: node).flatMap { links[$0] } }
 
-    func sorted(where isIncluded: (Link) -> Bool) -> [Link] {
+    /// Returns the matching links in order of ID.
+    func filter(_ isIncluded: (Link) -> Bool) -> [Link] {
         links.values.filter(isIncluded).sorted { $0.id < $1.id }
     }
 
@@ -170,7 +171,7 @@ struct LinkTable {
             fleet.groupsVersion(of: site) != previous.groupsVersion(of: site)
         }
         let affectsAll: Bool = all || hasChanged(own.ticket.site)
-        let affected: [Link] = sorted { affectsAll || hasChanged($0.site) }
+        let affected: [Link] = filter { affectsAll || hasChanged($0.site) }
         for link in affected {
             let peer: LinkMachine.Peer = regrouped(link.peer)
             links[link.id]?.peer = peer

@@ -8,27 +8,30 @@ internal import MeshTrust
 
 /// Decides when a new or restored server has received all decrements of bounded counters.
 ///
-/// Such a counter stays at or above zero because each server subtracts only from its own allowance,
-/// its *rights*. A server that has missed decrements overestimates its rights, so it must not use
-/// them yet. The same applies to rights that it takes over from a former server of its site.
+/// A bounded counter never goes below zero, because each server subtracts only from its own share
+/// of the value (its *rights*). A server that has missed decrements believes that its share is
+/// larger than it is. The server must therefore catch up before it subtracts anything. It must also
+/// catch up before it uses the share of a server that was removed from its site.
 ///
-/// Any peer may have the only copy of a decrement, so each must *confirm* a scope: anti-entropy
-/// must show that none of the peer's records is missing locally. A server without a link to the
-/// centre asks a neighbour (a server of its site) to relay. This type implements both ends:
-/// 1. The server sends `catchingUp(true)`. The neighbour acknowledges with `centreConfirmed([])`.
-/// 2. The neighbour syncs with the centre, and sends the confirmed scopes in `centreConfirmed`.
-/// 3. The server syncs with the neighbour, and sends `catchingUp(false)` once it has caught up.
+/// Any peer may have the only copy of a decrement. We say that a peer *confirms* a scope when a
+/// sync shows that we have all the peer's records in that scope. If server A has no link to the
+/// centre, A asks a *neighbour* B (another server of the same site) to check on its behalf:
+/// 1. A sends `catchingUp(true)`. B acknowledges with an empty `centreConfirmed`.
+/// 2. B syncs with the centre, and lists the confirmed scopes in another `centreConfirmed`.
+/// 3. A syncs with B. Once A has caught up, A sends `catchingUp(false)`.
 ///
-/// Throughout, a nil scope stands for all scopes. The article `CounterFormat` has the rules.
+/// This type implements both A and B. The article `CounterFormat` has the rules.
 struct CounterCatchUp {
+    private static let allScopes: Scope? = nil
     /// A neighbour that ignores `catchingUp` for this long runs release 0.3.0 or earlier.
     private static let responseTimeout: Duration = .seconds(2)
     /// Extra anti-entropy rounds are requested for only this long, as the wait can last for days.
     private static let extraRoundsPeriod: Duration = .seconds(60)
+    private static let scanPausePerLink: Duration = .milliseconds(5)
 
     /// Set after a restore from a snapshot, which invalidates all confirmations so far.
     var wasRestored: Bool = false
-    /// The site's former servers as of the last tick. If one is added, the catch-up restarts.
+    /// The servers removed from this site, as of the last tick. A removal restarts the catch-up.
     private var formerNeighbours: Set<NodeID> = []
     private var nextLinkScan: Instant = Instant(nanoseconds: 0)
     private var extraRoundsSince: [LinkID: Instant] = [:]
@@ -61,21 +64,21 @@ struct CounterCatchUp {
         case .catchingUp(true):
             peersCatchingUp[link.id] = []
             if link.isCentral { return }
-            // Earlier rounds with the centre may have missed decrements, so do not relay them.
+            // Our earlier syncs with the centre may have missed decrements, so we sync again.
             tracker.discardResults { membership.member($0)?.isCentral == true }
             out.send(.centreConfirmed([]), to: link.id)
-        case .centreConfirmed([]?): confirmedByCentre[link.id] = []
+        case .centreConfirmed([]?): confirmedByCentre[link.id] = []  // B acknowledges (step 1).
         case .centreConfirmed(let scopes):
             // A list that arrives before the neighbour's acknowledgement is outdated.
             if confirmedByCentre[link.id] != nil {
-                confirmedByCentre[link.id] = scopes.map { Set($0) } ?? [nil]
+                confirmedByCentre[link.id] = scopes.map { Set($0) } ?? [Self.allScopes]
             }
-            // The neighbour may have fetched more from the centre, so it must confirm again.
+            // B may have fetched new records from the centre, so we must sync with B again.
             tracker.discardResults { $0 == link.node }
         default:
             // `.catchingUp(false)`: the neighbour has finished, and may have new records too.
             peersCatchingUp[link.id] = nil
-            if confirmedByCentre[link.id]?.contains(nil) != true {
+            if confirmedByCentre[link.id]?.contains(Self.allScopes) != true {
                 tracker.discardResults { $0 == link.node }
             }
         }
@@ -105,21 +108,21 @@ struct CounterCatchUp {
         replicator.counterSync.isEnabled = true
         // The loop below visits every link, and a centre has hundreds, so it is rate-limited.
         guard nextLinkScan <= now else { return }
-        nextLinkScan = now.advanced(by: .milliseconds(5 * routes.links.count))
+        nextLinkScan = now.advanced(by: Self.scanPausePerLink * routes.links.count)
         let results: [NodeID: CounterComparison] = replicator.counterSync.results
-        for link in routes.links.sorted(where: { directory.mayLackDecrements || $0.isCentral }) {
+        for link in routes.links.filter({ directory.mayLackDecrements || $0.isCentral }) {
             if directory.mayLackDecrements { announceCatchUp(link, now: now, &out) }
             if isRelaying, link.isCentral, let result = results[link.node] { relay(result, &out) }
             guard replicator.isIdleAfterRound(link.id) else { continue }
             let since: Instant = extraRoundsSince[link.id] ?? now
             extraRoundsSince[link.id] = since
-            if results[link.node]?.confirms(nil) != true, now.since(since) < Self.extraRoundsPeriod
-            {
+            let hasConfirmed: Bool = results[link.node]?.confirms(Self.allScopes) == true
+            if !hasConfirmed, now.since(since) < Self.extraRoundsPeriod {
                 replicator.requestRound(link.id)
             }
         }
         guard directory.mayLackDecrements, !directory.isStarting else { return }
-        let peers: [Link] = routes.links.sorted { $0.isSameSite || $0.isCentral }
+        let peers: [Link] = routes.links.filter { $0.isSameSite || $0.isCentral }
         let confirmed: Set<Scope?> = Set(results.values.flatMap(\.confirmedScopes)).filter {
             scope in
             scope.map(directory.isCatchingUp) != false
@@ -127,7 +130,7 @@ struct CounterCatchUp {
                     results[$0]?.confirms(scope) == true
                 }
         }
-        if confirmed.contains(nil) {
+        if confirmed.contains(Self.allScopes) {
             holders.publish(.confirmed(nil), &out)
             if directory.awaitsFormerServers {
                 holders.publish(.caughtUpWithFormer(formerNeighbours), &out)
@@ -139,35 +142,37 @@ struct CounterCatchUp {
 
     private mutating func relay(_ centre: CounterComparison, _ out: inout Output) {
         let confirmed: Set<Scope?> = centre.confirmedScopes
-        // Scopes beyond the limit wait for the report that covers all.
+        // Scopes that do not fit in the list are covered later, when all scopes are confirmed.
         let listed = Array(confirmed.compactMap { $0 }.sorted().prefix(LinkMessage.confirmedMax))
         for (id, reported) in peersCatchingUp.sorted(by: { $0.key < $1.key })
-        where !reported.contains(nil) && !confirmed.isSubset(of: reported) {
+        where !reported.contains(Self.allScopes) && !confirmed.isSubset(of: reported) {
             peersCatchingUp[id] = reported.union(confirmed)
-            out.send(.centreConfirmed(confirmed.contains(nil) ? nil : listed), to: id)
+            out.send(.centreConfirmed(confirmed.contains(Self.allScopes) ? nil : listed), to: id)
         }
     }
 
-    /// Whether the neighbours and the other end of the WAN have confirmed a scope. For a site that
-    /// end is the centre, and for the centre it is every site that has the scope.
+    /// Returns true if enough peers have confirmed `scope`. Every server needs its neighbours. An
+    /// edge server also needs the centre, and a central server needs every site with the scope.
     private func isFullyConfirmed(
         _ scope: Scope?, in directory: RightsDirectory, peers: [Link], routes: RightsRoutes,
         now: Instant, confirms: (NodeID) -> Bool
     ) -> Bool {
         let own: Certificate = routes.links.own
-        // Every linked neighbour must confirm. Unlinked ones must too, with three exceptions: this
-        // server has no past decrements to recover, the site is too large for all its servers to
-        // link, or an operator has declared the neighbour switched off.
+        // We always wait for linked neighbours. We also wait for unlinked neighbours, unless we
+        // have no past decrements to recover, or the site is too large for all its servers to link.
+        // We do not wait for a neighbour that an operator has declared switched off.
         let needsUnlinked: Bool = !directory.hasNoHistory && !routes.membership.isLargeSite
         let exempt: [NodeID] = directory.releasedAndUnreachable + [own.node]
-        guard peers.allSatisfy({ confirms($0.node) || (scope != nil && !$0.isSameSite) }),
+        let requiredPeers: [Link] = scope == Self.allScopes ? peers : peers.filter(\.isSameSite)
+        guard requiredPeers.allSatisfy({ confirms($0.node) }),
             !needsUnlinked
                 || directory.members.allSatisfy({ exempt.contains($0.node) || confirms($0.node) })
         else { return false }
         let confirmers: [Link] = peers.filter { confirms($0.node) }
         if own.ticket.isCentral {
-            // Each site served here must confirm through one of its servers. Another central server
-            // of that site's shard may confirm instead, if it has caught up or the site is online.
+            // For each site that we serve, one server of the site must confirm. Another central
+            // server C that serves the site may confirm instead. If the site is offline, C counts
+            // only when C is not catching up itself.
             return directory.hasNoHistory
                 || directory.edgeSites(storing: scope).allSatisfy { site, servers in
                     let isOnline: Bool = servers.contains { $0.state == .alive }
@@ -178,14 +183,14 @@ struct CounterCatchUp {
                         }
                 }
         }
-        // An edge server needs the centre's confirmation, direct or relayed. Where unlinked
-        // neighbours are not needed, that of a neighbour that is not catching up is enough.
+        // The centre must confirm, either directly or through a neighbour. If `needsUnlinked` is
+        // false, a neighbour that is not catching up itself may confirm in place of the centre.
         return confirmers.contains { link in
             if link.isCentral || (!needsUnlinked && peersCatchingUp[link.id] == nil) { return true }
             if let scopes = confirmedByCentre[link.id] {
-                return !scopes.isDisjoint(with: [scope, nil])
+                return !scopes.isDisjoint(with: [scope, Self.allScopes])
             }
-            // An old release cannot relay. Accept its own confirmation if it has the WAN link.
+            // A neighbour that never answers is too old to relay. Trust it if it has the WAN link.
             return routes.membership.claimsUplink(link.node)
                 && now.since(announcedAt[link.id] ?? now) >= Self.responseTimeout
         }

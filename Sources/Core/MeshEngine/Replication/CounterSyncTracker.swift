@@ -6,10 +6,10 @@ internal import MeshReplication
 /// Watches anti-entropy to find the counter scopes in which this server has caught up with a peer.
 /// A new or restored server must catch up before it may decrement a bounded counter.
 ///
-/// Equal digests prove that a scope has caught up, but they may never match if the peer keeps
-/// writing or cannot store records. Two consecutive *clean* rounds, in which everything that the
-/// peer sent was stored, therefore suffice too. One clean round is not enough, because a read at
-/// the peer could have failed.
+/// Equal digests prove that we have caught up in a scope. However, the digests may never match if
+/// the peer keeps writing or cannot store records. We therefore also accept two *clean* rounds in a
+/// row. A round is clean if we stored everything that the peer sent. One clean round is not enough,
+/// because the peer may have failed to read some records.
 struct CounterSyncTracker {
     private struct Round {
         let node: NodeID

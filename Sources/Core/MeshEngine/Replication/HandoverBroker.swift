@@ -8,9 +8,10 @@ internal import MeshTrust
 /// Lets a stopping server lend its *rights*, the amounts that it may subtract from bounded
 /// counters, to another server of its site.
 ///
-/// The server announces `.stopping`, and each neighbour responds with `.acceptsRights`. The server
-/// then writes an offer, and the borrower an acceptance. These replicated *custody* records say who
-/// holds the rights. `RightsHandover` decides which to write, from the link states gathered here.
+/// Suppose that server A is stopping. A sends `.stopping` to the other servers of its site, which
+/// respond with `.acceptsRights`. A writes a record that offers the rights to one willing server B,
+/// and B writes a record that accepts. These replicated *custody* records say who holds the rights.
+/// This type collects the state of each link, and `RightsHandover` decides which records to write.
 struct HandoverBroker {
     private static let repeatInterval: Duration = .seconds(1)
     /// How long after a change of custody extra anti-entropy rounds are requested. The period is
@@ -25,8 +26,8 @@ struct HandoverBroker {
     /// Who had each server's rights at `changedAt`.
     private var custody: [NodeID: RightsCustody] = [:]
     private var changedAt: Instant = Instant(nanoseconds: 0)
-    /// When each link was first idle after `changedAt`. An anti-entropy round proves that the peer
-    /// has that change only if it succeeds after this time.
+    /// When each link was first idle after `changedAt`. A sync that ended earlier may have begun
+    /// before the custody change, so only a later sync proves that the peer has the change.
     private var idleAt: [LinkID: Instant] = [:]
     private var lastChanges: [CustodyChange] = []
     private var nextRepeat: Instant = Instant(nanoseconds: 0)
@@ -73,7 +74,7 @@ struct HandoverBroker {
                 !record.isAccepted && [record.giver, record.holder].contains(links.own.node)
             }
         var peers: [NodeID: RightsHandover.Peer] = [:]
-        for link in links.sorted(where: { $0.isSameSite || $0.isCentral }) {
+        for link in links.filter({ $0.isSameSite || $0.isCentral }) {
             if stoppingSince != nil, link.isSameSite, notifiedOfStop.insert(link.id).inserted {
                 out.send(.stopping, to: link.id)
             }

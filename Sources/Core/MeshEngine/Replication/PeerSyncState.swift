@@ -20,7 +20,7 @@ package struct PeerSyncState: Sendable, Equatable {
     /// The backlog from earlier disconnections, until a round includes it in `missing`.
     private var earlierBacklog: UInt64 = 0
     private var disconnectedAt: Instant?
-    /// Each round counts from scratch. This is true once the current one has reset `missing`.
+    /// Each round counts from scratch. This is true once the current round has reset `missing`.
     private var hasResetForRound: Bool = false
     /// Whether later messages of the round may add to the count.
     var isPartial: Bool = false
@@ -44,12 +44,13 @@ package struct PeerSyncState: Sendable, Equatable {
     mutating func compared(_ outcome: SyncSession.Outcome, as role: SyncSession.Role) {
         let isLast: Bool = !outcome.asksForFrontiers
         guard outcome.theyLack > 0 || isLast else { return }
-        // Restart the count at 0, or at nil (unknown) if the round compares only some scopes. It is
-        // also unknown if we began the round and find nothing missing, unless the peer was already
-        // up to date. The peer's replies omit logs that it cannot store now, which may hide a gap.
+        // A peer's replies omit the logs that the peer cannot store at present. If we began the
+        // round, finding nothing missing therefore proves little. We accept that result only if the
+        // peer was already up to date. A round that compares only some scopes gives no count.
         let isCountReliable: Bool =
             outcome.theyLack > 0 || role == .responder || (missing == 0 && earlierBacklog == 0)
-        if !hasResetForRound { missing = isCountReliable && outcome.subsetCount == 1 ? 0 : nil }
+        let coversAllScopes: Bool = outcome.subsetCount == 1
+        if !hasResetForRound { missing = isCountReliable && coversAllScopes ? 0 : nil }
         hasResetForRound = true
         isPartial = !isLast
         earlierBacklog = 0

@@ -16,8 +16,8 @@ struct RightsBroker {
         let number: UInt64
     }
 
-    /// If two servers ask each other for rights, the one with the lower node ID waits this long to
-    /// give them. Otherwise each would hand the rights back before its own write could use them.
+    /// Two servers that ask each other for rights could pass the rights back and forth without ever
+    /// using them. To break the tie, the server with the lower node ID delays its answer this long.
     private static let tieBreakDelay: Duration = .milliseconds(150)
     /// How long a routed request (one relayed by other servers) is remembered, to drop duplicates.
     private static let routedPeriod: Duration = .seconds(1)
@@ -30,8 +30,8 @@ struct RightsBroker {
     /// The number of each peer's requests that are delayed, or queued for a store transaction.
     private var openRequests: [LinkID: Int] = [:]
     private var delayed: [(until: Instant, link: LinkID, request: RightsRequest)] = []
-    /// Writes that wait because this server may not use its rights yet: it is still fetching
-    /// records that it lacks, or another server may have taken the rights over.
+    /// Writes that wait until we may use our own rights. Either we are still fetching missing
+    /// records, or another server may have taken our rights over.
     private var parked: [RightsSearch.WaitingWrite] = []
     private var seenRouted: [RequestID: (at: Instant, link: LinkID)] = [:]
     private var routedCounts: [LinkID: Int] = [:]
@@ -159,8 +159,8 @@ struct RightsBroker {
         var request: RoutedRightsMessage
         do { request = try RoutedRightsMessage(decoding: bytes) } catch { throw .malformed(error) }
         let (own, scope) = (routes.links.own, request.message.scope)
-        // A non-central peer of another site may request rights only for its own site. It could be
-        // stolen, and revoking it would not undo the transfers.
+        // An edge server of another site may request rights only for its own site. The machine
+        // could be stolen, and revoking its certificate would not bring the rights back.
         let mayNameReceiver: Bool =
             link.isSameSite || link.isCentral
             || routes.membership.site(of: request.receiver) == link.site
@@ -174,7 +174,7 @@ struct RightsBroker {
         else { return out.count(.rightsOverLimit) }
         seenRouted[id] = (now, link.id)
         routedCounts[link.id, default: 0] += 1
-        // If the requested server is absent, the request goes to the one that now uses its rights.
+        // Another server may now hold the rights of `request.holder`. If so, ask that server.
         let holder: UInt64 = holders.directory.succession(in: scope).currentHolder(
             of: request.holder)
         if holder == CounterCell.Transfer.shortID(of: own.node) {

@@ -8,8 +8,8 @@ internal import MeshTrust
 /// Keeps the `RightsDirectory`, which lists the servers that can hold rights to decrement bounded
 /// counters, up to date with the membership. Each change is also emitted for the store.
 ///
-/// An operator can *release* the rights of a server that is switched off. Another server of its
-/// site, the *heir*, then uses them. This type ends the release once their owner is back.
+/// While server A is switched off, nobody can use A's rights. An operator can *release* the rights
+/// to another server of the same site, the *heir*. When A returns, this type gives the rights back.
 struct RightsHolders {
     /// How long a server that starts waits for a neighbour to link.
     private static let linkTimeout: Duration = .seconds(3)
@@ -83,8 +83,8 @@ struct RightsHolders {
 
     mutating func apply(_ update: RightsDirectory.Update) { directory.apply(update) }
 
-    /// Lets a server that has started or returned use its rights, once it has its neighbours'
-    /// records and so knows how much the heir has taken.
+    /// Lets a server that has started or returned use its rights again. The server must first sync
+    /// with its neighbours (the rest of its site), to learn how much the heir has subtracted.
     mutating func tick(
         links: LinkTable, replicator: inout Replicator, now: Instant, _ out: inout Output
     ) {
@@ -92,8 +92,9 @@ struct RightsHolders {
         func isInSync(_ link: Link) -> Bool {
             Self.isInSync(link, replicator: replicator, now: now)
         }
-        // The returned server has the heir's records if both are in sync with this server. Any
-        // neighbour may then end the release, because the heir may run too old a version to do so.
+        // If we are in sync with both the returned server and the heir, the returned server has the
+        // heir's records. We then restore the rights ourselves, as the heir's version may be too
+        // old to do so.
         func isInSyncWithHeir() -> Bool {
             guard let heir = directory.heir, heir.node != own.node else { return true }
             return heir.state == .alive && links.link(to: heir.node).map(isInSync) == true
@@ -120,14 +121,15 @@ struct RightsHolders {
         return now.since(link.since) >= settlingTime && replicator.isIdleAfterRound(link.id)
     }
 
-    /// A server that dies may have sent its last decrements to only one neighbour. Its likely heir
-    /// fetches them at once, as an operator might release its rights before the next regular sync.
+    /// A server that dies may have sent its last decrements to only one neighbour. An operator
+    /// might release the dead server's rights before the next regular sync. If we are the likely
+    /// heir, we therefore sync with every neighbour at once.
     private mutating func syncIfNeighbourDied(links: LinkTable, replicator: inout Replicator) {
         let running: [NodeID] = directory.servers(of: own.ticket.site)
             .filter { $0.state != .former && !$0.isUnreachable }.map(\.node)
         defer { reachable = Set(running) }
         guard running.first == own.node, !reachable.isSubset(of: running) else { return }
-        for link in links.sorted(where: \.isSameSite) { replicator.requestRound(link.id) }
+        for link in links.filter(\.isSameSite) { replicator.requestRound(link.id) }
     }
 
     mutating func publish(_ update: RightsDirectory.Update, _ out: inout Output) {

@@ -19,7 +19,7 @@ struct RightsRoutes {
         if let direct = holder.flatMap(links.link) { return [direct] }
         let member: Member? = holder.flatMap(membership.member)
         func others(_ isIncluded: (Link) -> Bool) -> [Link] {
-            links.sorted { $0.id != source?.id && isIncluded($0) }
+            links.filter { $0.id != source?.id && isIncluded($0) }
         }
         if let member, member.site == links.own.ticket.site {
             return member.state == .alive ? others(\.isSameSite) : []

@@ -10,9 +10,9 @@ internal import MeshTrust
 ///
 /// - `rights` asks peers for *rights*: what a server may subtract from a bounded counter.
 /// - `catchUp` keeps a restored server from using its rights until it has all earlier decrements.
-/// - `handover` lends a stopping server's rights to a neighbour.
-/// - `fences` collects the neighbours' promises never to apply a request that this server refuses.
-///   The client may have sent it to them too, and must not be told that it failed if it succeeds.
+/// - `handover` lends a stopping server's rights to a *neighbour*, another server of the same site.
+/// - `fences` makes the refusal of a request final. The client may have sent the same request to a
+///   neighbour, so every neighbour must first promise never to apply the request.
 struct WriteNegotiator {
     private var rights: RightsBroker
     private var catchUp: CounterCatchUp = CounterCatchUp()
@@ -56,8 +56,8 @@ struct WriteNegotiator {
         case .routedRights(let bytes):
             try rights.receive(routed: bytes, on: link, routes: routes, now: now, &out)
         case .stopping, .acceptsRights:
-            // A stopping neighbour wants to lend its rights to this server. In a large site the
-            // offer is declined, because the two servers might never link again to return them.
+            // A stopping neighbour wants to lend us its rights. In a large site, not all servers
+            // are linked, so we might never be able to return the rights. We decline in that case.
             let canBorrow: Bool =
                 !rights.holders.directory.isCatchingUp && !selfCheck.isDiskFailing && !isRevoked
                 && !routes.membership.isLargeSite
@@ -96,8 +96,9 @@ struct WriteNegotiator {
 
     mutating func add(_ link: Link, _ out: inout Output) {
         let directory: RightsDirectory = rights.holders.directory
-        // A removed (former) neighbour's rights can be inherited only once its last decrements have
-        // arrived. On this database's first link, assume that they have for all earlier removals.
+        // Before we use a removed neighbour's rights, we wait for that neighbour's last decrements.
+        // `caughtUpWithFormer` lists the neighbours for which the wait is over. A new or upgraded
+        // database has no list yet, and does not wait for the neighbours removed so far.
         if directory.caughtUpWithFormer == nil {
             rights.holders.publish(.caughtUpWithFormer(directory.formerNeighbours), &out)
         }

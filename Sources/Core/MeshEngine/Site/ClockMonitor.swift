@@ -33,7 +33,7 @@ struct ClockMonitor {
         }
     }
 
-    /// Weighs the peers' clocks, and passes a new result on to the servers that rely on this one.
+    /// Checks our clock against the peers' clocks. If the time that we serve changes, resends it.
     mutating func evaluate(
         links: LinkTable, keepAlive: KeepAlive, membership: Membership, now: Instant,
         _ out: inout Output
@@ -66,8 +66,8 @@ struct ClockMonitor {
         for link in links.sorted { sendTime(to: link, now: now, &out) }
     }
 
-    /// Sends a central server the raw time, so that it can report this clock if it is wrong. Other
-    /// peers get the corrected time, so that a gateway's error does not spread through its site.
+    /// Sends our time to a peer. A central server gets the raw time, in order to report a wrong
+    /// clock. Other peers get the corrected time, so that our error does not spread in the site.
     func sendTime(to link: Link, now: Instant, _ out: inout Output) {
         guard let wall = host.wall(now: now),
             let offset = link.isCentral ? .zero : host.offsetForPeers
@@ -76,7 +76,8 @@ struct ClockMonitor {
         out.send(.clock(UInt64(clamping: corrected)), to: link.id)
     }
 
-    /// A site waits twice as long for a central server or relay, which may be checking its clock.
+    /// Whether to stop waiting for more witnesses. An edge server waits twice as long if it is
+    /// linked to a central server or relay, because that peer may still be checking its own clock.
     private func hasWaitedEnough(
         _ witnesses: [ClockVerdict.Witness], links: LinkTable, membership: Membership, now: Instant
     ) -> Bool {

@@ -8,9 +8,10 @@ internal import MeshTrust
 
 /// Keeps each site linked to the shard of the centre that serves it.
 ///
-/// A shard is a set of central servers that store one range of sites; their own site name
-/// identifies it. A shard that does not serve a site, or a server that is leaving (*draining*),
-/// answers with a *referral*: the certificates of the servers to dial instead.
+/// A shard is a set of central servers that store the data of one range of sites. The servers of a
+/// shard share a site name, which identifies the shard. A site may dial the wrong shard, or a
+/// server that is leaving (*draining*). The answer is then a *referral*, which lists the
+/// certificates of the servers to dial instead.
 struct ShardTopology {
     /// A site without a centre asks each central server in turn for a referral, for this long.
     private static let referralPeriod: Duration = .seconds(5)
@@ -84,7 +85,7 @@ struct ShardTopology {
         out.send(.referral(others.prefix(LinkMessage.referralsMax).map(\.encoded)), to: id)
     }
 
-    /// Ends the connection, and has the certificates verified, which makes their servers members.
+    /// Closes the connection. The store verifies each certificate, whose server becomes a member.
     static func follow(referral certificates: [[UInt8]], on id: LinkID, _ out: inout Output) {
         out.emit(.close(id, reason: .otherShard))
         for certificate in certificates { out.request(.saveCertificate(id, certificate)) }
@@ -98,7 +99,7 @@ struct ShardTopology {
         guard linked.count > 1,
             let kept = map.shards.first(where: { linked.contains($0.site) })?.site
         else { return }
-        for link in links.sorted(where: { $0.site != kept && linked.contains($0.site) }) {
+        for link in links.filter({ $0.site != kept && linked.contains($0.site) }) {
             out.close(link, .otherShard)
         }
     }
@@ -117,8 +118,8 @@ struct ShardTopology {
         guard !reliesOnGateway, !servingOwnSite.isEmpty else { return policy }
         let linked: [NodeID] = links.unordered.filter(\.isCentral).map(\.node)
         if linked.isEmpty {
-            // Avoid former central servers, but keep dialling their seed addresses (`bypassed`).
-            // Such an address may now be the only route to the remaining servers.
+            // Avoid the central servers that have left the mesh. We still dial their bootstrap
+            // addresses, because such an address may now be the only route to a remaining server.
             policy.bypassed = Set(centralServers.keys).subtracting(map.shards.flatMap(\.servers))
         } else if triesOtherCentres {
             policy.bypassed = Set(linked)

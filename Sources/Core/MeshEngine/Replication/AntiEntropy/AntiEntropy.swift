@@ -129,7 +129,7 @@ struct AntiEntropy {
 
     /// - Parameters:
     ///   - message: the initiator's first message; nil if this end initiates.
-    ///   - logs: those that cannot be stored at present, and that the peer should not send.
+    ///   - logs: the logs that we cannot store at present. The peer should not send these logs.
     ///   - comparesCounters: whether to also check that this server has the peer's counter data.
     mutating func begin(
         on link: Link, answering message: SyncMessage?, skipping logs: Set<LogName>,
@@ -224,8 +224,8 @@ struct AntiEntropy {
         return Self.respond(to: queued, on: link, &out)
     }
 
-    /// This and `perform` are static. A method would hold on to `states` while its argument changes
-    /// them, which copies the states of all links for each message.
+    /// `respond` and `perform` are static for speed. Callers mutate `states` in the argument list.
+    /// An instance method would retain `states` meanwhile, forcing a copy for every message.
     private static func respond(
         to arrival: SyncResponder.Arrival?, on link: Link, _ out: inout Output
     ) -> Action? {
@@ -311,7 +311,8 @@ struct AntiEntropy {
         states[id]?.descentPauses.pause(scope, now: now)
     }
 
-    /// Call this when the server begins to leave the mesh: earlier rounds may miss its last write.
+    /// Discards the progress towards proving that both ends are in sync. A server that is leaving
+    /// the mesh calls this, because a round that has already begun may miss its last write.
     mutating func invalidateRound(on id: LinkID) {
         let isStale: Bool = isInRound(id)
         states[id]?.equalRounds.restart()

@@ -25,9 +25,9 @@ struct CommitSender {
         var outbox: Outbox
         var pacer: ChunkPacer
         var deferred: DeferredLogs = DeferredLogs()
-        /// Logs whose newest commit was pushed while older ones were still being read, so that the
-        /// peer saw a gap and dropped it. Normally the next round resends it. During a file
-        /// transfer, these logs are moved to `deferred`, which resends it without a round.
+        /// If we push commit 9 while a stream is still reading commit 5, the peer drops commit 9 as
+        /// out of order. This lists such logs. Normally the next anti-entropy round resends the
+        /// commit. During a file transfer, the logs move to `deferred` and need no round.
         var pushedOutOfOrder: DeferredLogs = DeferredLogs()
         /// The outbox and the deferred logs take turns.
         var isDeferredNext: Bool = false
@@ -193,7 +193,7 @@ struct CommitSender {
 
     /// Defers a new commit if its log is already deferred, or a file transfer leaves it no credit.
     ///
-    /// - Returns: whether it did, so that the commit must not be pushed.
+    /// - Returns: true if the commit was deferred. The caller must then not push the commit.
     mutating func deferIfBlocked(_ message: CommitsMessage, isFileChunk: Bool, on id: LinkID)
         -> Bool
     {
@@ -244,13 +244,13 @@ struct CommitSender {
         queue(others, to: id, &out)
     }
 
-    /// Returns true once if a round has left a deferred log behind, so that another should follow.
+    /// Returns true, once, if a round ended without waiting for a deferred log.
     mutating func takeRoundRequest(_ id: LinkID) -> Bool {
         defer { states[id]?.needsAnotherRound = false }
         return states[id]?.needsAnotherRound ?? false
     }
 
-    /// Queues the part of a former group's log that this link has not carried, if there is any.
+    /// Queues the unsent part of `tail` (see `formerGroupLogs`). Returns false if none is left.
     mutating func queue(ofFormerGroup tail: LogTail, to id: LinkID, _ out: inout Output) -> Bool {
         let start: UInt64 = max(states[id]?.formerGroupLogs[tail.log] ?? 0, tail.after)
         guard start < tail.through else { return false }
@@ -259,8 +259,8 @@ struct CommitSender {
         return true
     }
 
-    /// Resends a range of this server's own log, including superseded counter records. Only a peer
-    /// that serves the same clients may ask: it needs them to recognise a client's retry.
+    /// Resends a range of our own log, including overwritten counter records. A peer needs these
+    /// records to recognise a client's retry, so only a peer that serves our clients may ask.
     ///
     /// - Returns: whether the request was accepted.
     mutating func receive(
