@@ -79,10 +79,7 @@ package struct ObservedServer: Sendable {
             // Linked: what anti-entropy found missing, plus what may not have arrived yet.
             let pending: UInt64 = max(
                 peer.recordsInFlight, state == .alive ? 0 : peer.recordsSinceHeard)
-            lag = syncState?.behind.map {
-                let (sum, overflow) = $0.addingReportingOverflow(pending)
-                return RecordLag(count: overflow ? .max : sum, age: .zero)
-            }
+            lag = syncState?.behind.map { RecordLag(count: $0.saturatingAdd(pending), age: .zero) }
         } else if state == .alive {
             // It replicates through other servers, so only its own report shows what it has.
             lag = isFresh ? entry.flatMap { Self.lag($0, now) }.map(atLeastMinimum) : nil

@@ -60,11 +60,7 @@ package struct PeerSyncState: Sendable, Equatable {
     mutating func subtractSent(_ count: UInt64) { missing = missing.map { $0 - min($0, count) } }
 
     /// Adds records that the peer has not received. A later round delivers them.
-    mutating func addMissing(_ count: UInt64) {
-        guard let previous = missing else { return }
-        let (sum, overflow) = previous.addingReportingOverflow(count)
-        missing = overflow ? .max : sum
-    }
+    mutating func addMissing(_ count: UInt64) { missing = missing?.saturatingAdd(count) }
 
     mutating func linkUp(at totals: ScopeTotals) {
         earlierBacklog = updatingBacklog(from: totals).offlineBacklog
@@ -85,19 +81,12 @@ package struct PeerSyncState: Sendable, Equatable {
     func updatingBacklog(from totals: ScopeTotals) -> PeerSyncState {
         var updated = self
         let count = totalsAtDisconnect.map { totals.count(since: $0, for: certificate) } ?? 0
-        let (sum, overflow) = earlierBacklog.addingReportingOverflow(count)
-        updated.offlineBacklog = overflow ? .max : sum
+        updated.offlineBacklog = earlierBacklog.saturatingAdd(count)
         return updated
     }
 
     /// The total number of records that the peer lacks; nil without a complete count.
-    package var behind: UInt64? {
-        if isPartial { return nil }
-        return missing.map { missing in
-            let (sum, overflow) = missing.addingReportingOverflow(offlineBacklog)
-            return overflow ? .max : sum
-        }
-    }
+    package var behind: UInt64? { isPartial ? nil : missing?.saturatingAdd(offlineBacklog) }
 }
 
 /// The number of records that this server has written or received since its start, by scope.
@@ -124,8 +113,7 @@ struct ScopeTotals: Equatable {
             guard scopes.count < Self.scopesMax else { return false }
             scopes.append(scope)
         }
-        let (sum, overflow) = totals[scope, default: 0].addingReportingOverflow(count)
-        totals[scope] = overflow ? .max : sum
+        totals[scope] = totals[scope, default: 0].saturatingAdd(count)
         return true
     }
 
@@ -137,14 +125,18 @@ struct ScopeTotals: Equatable {
     /// The number of records since the snapshot that the peer may read.
     func count(since snapshot: Snapshot, for certificate: Certificate) -> UInt64 {
         var count: UInt64 = 0
-        func add(_ more: UInt64) {
-            let (sum, overflow) = count.addingReportingOverflow(more)
-            count = overflow ? .max : sum
-        }
+        func add(_ more: UInt64) { count = count.saturatingAdd(more) }
         for (scope, previous) in snapshot.totals { add((totals[scope] ?? previous) - previous) }
         for scope in scopes.dropFirst(snapshot.scopeCount) where certificate.allows(.read, scope) {
             add(totals[scope] ?? 0)
         }
         return count
+    }
+}
+
+extension UInt64 {
+    func saturatingAdd(_ other: UInt64) -> UInt64 {
+        let (sum, overflow) = addingReportingOverflow(other)
+        return overflow ? .max : sum
     }
 }

@@ -42,11 +42,6 @@ struct RightsBroker {
         requestsMax = limits.rightsRequests
     }
 
-    /// Whether an operator has declared a server to be switched off, and it is still away.
-    func isReleased(_ node: NodeID) -> Bool {
-        holders.directory.releasedAndUnreachable.contains(node)
-    }
-
     mutating func remove(_ id: LinkID) {
         (openRequests[id], routedCounts[id]) = (nil, nil)
         delayed.removeAll { $0.link == id }

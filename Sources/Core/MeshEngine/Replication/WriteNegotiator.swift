@@ -36,7 +36,8 @@ struct WriteNegotiator {
         case .fence(let round):
             let all = FenceBroker.neighbours(of: links.own, in: routes.membership, centres: shards)
             // Do not wait for a server that an operator has declared to be switched off.
-            let awaited: [NodeID] = all.filter { !rights.isReleased($0) }
+            let switchedOff: [NodeID] = rights.holders.directory.releasedAndUnreachable
+            let awaited: [NodeID] = all.filter { !switchedOff.contains($0) }
             fences.begin(round, among: awaited, links: links, &out)
         case .fenceDecided(let id, let number, let isStored):
             fences.respond(to: number, isStored: isStored, on: links[id], &out)
