@@ -29,8 +29,8 @@ struct FollowUps {
     private var logsWithNewInventory: Set<LogName> = []
     /// Sequence numbers whose records no longer supersede others, after a fork or a revocation.
     private var voidedRanges: [LogName: ClosedRange<UInt64>] = [:]
-    /// Nodes for which a log's first commit was replaced or removed. That commit has the log's
-    /// *lineage*, the list of earlier logs that it follows, so their records may be live again.
+    /// Nodes for which a log's first commit was replaced or removed. The first commit orders the
+    /// log after the node's earlier logs, so records in the earlier logs may become live again.
     private var changedLineages: Set<NodeLogsID> = []
     /// Logs that a revocation has shortened, so that their heads must move back.
     private var truncatedLogs: Set<LogName> = []
@@ -47,7 +47,7 @@ struct FollowUps {
     ) {
         guard scope.isBuiltIn else { return }
         if scope == NamespacePolicy.scope { touchesPolicies = true }
-        // An inventory's key is the hash of its content, so only the key's first version is news.
+        // An inventory's key is the hash of its content, so further versions are duplicates.
         if scope.namespace == Inventory.namespace,
             let log = work.revokedLogs.log(ofList: Inventory.name(of: record.body)),
             work.liveVersions(record.key, in: scope).count == 1

@@ -5,15 +5,16 @@ internal import MeshReplication
 
 /// Counts the sequence numbers that a transaction adds to each scope, to update cached totals.
 package struct LogGrowth: Sendable {
-    /// This is nil if a log has changed in any other way, so that all have to be counted again.
+    /// Nil if a log changed other than by appending. The store must then recount every scope.
     package private(set) var byScope: [Scope: UInt64]? = [:]
 
     /// - Parameter nodeLogs: The node's logs before the change; nil if they were not read.
     mutating func move(_ log: LogName, to frontier: UInt64, in nodeLogs: NodeLogs?) {
         let generation: WriterGeneration = log.author.generation
         let before: UInt64 = nodeLogs?.heads[generation]?.frontier ?? 0
-        // A *summary* is a commit that lists where a node's older logs end. If one lists more of
-        // this log than was stored, the total already includes that part, so recount.
+        // The totals also count log lengths that are known only from a *summary*, a commit that
+        // states where old logs end. If a summary may already cover the new records, force a
+        // recount.
         guard let nodeLogs, !generation.isSummary,
             nodeLogs.generations.summarisedEnd(of: generation) <= before,
             before <= frontier

@@ -23,8 +23,8 @@ package struct RevokedCommits: Sendable {
     package let commits: [CommitHeader]
     /// The log's last header, if it is revoked too.
     package let lastHeader: CommitHeader?
-    /// Signed headers are stored as evidence of a log's length or of a fork. These are the ones
-    /// that stay valid; nil if all do.
+    /// The headers that remain valid, out of the headers stored as proof of the log's length or of
+    /// a fork. Nil if no stored header has to be removed.
     package let validEvidence: [SignedHeader]?
 
     package init(commits: [CommitHeader], lastHeader: CommitHeader?, validEvidence: [SignedHeader]?)
@@ -165,7 +165,7 @@ package struct ReadResults: Sendable {
 
 /// The stored response to a request with an idempotency key, which is replayed to a retry.
 package struct IdempotencyEntry: Sendable {
-    /// Prefixes the name of an entry for a request that a neighbouring server applied.
+    /// Marks the entry of a request that was applied by another server with the same clients.
     package static let neighbourPrefix = "~"
 
     package let requestHash: Digest

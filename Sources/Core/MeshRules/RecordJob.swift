@@ -21,9 +21,9 @@ package enum RecordJob: Sendable {
     case applyRootChange(retired: Set<NodeID>, revocations: [Revocation])
     /// Deletes the oldest superseded records, if the space for retaining them is exceeded.
     case trim
-    /// Writes records again as this node's own, because their signed commit is corrupt and no
-    /// connected peer can supply it. An unreachable server may have the commit or a newer version,
-    /// so if `exceptOf` names its site, that site's scopes and all multi-site scopes are skipped.
+    /// Copies records into this node's log because their signed commit is corrupt and no connected
+    /// peer can supply it. `exceptOf` names the sites with an unreachable server, which may have
+    /// the commit or a newer version. The job skips every scope that may be stored at those sites.
     case rewriteUnsigned(exceptOf: Set<String>)
     /// Performs a step in deleting records that are past their retention period, or erased.
     case purge(PurgeJob)
@@ -45,9 +45,9 @@ package enum RuleLimits {
     package static let batchWritesMax = 1000
     /// Several requests share one commit only while all their records fit in this many bytes.
     package static let sharedCommitBytesMax = 96 * 1024
-    /// The most logs in a *lineage*: a log and the earlier logs of its node that it lists. A node
-    /// begins new logs with each writer generation, as after a reboot. A higher limit makes these
-    /// lists longer. A lower one makes more separate lineages, and so longer version vectors.
+    /// The maximum length of a *lineage*. A node starts a new log after a reboot, and the new log
+    /// lists its predecessors, so that one version vector entry covers the whole chain. A higher
+    /// limit makes these lists longer. A lower limit makes more chains, and longer version vectors.
     package static let lineageLengthMax = CommitHeader.inheritsMax
     /// Retention ignores sequence numbers above this, even if an author claims a longer log.
     static let purgedSequenceMax: UInt64 = 1 << 30
@@ -57,7 +57,7 @@ package enum RuleLimits {
     /// If an author signs two commits for one sequence number (a fork), one of them loses. This
     /// many losing commits are kept for each author, and the oldest is evicted.
     package static let losingCommitsMax = 4096
-    /// This node rewrites its records that lost a fork, and remembers this many of their hashes. If
-    /// a forgotten one arrives again, it is rewritten again, as a concurrent version of its key.
+    /// How many hashes this node remembers of the records that it rewrote after a fork. If a record
+    /// arrives after its hash was evicted, the record is rewritten again as a concurrent version.
     package static let rescuedHashesMax = 500_000
 }

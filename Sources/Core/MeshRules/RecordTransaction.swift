@@ -20,8 +20,8 @@ package struct RecordTransaction: Sendable {
     /// The work that waits for the next reads. Phases run in this order, and only if needed.
     private indirect enum Phase {
         case runningJobs
-        /// Takes over records that have lost their signed commit, if no peer can supply it. This is
-        /// the last resort: the records are written again as this node's own.
+        /// Handles records whose signed commit is corrupt and cannot be fetched from any peer. As a
+        /// last resort, this node writes the records again in its own log.
         case rewritingUnsigned(UnsignedRecordRewrite)
         /// Drops the oldest superseded records.
         case trimming(HistoryTrim)
@@ -89,8 +89,8 @@ package struct RecordTransaction: Sendable {
         self.jobs = jobs.map(DecodedJob.init)
         writer = LogWriter(context, input: input)
         result = TransactionResult(generation: input.generation, lastTimestamp: input.lastTimestamp)
-        // An increment that was counted twice cannot be cancelled while its scope may lack records.
-        // Cancel the duplicates that were deferred for that reason, if their scopes have caught up.
+        // A retry can make two servers count one increment. Cancelling the duplicate is deferred
+        // while the scope may be missing records. Resume the cancellations that can now proceed.
         result.deferredDuplicates = input.deferredDuplicates
         followUps = FollowUps(
             retries: result.deferredDuplicates.takeCancellable(given: input.missingRecords))
@@ -128,7 +128,7 @@ package struct RecordTransaction: Sendable {
         switch phase {
         case .runningJobs:
             changeGenerationIfUnsafe()
-            // Restart the numbering of sales receipts, because lost writes may have used numbers.
+            // Lost writes may have used serial numbers (as on sales receipts), so start new series.
             if input.wasRolledBack { SeriesAllocator.endAllSeries(in: &work) }
             runJobs()
             return beginRequestedMaintenance()
@@ -162,22 +162,22 @@ package struct RecordTransaction: Sendable {
 
     // MARK: Jobs
 
-    /// Begins a new writer generation if continuing the current one could reuse a sequence number:
-    /// either the stored end of one of its logs is corrupt, or the clock has jumped.
+    /// Starts new logs if appending to the current logs could reuse a sequence number. That can
+    /// happen if the stored end of a log is corrupt, or if the clock has jumped.
     private mutating func changeGenerationIfUnsafe() {
         if Quarantine(work.corruption).includesLogHead(of: writer.author.initial) {
             writer.author.ensureNewGeneration(in: &work)
         }
-        // After a clock jump the machine may have been restored from a snapshot. A new epoch
-        // invalidates the change feed's cursors, which is needed only if feed positions could
-        // repeat. They derive from the clock, so they can repeat only if the feed is ahead of it.
+        // A clock jump may mean that the machine was restored from a snapshot. Change feed
+        // positions derive from the clock, so positions can repeat only if the feed is ahead of the
+        // clock. Only in that case do we start a new feed epoch, which invalidates all cursors.
         if input.hasClockJumped {
             writer.author.ensureNewGeneration(keepingEpoch: !input.isFeedAhead, in: &work)
         }
     }
 
-    /// Local writes collect in drafts (unsigned commits). These are signed before any job that
-    /// reads this node's commits or may end its generation.
+    /// Runs the jobs in order. Local writes accumulate in unsigned commits, called drafts. The
+    /// drafts must be signed before any job that reads this node's commits or may start new logs.
     private mutating func runJobs() {
         let requestWriter = RequestWriter(context, input: input)
         var ingester = CommitIngester(context, input: input)
@@ -233,7 +233,7 @@ package struct RecordTransaction: Sendable {
         result.historyGaps = ingester.counterGaps.gaps
     }
 
-    /// Whether a peer has returned writes of this node that no known restore or rebuild explains.
+    /// Whether a peer sent us writes of our own that we lacked, although we knew of no data loss.
     private func revealsRollback(_ message: CommitsMessage, _ outcome: IngestOutcome) -> Bool {
         message.author.node == context.node && !input.missingRecords.mayAffect(message.scope)
             && (outcome.isFork || (outcome.hasAdvanced && outcome.stored > 0))

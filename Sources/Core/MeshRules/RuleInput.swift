@@ -16,14 +16,14 @@ package struct RuleContext: Sendable {
     package let certificates: [Certificate]
     /// The signed changes to the membership of groups.
     package let fleet: FleetState
-    /// The longest *lineage*: a chain of a node's logs, in which each lists its predecessors. It
-    /// ranges from 2 to the 64 logs that a commit header can list, and peers need not agree on it.
+    /// How many of this node's successive logs may form one chain (`RuleLimits.lineageLengthMax`).
+    /// The value ranges from 2 to the 64 logs that a commit header can list. Peers need not agree.
     package let lineageLengthMax: Int
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.
     package var droppedNamespaces: [String: PolicyDocument] = [:]
     /// Records that retention has deleted, and that must not be accepted again. The centre normally
-    /// publishes lists of such records. This covers those whose lists have been lost.
+    /// publishes lists of deleted records. The blocklists stand in for lists that have been lost.
     package var purgeBlocklists: [Scope: DotSet] = [:]
     /// The key under which this node encrypts its records at rest.
     let cipher: StorageCipher?
@@ -53,7 +53,8 @@ package struct RuleContext: Sendable {
 package struct RuleInput: Sendable {
     /// The current writer generation, which identifies the logs that this node appends to.
     package let generation: WriterGeneration
-    /// This process's earlier generations. Unknown records in them reveal a clone of the machine.
+    /// The generations that this process used earlier. If a peer has an unknown record from one of
+    /// these generations, a clone of the machine must have written the record.
     package let earlierGenerations: [WriterGeneration]
     /// A clock jump suggests that the machine was restored from a snapshot (`ClockJumpDetector`).
     package let hasClockJumped: Bool

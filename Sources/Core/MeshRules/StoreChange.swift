@@ -34,9 +34,9 @@ package enum StoreChange: Sendable {
     case removeLog(LogName)
     /// Rewrites the stored hash of a record whose bytes are intact.
     case repairHash(LogName, UInt64, Digest)
-    /// Marks a record as lost. Digests omit it until it has been refetched.
+    /// Marks a record as lost. Anti-entropy treats the record as absent until it is refetched.
     case markMissing(LogName, UInt64)
-    /// Marks live records as lacking their signed commit. Digests omit them until it is refetched.
+    /// Marks live records whose signed commit is lost. Anti-entropy treats the records as absent.
     case markUnsigned(LogName, ClosedRange<UInt64>)
     /// Undoes `markMissing` and `markUnsigned` for a range.
     case markRepaired(LogName, ClosedRange<UInt64>)
@@ -47,7 +47,7 @@ package enum StoreChange: Sendable {
     /// Stores headers that prove how far an author has written, or that it has signed two commits
     /// with the same sequence numbers (a fork). A fork's headers must be stored together.
     case storeEvidence(LogName, [SignedHeader])
-    /// Deletes a log's evidence, for example once the log itself proves as much.
+    /// Deletes the headers saved by `storeEvidence`, for example once their commits have arrived.
     case removeEvidence(LogName)
     /// Remembers the discarded commit of a fork, whose author has to write its records again.
     ///
@@ -76,12 +76,13 @@ package struct TouchedKeys: Sendable {
     package private(set) var scopes: Set<Scope> = []
     /// The scopes in which keys outside `keys` may have changed too.
     package private(set) var wholeScopes: Set<Scope> = []
-    /// Those of `wholeScopes` in which records were removed or restored, and not just added.
+    /// The subset of `wholeScopes` in which records were removed or restored, not just added.
     package private(set) var rewrittenScopes: Set<Scope> = []
     /// Whether any key of any scope may have changed.
     package private(set) var areUnknown = false
     package private(set) var touchesSystemScopes = false
-    /// The touched keys that may hold a `PermanentRecord` or a backup of one, however many.
+    /// The keys of system records that must never be lost (`PermanentRecord`), and of their
+    /// backups. `keysMax` does not limit this set.
     package private(set) var permanentKeys: Set<KeyName> = []
     /// The latest addition to `wholeScopes`, which saves hashing it again for each record.
     private var lastWholeScope: Scope?

@@ -54,8 +54,8 @@ struct Workspace {
 
     var corruption: Set<CorruptItem> { loaded.corruption }
     var revokedLogs: RevokedLogs { loaded.revokedLogs }
-    /// Superseded records are retained so that a revocation can undo overwrites. This and the next
-    /// value give the space that they use, by quota group.
+    /// The space used by superseded records, which are retained so that a revoked server's
+    /// overwrites can be undone. `UndoClass` and `UndoBucket` are the two levels of the quota.
     var undoClassUsage: [UndoClass: UndoUsage] { loaded.undoClassUsage }
     var undoBucketUsage: [UndoBucket: UndoUsage] { loaded.undoBucketUsage }
     var oldestSuperseded: [SupersededRow] { loaded.oldestSuperseded }
@@ -95,6 +95,11 @@ struct Workspace {
         generations[scope] ?? ScopeGenerations()
     }
 
+    /// Whether the author has listed any part of the log in a summary of its old logs.
+    func isMarkedDeletable(_ log: LogName) -> Bool {
+        generations(in: log.scope).isSummarised(log.author, through: 1)
+    }
+
     func nodeLogs(_ id: NodeLogsID) -> NodeLogs { loaded.logsByNode[id] ?? NodeLogs([:]) }
 
     func head(_ log: LogName) -> LogHead {
@@ -112,7 +117,7 @@ struct Workspace {
     /// entry. It is nil if no entry has been evicted yet.
     var entriesEvictedBefore: HybridTime? { loaded.oldestIdempotencyEntry?.attempts?.firstStamp }
 
-    /// Whether the commit or record with this hash lost to another with the same sequence numbers.
+    /// Whether the commit or record with this hash was discarded when a fork was resolved.
     func hasLostFork(_ hash: Digest) -> Bool { loaded.losingCommits[hash] != nil }
 
     /// Which records of a commit that lost a fork are kept for its author to write again.
@@ -169,8 +174,8 @@ struct Workspace {
         PurgeRule(policyDocuments(of: scope.namespace, root: root), root: root, now: now)
     }
 
-    /// Whether a purge list, the centre's list of obsolete records, names a record. Lists are
-    /// cached, so entries that this transaction adds may be missed until the periodic sweep.
+    /// Whether the centre has listed a record for deletion. The decoded lists are cached, so an
+    /// entry that this transaction adds may be missed. The periodic purge deletes the record later.
     mutating func isOnPurgeList(_ sequence: UInt64, of log: LogName) -> Bool {
         let listKey = KeyName(listOf: log, containing: sequence)
         let list = purgeLists[listKey] ?? PurgeList(merging: liveVersions(listKey).map(\.record))
@@ -192,7 +197,7 @@ struct Workspace {
         changes.append(change)
         touchedKeys.add(change)
         logGrowth.add(change)
-        // These changes do not carry their records, and any of those may have a time to live.
+        // We cannot see which records these changes affect, so assume that some have a TTL.
         switch change {
         case .revive, .truncateLog: counts.ttlChanges += 1
         default: break
@@ -299,7 +304,7 @@ struct Workspace {
             return nil
         }
         let isEarlier = forkStart < head.forkStart ?? .max
-        // Compare with the evidence, not the log's end, because the last commit may lose the fork.
+        // The log's last commit may lose the fork and be deleted, so do not rely on `frontier`.
         guard isEarlier || evidence.through > head.evidence?.through ?? 0 else { return nil }
         head.addEvidence(evidence)
         updateLoadedHead(log, head)
@@ -335,14 +340,14 @@ struct Workspace {
                 header: header, signature: signature, proof: proof, parity: parity, rows: rows()))
     }
 
-    /// Replaces removed records of a commit with their hashes, and drops it if it has none left.
+    /// Replaces removed records with their hashes in a commit's proof. Deletes an emptied commit.
     mutating func shrink(_ commit: StoredCommit, without removed: [UInt64: Digest]) {
         var dropped: [Int: Digest] = [:]
         for offset in commit.proof.presentOffsets {
             dropped[offset] = removed[commit.header.sequence(at: offset)]
         }
         let proof = commit.proof.dropping(dropped)
-        // The first commit stays, because it says how much of the node's earlier logs was known.
+        // Always keep a log's first commit, which orders the log after the author's earlier logs.
         if proof.isEmpty, commit.header.first > 1 {
             removeCommit(commit.header)
         } else if !dropped.isEmpty {

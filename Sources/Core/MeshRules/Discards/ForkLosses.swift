@@ -3,11 +3,12 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Finds this node's records that another node may have superseded without having seen them.
+/// Finds this node's records that another node may have overwritten without having seen them.
 ///
-/// A log is *forked* if it has two different records at one sequence number, as after a disk
-/// rollback. A version vector holds only sequence numbers, so a write supersedes both records even
-/// if its writer saw just one. Such records stay superseded, but are archived for the operator.
+/// Suppose server A writes record 5, has its disk rolled back, and writes a different record 5. A's
+/// log has now *forked*. Server B sees one of the two records and overwrites it. B's version vector
+/// says only "A up to 5", so B's write supersedes both records. The unseen record stays superseded,
+/// but A archives it so that an operator can recover it.
 struct ForkLosses {
     private enum Phase { case idle, readingHistory, readingKeys }
 
@@ -20,11 +21,11 @@ struct ForkLosses {
     private var phase: Phase = .idle
     private var headersToSend: [LogName: [UInt64]] = [:]
 
-    /// Call this when another node's record has superseded one that this node wrote.
+    /// Call this when another node's record has superseded a record that this node wrote.
     ///
-    /// Anti-entropy cannot detect a fork if both branches are fully superseded. So this queues the
-    /// commit header of `ownVersion` for the peer, to compare with its copy. None is sent for an
-    /// ordinary overwrite made just now, or for an old log whose end this node has signed.
+    /// Anti-entropy cannot detect a fork once both branches are superseded. We therefore send the
+    /// commit header of `ownVersion` to the peer, which compares it with the peer's own copy. No
+    /// header is sent for an overwrite made just now, or for an old log that is marked deletable.
     mutating func trackSuperseded(
         _ ownVersion: RecordVersion, of scope: Scope, replacedBy successor: RecordVersion,
         now: UInt64,
@@ -37,15 +38,15 @@ struct ForkLosses {
         let wasJustWritten: Bool =
             successor.record.stamp > ownVersion.record.stamp
             && max(now, writtenAt) - min(now, writtenAt) <= ClockJumpDetector.millisecondsMax
-        if !wasJustWritten, !work.generations(in: scope).isSummarised(log.author, through: 1) {
+        if !wasJustWritten, !work.isMarkedDeletable(log) {
             headersToSend[log, default: []].append(ownVersion.dot.sequence)
         }
     }
 
-    /// Call this after each message from a peer. It adds the queued headers to the replies.
+    /// Adds the queued headers to the replies. Call this after each message from a peer.
     ///
-    /// If the message revealed a fork in a log of this node, `resume` will search that log. If it
-    /// had only headers and revealed a fork in another node's log, the peer is sent the proof.
+    /// If the message revealed a fork in our own log, the log is queued for `resume` to search. If
+    /// a header-only message revealed a fork in another log, we reply with the conflicting headers.
     mutating func finish(_ message: CommitsMessage, at node: NodeID, outcome: inout IngestOutcome) {
         if outcome.isFork, message.author.node == node {
             newlyForkedLogs.insert(message.log)
@@ -116,12 +117,12 @@ struct ForkLosses {
         work.setMetadata(Self.metadataKey(of: log), to: writer.bytes)
     }
 
-    /// Whether another node may have superseded a version without seeing it, and this node has not
-    /// rewritten the key since. A successor may have seen only the other branch in two cases:
+    /// Whether another node may have overwritten `version` without seeing it. Returns false if this
+    /// node has written the key again since. An overwrite is suspect in two cases:
     ///
-    /// - The version is at or past the fork point, and the successor predates `forkFoundAt`.
-    /// - The successor has the older timestamp. This counts anywhere in the log, because the fork
-    ///   may start earlier than is known.
+    /// - `version` is in the forked part of the log, and was overwritten before the fork was found.
+    /// - The overwrite has an older timestamp than `version`. This test applies to the whole log,
+    ///   because the fork may start earlier than we know.
     private static func isLost(
         _ version: RecordVersion, of log: LogName, forkFoundAt: UInt64, in work: Workspace
     ) -> Bool {

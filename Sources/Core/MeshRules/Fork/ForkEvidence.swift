@@ -12,8 +12,8 @@ struct ForkEvidence {
 
     /// Stores the headers if they show that the fork began earlier or went further than was known.
     ///
-    /// A record normally supersedes earlier records of its key in the same log. After a fork, its
-    /// author may not have seen those records, so they are queued to be restored.
+    /// A record normally supersedes the earlier versions of its key in the same log. In a forked
+    /// log, the earlier versions may belong to the other branch, so they are queued to be restored.
     ///
     /// - Parameter rivals: The stored commits that `commit` contradicts.
     func storeIfNew(

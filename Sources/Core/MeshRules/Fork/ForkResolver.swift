@@ -6,9 +6,10 @@ internal import MeshTrust
 
 /// Resolves a fork, in which one author has signed commits with overlapping sequence numbers.
 ///
-/// The lower hash wins, whatever the order of arrival, so all nodes agree. A losing commit is
-/// removed, and what it superseded is restored. Its live records were acknowledged to clients, so
-/// they go back to their author, which writes them again under new numbers (`RecordRescue`).
+/// The commit with the lower hash wins, so all nodes agree whatever the order of arrival. The
+/// losing commit is removed, and the values that it overwrote are restored. However, clients were
+/// told that the losing writes succeeded. The losing commit's live records are therefore sent back
+/// to the author, which writes them again under new sequence numbers (`RecordRescue`).
 struct ForkResolver {
     let node: NodeID
     let mesh: MeshID
@@ -41,7 +42,7 @@ struct ForkResolver {
         return rivals + [trimmed]
     }
 
-    /// Returns true if the new commit wins. Its rivals are then gone, and the caller merges it.
+    /// Returns true if the new commit wins. The caller then merges it in place of `rivals`.
     func resolve(
         _ admitted: AdmittedCommit, against rivals: [StoredCommit], author: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
@@ -83,8 +84,8 @@ struct ForkResolver {
                 work.moveHead(to: header, commit.signature, in: mesh, followUps: &followUps)
             }
         }
-        // A log's first commit has its lineage: the node's earlier logs that it follows. The winner
-        // may list different logs, so the node's superseded records have to be checked again.
+        // A log's first commit lists the author's earlier logs whose records it may supersede. The
+        // winning commit may list different logs, so recheck the author's superseded records.
         if header.first == 1 {
             work.adoptLineage(header)
             followUps.markLineageChanged(

@@ -69,8 +69,8 @@ enum RecordRescue {
         in work: inout Workspace, followUps: inout FollowUps
     ) {
         let current: Author = localAuthor.current
-        // Store each record's hash, so that it is rewritten once even if several peers return it.
-        // The commit itself is not stored (nil): only other nodes keep it, to send it back here.
+        // Several peers may return the same record. Remember the record's hash so that we rewrite
+        // it only once. The message is nil because we are the author and need not forward anything.
         for (id, sequence, record) in records where !work.hasLostFork(id) {
             work.change(.storeLosingCommit(id, of: current.node, nil))
             followUps.add(
@@ -81,13 +81,12 @@ enum RecordRescue {
         }
         let forkedAncestor: LineageEntry? = work.head(LogName(scope: header.scope, author: current))
             .lineage.first { $0.generation == header.author.generation }
-        // A write counts as causally after all earlier records of its log, and after the older logs
-        // that its log lists (`lineage`). It must not count as after both branches of a fork. So
-        // start new logs if the current one has forked, or lists the forked log as far as the fork.
-        // (The defaults make the comparison false if there is no such ancestor or no known fork.)
-        if header.author == current
-            || forkedAncestor?.through ?? 0 >= work.head(header.log).forkStart ?? .max
-        {
+        // A new write implicitly claims to have seen the earlier records of its own log, and the
+        // older logs listed in `lineage`. No write may claim to have seen both branches of a fork.
+        // So start new logs if the current log has forked, or if its lineage reaches the fork.
+        let lineageReachesFork: Bool =
+            (forkedAncestor?.through ?? 0) >= (work.head(header.log).forkStart ?? .max)
+        if header.author == current || lineageReachesFork {
             localAuthor.ensureNewGeneration(in: &work)
         }
     }

@@ -40,8 +40,8 @@ struct RecordRewriter {
         guard !ownVersions.contains(where: { $0.record.isSameWrite(as: rewrite.record) }),
             replacement(for: rewrite, by: author, ownVersions: ownVersions, in: work) != nil
         else { return }
-        // Within one log, a record supersedes earlier versions of its field, so such a version
-        // calls for yet another new log. `part` is the field's name, or empty for the whole key.
+        // If the current log already has a version of this field, appending would supersede that
+        // version, so we need another new log. An empty field name stands for the whole key.
         let field: [UInt8] = rewrite.record.part
         let wouldSupersede: Bool = ownVersions.contains {
             $0.dot.author == author && ($0.record.part == field || field.isEmpty)
@@ -84,8 +84,8 @@ struct RecordRewriter {
         }
     }
 
-    /// The record's context, plus what its original position implied: the earlier logs that its log
-    /// follows (the lineage), and the preceding records of that log.
+    /// Builds the version vector of the rewritten record. The original implicitly followed the
+    /// earlier records of its log and the logs in `lineage`. The rewrite must list them explicitly.
     private func explicitContext(of rewrite: Rewrite, in work: Workspace) -> Context {
         let author: Author = rewrite.originalDot.author
         let head: LogHead = work.head(LogName(scope: rewrite.scope, author: author))
@@ -94,9 +94,9 @@ struct RecordRewriter {
             let ancestor = Author(node: author.node, generation: entry.generation)
             seen.append(Dot(author: ancestor, sequence: entry.through))
         }
-        // From the start of a fork, a dot may mean either branch, so the context stops before it.
-        // If the commit was corrupt, the context includes the original dot too. The rewrite then
-        // supersedes the original, should a peer return an intact copy.
+        // Sequence numbers inside a fork are ambiguous, so the version vector stops before the
+        // fork. If the commit was corrupt, the vector also covers the original record. The rewrite
+        // then supersedes any intact copy of the original that a peer returns later.
         let lastUnambiguous: UInt64 =
             rewrite.hasCorruptCommit
             ? min(rewrite.originalDot.sequence, (head.forkStart ?? .max) - 1)

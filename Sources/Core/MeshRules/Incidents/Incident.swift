@@ -30,7 +30,7 @@ package struct Incident: Hashable, Sendable {
         /// The repeated serial number, for `numberRepeated`.
         package var number: SerialNumber?
 
-        /// A 64-bit hash that is equal on all servers. It only borrows the allocator's function.
+        /// A 64-bit hash that is equal on all servers. It is unrelated to serial numbers.
         package static func hash(of key: RecordKey, in scope: Scope) -> UInt64 {
             SeriesAllocator.hash("\(scope) \(key)")
         }
@@ -108,8 +108,8 @@ package struct Incident: Hashable, Sendable {
         }
     }
 
-    /// Adds an example, or completes a known one with its key hash. A full list makes room for a
-    /// new scope by evicting an example of a scope that has several.
+    /// Adds an example, or fills in the key hash of an existing example. If the list is full and
+    /// the example's scope is not represented, a scope with several examples gives up its last.
     private mutating func addExample(_ example: Example) {
         let existingIndex: Int? = examples.firstIndex {
             $0.dot == example.dot && $0.scope == example.scope
@@ -127,7 +127,7 @@ package struct Incident: Hashable, Sendable {
         if existingIndex == nil, examples.count < Self.examplesMax { examples.append(example) }
     }
 
-    /// Joins versions of one incident. It is open if any of them has unacknowledged damage.
+    /// Merges reports of one incident. The result is acknowledged only if all the damage is.
     package static func merged(_ versions: [Incident]) -> Incident? {
         guard let first = versions.first else { return nil }
         var union: Incident = Incident(first.kind, of: first.server)

@@ -4,20 +4,20 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Takes a peer's commits through validation, fork resolution and merging, and advances their log.
+/// Validates a message of commits from a peer, merges the records, and advances their log. All
+/// records of other nodes enter the store through this type.
 ///
-/// This is the only way in for records of other nodes. A message has commits of one log, which this
-/// node knows up to a sequence number, the frontier. There are two kinds of message:
+/// A message concerns one log. The log's *frontier* is the sequence number up to which this node
+/// has received the log. If `advancesLog` is true, the message continues the log: records 11 to 20
+/// move the frontier from 10 to 20. Otherwise it is a repair message, which resends individual
+/// commits from behind the frontier, for example to replace a corrupt copy.
 ///
-/// - A *run* (`advancesLog`) is a contiguous stretch, such as 11 to 20, that moves the frontier.
-/// - A *fill* has individual commits behind the frontier, such as one that was corrupt here.
+/// If an author has signed two commits with the same sequence numbers, the log has *forked*. The
+/// two commits are called rivals, and `ForkResolver` picks the winner.
 ///
-/// If the author has signed two commits with the same sequence numbers, they are *rivals* and the
-/// log has forked. `ForkResolver` picks the winner.
-///
-/// A client's retry can make this node and a neighbour both count one increment. Detecting that
-/// takes even the neighbour's superseded counter records, which a relaying server may omit.
-/// `counterGaps` tracks the omitted ranges until their author resends them.
+/// A client that fails over from server A to server B may have one increment counted by both. To
+/// detect the duplicate, B must see all of A's counter records, even the superseded records that a
+/// relaying server omits. `counterGaps` remembers the omitted ranges until A resends them.
 struct CommitIngester {
     private let ruleContext: RuleContext
     private let validator: CommitValidator
@@ -75,23 +75,23 @@ struct CommitIngester {
                 }
             }
         }
-        // The commits of a fill are checked against the adjacent ones in the hash chain.
+        // For a repair message, also load the adjacent commits to check the hash chain.
         reads.commits[message.log, default: []] +=
             message.advancesLog
             ? ranges : ranges.map { max($0.lowerBound, 2) - 1...$0.upperBound + 1 }
         reads.lastCommits.insert(message.log)
-        // Load the stored records in these ranges. They are needed if their commit loses a fork,
-        // and they may exist without a commit if that was corrupt.
+        // Load the records that already occupy these sequence numbers. Their commit may lose a fork
+        // to an arriving commit, or may have been deleted as corrupt.
         reads.records[message.log, default: []] += ranges
     }
 
-    /// Applies a message. A forgery changes nothing. If a commit must wait for a dependency, the
-    /// commits before it are applied.
+    /// Applies a message. A forged message changes nothing. If a commit depends on data that has
+    /// not arrived yet, only the preceding commits are applied.
     ///
     /// - Parameters:
     ///   - records: The decoded records of each commit.
-    ///   - localAuthor: This node as a writer. Its pending writes must be signed first, because
-    ///     the message may force it to switch to new logs (a new writer generation).
+    ///   - localAuthor: This node as a writer. The caller must sign all pending writes first,
+    ///     because the message may force the node to start new logs (a new writer generation).
     mutating func ingest(
         _ received: ReceivedCommits, records: [[Record]], localAuthor: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps
@@ -136,17 +136,20 @@ struct CommitIngester {
         if skipsKnownCommits(message, in: work), message.through <= head.frontier {
             return outcome.isDuplicate = !isResentCounterHistory
         }
-        // Reject commits beyond a gap; anti-entropy will fetch them in order. Its digests end at
-        // the frontier, so such records could supersede others here without any peer noticing.
-        if message.advancesLog
+        // If the frontier is 10 and the message starts at 15, reject the message. Peers compare
+        // logs only up to the frontier, so record 15 could overwrite a value on this node without
+        // any peer noticing the difference. Anti-entropy will fetch the commits in order.
+        let startsPastFrontier: Bool =
+            message.advancesLog
             ? message.after > head.frontier
-            : message.commits.contains(where: { $0.header.first > head.frontier })
-        {
-            // A fill of bare headers does not show that anything is missing here.
+            : message.commits.contains { $0.header.first > head.frontier }
+        if startsPastFrontier {
+            // A repair message that has only headers does not show that records are missing.
             outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.advancesLog
-            // Records that refer to this log wait until its length is proven, which the last header
-            // does. But if a run's log is entirely unknown, they must go on waiting: what they
-            // supersede depends on the log's first commit, and that may never arrive.
+            // Other authors' records may be waiting for proof that record 15 exists, so keep the
+            // signed header. The exception is a message that continues a log we have never seen. We
+            // need that log's first commit, which may never arrive, to tell what the waiting
+            // records supersede.
             if !message.advancesLog || head.signedThrough > 0 {
                 storeProofOfLength(of: received, certificates, in: &work, outcome: &outcome)
             }
@@ -186,7 +189,7 @@ struct CommitIngester {
             .map(ruleContext.fleet.withPastGroups)
         guard let newest = certificates.first else { throw .authorUnknown }
         outcome.authorSite = newest.ticket.site
-        // After a site has left a group, only its own writes still pass through, to the centre.
+        // A site that has left a group still relays the site's own writes to the centre.
         if ruleContext.hasLeftGroupOf(message.scope), !isOwnSite(outcome.authorSite) {
             throw .wrongAudience
         }
@@ -203,13 +206,13 @@ struct CommitIngester {
         return certificates
     }
 
-    /// Whether the message's commits behind the frontier can be ignored, as is usual for a run.
+    /// Whether to ignore the commits that lie behind the frontier.
     ///
-    /// The exception is an old log that its author has marked as deletable by signing a summary.
-    /// This node's digests may omit that log, so anti-entropy would never compare its records.
+    /// A message that continues a log may overlap what we have, and the overlap is normally
+    /// skipped. But an author can mark an old log as deletable by listing it in a signed summary.
+    /// Anti-entropy may no longer compare that log, so we process every commit that arrives for it.
     private func skipsKnownCommits(_ message: CommitsMessage, in work: Workspace) -> Bool {
-        message.advancesLog
-            && !work.generations(in: message.scope).isSummarised(message.author, through: 1)
+        message.advancesLog && !work.isMarkedDeletable(message.log)
     }
 
     /// Validates the new commits in order, up to the first that cannot be applied yet.
@@ -247,11 +250,11 @@ struct CommitIngester {
         return admitted
     }
 
-    /// Stores the last header of a message that cannot be applied, as proof of how far its author
-    /// has written. Records that refer to that part of the log then need not wait for it.
+    /// Stores the last header of a message that cannot be applied yet. The header proves how far
+    /// the author has written, which unblocks records that refer to that part of the log.
     ///
-    /// The header names a namespace policy, which may be unknown here. It suffices that some known
-    /// policy lets the author write, since the author could have named that one instead.
+    /// We may not have the namespace policy that the header names. Any known policy that lets the
+    /// author write is sufficient, because the author was free to name that policy instead.
     private func storeProofOfLength(
         of received: ReceivedCommits, _ certificates: [Certificate], in work: inout Workspace,
         outcome: inout IngestOutcome
@@ -269,12 +272,13 @@ struct CommitIngester {
         outcome.signedThrough = last.header.last
     }
 
-    /// Checks that a run continues from the last commit here. If not, the log has forked.
+    /// Records a fork if the next commit does not carry the hash of our last stored commit.
     private mutating func checkChain(
-        of run: [AdmittedCommit], after head: LogHead, in work: inout Workspace,
+        of commits: [AdmittedCommit], after head: LogHead, in work: inout Workspace,
         followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
-        guard let next = run.first(where: { $0.commit.header.first == head.frontier + 1 })?.commit
+        guard
+            let next = commits.first(where: { $0.commit.header.first == head.frontier + 1 })?.commit
         else { return }
         let log: LogName = next.header.log
         if next.header.previous == head.id {
@@ -285,20 +289,20 @@ struct CommitIngester {
         }
     }
 
-    /// Merges commits in order, and returns the last one that a run may advance the frontier to.
+    /// Merges commits in order, and returns the last commit that was merged.
     ///
-    /// A run stops at a commit that loses a fork. The later ones would lie beyond the frontier,
-    /// where no digest covers them.
+    /// If `advancesLog` is true, merging stops at a commit that loses a fork. The frontier cannot
+    /// pass that commit, and anti-entropy does not compare records beyond the frontier.
     private func apply(
         _ commits: [AdmittedCommit], advancesLog: Bool, localAuthor: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) -> Commit? {
         guard let firstHeader = commits.first?.commit.header else { return nil }
         let frontier: UInt64 = work.head(firstHeader.log).frontier
-        // A log's first commit has its lineage: the node's earlier logs that this log follows. The
-        // merge needs it to decide what the records supersede.
+        // A log's first commit lists the author's earlier logs (the lineage). Load the list before
+        // merging, because the new records may supersede records in the listed logs.
         if firstHeader.first == 1, frontier == 0 { work.adoptLineage(firstHeader) }
-        let isFromNeighbour: Bool = ruleContext.isNeighbour(firstHeader.author.node, in: work)
+        let sharesClients: Bool = ruleContext.isNeighbour(firstHeader.author.node, in: work)
         let recordCount: Int = commits.reduce(0) { $0 + $1.records.count }
         work.reserve(commits: commits.count, records: recordCount, in: firstHeader.log)
         var lastMergedIndex: Int?
@@ -313,15 +317,15 @@ struct CommitIngester {
                 forkEvidence.checkAdjacentCommits(
                     of: admitted.commit, in: &work, followUps: &followUps, outcome: &outcome)
             }
-            // Report the fork to the operator, unless a revocation has voided every rival.
+            // Report the fork, unless the author is revoked and every rival is invalid.
             if rivals.contains(where: {
                 !work.isMissingFromInventory($0.header, in: ruleContext.mesh)
             }) {
                 incidentDetector.inspect(forking: admitted, in: &work)
             }
             for rival in rivals where header.author.node == ruleContext.node {
-                // Another node may have superseded these records after seeing only the other
-                // branch. Save them for that check, as they are deleted if the rival loses.
+                // Our own log has forked. `ForkLosses` will check whether a peer overwrote these
+                // records without seeing them. Copy them now, because a losing rival is deleted.
                 followUps.forkLosses.possiblyLost[header.log, default: []] +=
                     work.records(of: header.log, in: rival.header.range).filter { !$0.isLive }.map(
                         \.version)
@@ -336,11 +340,11 @@ struct CommitIngester {
             }
             // The commit is accepted. Look for requests that were applied twice, and then merge it.
             RetryInspector(author: localAuthor).inspect(
-                admitted, isFromNeighbour: isFromNeighbour, in: &work,
+                admitted, isFromNeighbour: sharesClients, in: &work,
                 retries: &followUps.retries)
             let stored: StoredCommit? = overlapping.first { $0.header == header }
             if stored == nil, header.author.node == ruleContext.node {
-                // Records whose commit was corrupt may occupy these sequence numbers. Rewrite them.
+                // If we lost a commit to corruption, its records may still use these numbers.
                 RecordRescue.rescueUnsignedRecords(
                     displacedBy: admitted, localAuthor: &localAuthor, in: &work,
                     followUps: &followUps)

@@ -6,20 +6,21 @@ internal import MeshTrust
 
 /// Stores a peer's validated commit, and merges each record into the live versions of its key.
 ///
-/// A record either becomes live, or is superseded by a stored version. Superseded records are
-/// stored too, under a quota (`UndoBucket`), because a revocation or a fork may remove their
-/// successor. If the peer's view proves to be outdated, `outcome.replies` gets what it lacks.
+/// An arriving record becomes live unless a stored version supersedes it. Superseded records are
+/// stored too, under a quota (`UndoBucket`), in case the overwrite has to be undone later. If the
+/// peer turns out to be missing newer data, that data is added to `outcome.replies`.
 ///
-/// A log *forks* if its author reuses sequence numbers, because the machine was restored from a
-/// snapshot or a copy of it is running. Two records of that log can then be concurrent.
+/// A machine that is cloned or restored from a snapshot may reuse sequence numbers. Its log then
+/// *forks* into two branches, and a higher sequence number no longer implies a later write.
 struct CommitMerger {
     private let node: NodeID
     private let now: UInt64
     private let root: RootDocument
     private let ownCertificates: [Certificate]
-    /// Identifies the logs that this process has written, so that an unknown record in one suggests
-    /// a fork. The current generation is left out after a clock jump, which may mean a restore from
-    /// a snapshot. Peers are then expected to return records that this process has forgotten.
+    /// The generations (sets of logs) that this process has written. The process knows every record
+    /// that it wrote, so an unknown record in these logs suggests a fork. After a clock jump, the
+    /// current generation is excluded: the machine may have been restored from a snapshot, and
+    /// peers are then expected to return records that the process has forgotten.
     private let ownGenerations: [WriterGeneration]
     /// This node's logs for which a peer has sent commits that directly follow the last stored one.
     private var continuedLogs: Set<LogName> = []
@@ -34,21 +35,21 @@ struct CommitMerger {
             + (input.hasClockJumped ? [] : [input.generation])
     }
 
-    /// Declares that the log's arriving records continue its hash chain, and so are not concurrent.
+    /// Notes that the arriving commits extend the log's hash chain, and so are not another branch.
     mutating func markContinuation(of log: LogName) {
         if log.author.node == node { continuedLogs.insert(log) }
     }
 
     /// - Parameters:
-    ///   - stored: The same commit, if it is stored here, possibly with other records present.
-    ///   - isBehindFrontier: Whether the commit was sent individually, or this node is past it. The
-    ///     sender is then told what supersedes its records.
+    ///   - stored: Our copy of the same commit, if any. It may hold a different subset of records.
+    ///   - isBehindFrontier: Whether the commit was sent as a repair, or lies in a part of the log
+    ///     that we have already received. If so, we reply to outdated records with newer versions.
     func merge(
         _ admitted: AdmittedCommit, into stored: StoredCommit?, isBehindFrontier: Bool,
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
         let (commit, header) = (admitted.commit, admitted.commit.header)
-        // If the stored commit was corrupt, its records may still be here without it.
+        // When a corrupt commit is deleted, its records stay. So rows may exist without `stored`.
         var rows: [UInt64: StoredCommit.Row] = stored?.rows ?? work.rows(of: header)
         for (index, sequence) in commit.sequences.enumerated() {
             let id: Digest = admitted.recordHashes[index]
@@ -115,7 +116,8 @@ struct CommitMerger {
                     queueRewrite(old, of: scope, in: &work, followUps: &followUps)
                 }
                 work.supersede(old, in: scope, by: version.dot)
-                // Check for a fork later: the writer may have seen another record with this dot.
+                // A peer has overwritten our record. If our log has forked, the peer may have seen
+                // a different record with the same sequence number.
                 if old.dot.author.node == node, version.dot.author.node != node {
                     followUps.forkLosses.trackSuperseded(
                         old, of: scope, replacedBy: version, now: now, in: work)
@@ -155,7 +157,7 @@ struct CommitMerger {
             // The sender does not know that the log has forked, so send the headers that prove it.
             outcome.replies.append(.evidence(scope, version.dot.author))
         }
-        // The record that superseded it may have been removed without this node noticing.
+        // No live version supersedes the record, so whatever overwrote it has since been removed.
         if !wasLive { work.revive(ScopedVersion(scope: scope, version: version)) }
         for old in live
         where version.mergeInput.supersedes(old.mergeInput, generations: generations) {
@@ -165,9 +167,11 @@ struct CommitMerger {
         return true
     }
 
-    /// What a peer needs to see that `winner` supersedes `dot`. The winning record suffices if it
-    /// is in the same log, or its version vector names `dot`. Otherwise the peer also needs the
-    /// header at sequence number 1 of the winner's log, which lists the earlier logs it follows.
+    /// Returns the replies that convince a peer that `winner` supersedes `dot`.
+    ///
+    /// The winning record is enough if both records are in one log, or if the winner's version
+    /// vector includes `dot`. Otherwise the order follows from the list of earlier logs in the
+    /// first header of the winner's log, so that header is sent too.
     private static func repliesShowing(
         that winner: Dot, supersedes dot: Dot, in scope: Scope, among live: [RecordVersion]
     ) -> [StreamRequest] {
@@ -193,7 +197,7 @@ struct CommitMerger {
             && !continuedLogs.contains(LogName(scope: scope, author: dot.author))
     }
 
-    /// Queues a record to be rewritten as a sibling of the one that appears to supersede it.
+    /// Queues a record to be written again, so that both branches survive as concurrent versions.
     private func queueRewrite(
         _ version: RecordVersion, of scope: Scope, in work: inout Workspace,
         followUps: inout FollowUps

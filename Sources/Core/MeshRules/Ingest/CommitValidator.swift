@@ -32,7 +32,7 @@ struct AdmittedCommit {
     }
 }
 
-/// Validates a peer's commit, with the checks of the article `CommitFormat` in their order there.
+/// Validates a peer's commit. The article `CommitFormat` specifies the checks and their order.
 struct CommitValidator {
     enum Obstacle: Error {
         /// The author is at fault, or only an operator can remove the cause.
@@ -41,7 +41,7 @@ struct CommitValidator {
         case waits(Dependency)
     }
 
-    /// The result of the policy check, which later commits of a message reuse under that policy.
+    /// A passed policy check. The next commit of the message reuses it if the policy is the same.
     struct PolicyCheck {
         fileprivate let policy: PolicyID
         fileprivate let merge: MergeKind
@@ -58,11 +58,11 @@ struct CommitValidator {
             now: wallMilliseconds)
     }
 
-    /// Returns the commit without the records that retention (a purge) or an erasure has removed.
+    /// Validates one commit, and returns it without any records that have been purged or erased.
     ///
     /// - Parameters:
-    ///   - certificates: Those of the author, who must have at least one.
-    ///   - previous: The result for the previous commit of the same message; nil for the first.
+    ///   - certificates: The author's certificates. Must not be empty.
+    ///   - previous: The policy check of the message's previous commit, if there is one.
     func admit(
         at index: Int, of received: ReceivedCommits, records: [Record],
         certificates: [Certificate], policyCheck previous: inout PolicyCheck?,
@@ -81,10 +81,10 @@ struct CommitValidator {
         guard let verified = received.verified(at: index, in: root.meshID) else {
             throw .refused(.badSignature)
         }
-        // A new log may supersede its node's earlier logs, whose ends its first header lists. Wait
-        // until those ends are known, with two exceptions. Counter records supersede each other by
-        // their content, not by the order of logs. A *summary* is an empty commit that lists old
-        // logs so that they can be deleted, so those logs may never arrive.
+        // A log's first header may say "this log follows my log A up to record 12". We wait for
+        // proof that record 12 of A exists, with two exceptions. Counters do not wait, because
+        // counter records are merged by content and not by log order. Summaries (commits that mark
+        // old logs as deletable) do not wait, because log A may already have been deleted.
         if !header.author.generation.isSummary, policyCheck.merge != .counter {
             for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
         }
@@ -157,16 +157,17 @@ struct CommitValidator {
     private func requireKnown(_ dot: Dot, of scope: Scope, in work: Workspace) throws(Obstacle) {
         let log = LogName(scope: scope, author: dot.author)
         if work.head(log).signedThrough >= dot.sequence { return }
-        // If the log was deleted, a summary states its length. If the node signed two conflicting
-        // summaries, accept any dot, because the discarded summary may have been its only proof.
+        // The log may have been deleted, leaving only the author's signed summary of its length. If
+        // the author signed two conflicting summaries, we have discarded one. The discarded summary
+        // may have been the only proof of the dot, so accept the dot.
         let generations: NodeGenerations = work.generations(in: scope)[node: dot.author.node]
         if generations.summarisedEnd(of: dot.author.generation) >= dot.sequence
             || generations.hasForkedSummary
         {
             return
         }
-        // Accept any dot of a revoked author, as the wait might never end. Records past the signed
-        // cutoff are refused, and those before it may be superseded on every server.
+        // If the dot's author is revoked, the proof may never arrive, so accept the dot. We refuse
+        // the author's invalid records, and the valid records may be superseded on every server.
         if !DocumentAdmission.holdsSignedDocuments(scope),
             work.revokedLogs.end(of: dot.author, in: scope) != nil
         {

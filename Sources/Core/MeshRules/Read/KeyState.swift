@@ -158,7 +158,8 @@ package struct KeyState: Sendable {
         return versions.first { IdempotentWrite($0.record, $0.merge) == write } ?? version
     }
 
-    /// The receipt numbers of all attempts of a log entry, in the same order on every server.
+    /// The serial numbers of a log entry, sorted. An entry has several numbers if a client's retry
+    /// caused several servers to write it.
     package func numbers(of entry: StoredVersion) -> [SerialNumber] {
         guard entry.merge == .log, let number = SerialNumber(entry.record.extensions) else {
             return []

@@ -4,12 +4,12 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// Rebuilds and signs this node's corrupt commits, if the result is provably the original.
+/// Reconstructs this node's own corrupt commits from their records.
 ///
-/// Peers accept no records without their commit, and it may be that no peer has a copy yet. Each
-/// commit holds the hash of its predecessor, so headers that are rebuilt from the records are used
-/// only if they lead to the hash in the next commit. Ed25519 is deterministic, so the signatures
-/// match too.
+/// Peers accept records only with a signed commit, and a commit may be corrupted before any peer
+/// has a copy. The next commit in the log holds the hash of the lost header. We sign a rebuilt
+/// header only if it leads to that hash, which proves that it equals the original. Ed25519 is
+/// deterministic, so the signature is identical too.
 struct CommitRebuilder {
     private enum Phase {
         /// Waits for the commits on both sides of the lost ones.
@@ -168,7 +168,7 @@ private struct HeaderSearch {
             inherits: first == 1 ? lineage : [])
     }
 
-    /// Tries one commit of all the records, then a shorter first one.
+    /// Tries all the records as one commit. Failing that, shortens the first commit and recurses.
     mutating func headers(
         of recordHashes: ArraySlice<Digest>, from first: UInt64, _ previous: Digest
     ) -> [CommitHeader]? {

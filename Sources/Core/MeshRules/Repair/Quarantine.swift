@@ -3,15 +3,15 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Removes corrupt rows and marks them to be refetched from a peer, with their proofs.
+/// Removes corrupt rows, and marks them to be fetched again from a peer.
 ///
-/// A commit signs the Merkle root of its records' hashes, so its intact records can be verified
-/// only with the corrupt one's hash. As in RAID, a stored XOR of the hashes may recover it. If that
-/// fails or the commit itself is lost, its records stay readable here, but are marked *unsigned*:
-/// peers would not accept them, so the commit has to be refetched.
+/// A commit's signature covers the Merkle root of all its record hashes. To verify the intact
+/// records, a peer therefore needs the hash of the corrupt record too. `LeafParity` can often
+/// recover that hash. If the hash or the commit itself is lost, the intact records are marked
+/// *unsigned*. They stay readable locally, but cannot be replicated until the commit is refetched.
 struct Quarantine {
     struct Outcome {
-        /// Whether records vanished whose keys are unknown, so the feed cannot report them.
+        /// Whether records with unknown keys were lost. The change feed cannot report such a loss.
         var invalidatesCursors = false
         /// The first sequence number of each removed commit that this node had signed.
         var ownLostCommits: [LogName: Set<UInt64>] = [:]
@@ -98,7 +98,7 @@ struct Quarantine {
         if !withoutCommit.isEmpty { outcome.invalidatesCursors = true }
     }
 
-    /// Removes corrupt records and keeps the rest of the commit provable. Live ones are refetched.
+    /// Replaces corrupt records with their hashes in the Merkle proof. Live records are refetched.
     private func removeRecords(
         _ lost: Set<UInt64>, of commit: StoredCommit, in work: inout Workspace,
         outcome: inout Outcome
@@ -147,7 +147,7 @@ extension StoredCommit {
     /// the parity. It is nil if too many are lost.
     fileprivate var verifiedHashes: [Int: Digest]? {
         if header.count == 1 { return [0: header.root] }
-        // A row whose stored hash is corrupt may have intact bytes, so try with and without those.
+        // A row with a corrupt hash may have intact bytes. Try all rows, then only trusted rows.
         return [rowHashes { _ in true }, rowHashes(where: \.isHashTrusted)].lazy
             .map { parity.ids(of: proof.presentOffsets, known: $0) }
             .first(where: leadsToRoot)

@@ -3,11 +3,11 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Removes old logs that have no records left, so that a node's reboots do not pile up logs.
+/// Removes old logs that have no records left, so that logs do not accumulate with each reboot.
 ///
-/// A node starts new logs in each writer generation, and later signs a *summary*: a list of where
-/// its older logs end. An empty log says no more than that summary, so it can go. A log with
-/// superseded records does not count as empty, since a revocation may restore them.
+/// After a node has started new logs, it signs a *summary* that states where its older logs end. An
+/// empty log holds no information beyond the summary, and can be deleted. A log with superseded
+/// records is not empty, because a revocation may make those records live again.
 struct EmptyLogRemoval {
     /// The logs that got a summary or lost records in this transaction.
     let candidates: Set<LogName>
@@ -24,9 +24,9 @@ struct EmptyLogRemoval {
         // Never remove the log that this node still writes, even if a clone has summarised it.
         for log in work.emptyLogs.sorted() where log.author != writer {
             let (head, generations) = (work.head(log), work.generations(in: log.scope))
-            // Keep a log that is forked or corrupt. Also keep one that proves the summary wrong:
-            // its author has signed records past the stated end, or its first commit lists other
-            // earlier logs. A log with a frontier of 0 has no first commit to compare.
+            // Keep the log if it is forked or corrupt, or if it contradicts the summary. A log
+            // contradicts the summary if it is longer than stated, or if its first commit lists
+            // different predecessors. If `frontier` is 0, there is no first commit to compare.
             guard head.isIntact, generations.isSummarised(log.author, through: head.signedThrough),
                 head.frontier == 0
                     || generations[node: log.author.node].hasMatchingSummary(log.author.generation)

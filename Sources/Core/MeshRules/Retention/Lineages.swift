@@ -15,13 +15,13 @@ internal import MeshReplication
 extension NodeLogs {
     /// Whether a log without records must stay valid when its node is revoked.
     ///
-    /// Its lineage may still matter. If another node's tombstone names only B above, then dropping
-    /// B would revive the deleted value in A. A summary is kept for the same reason, unless it
-    /// contradicts the first commit of a log that it lists.
+    /// In the example above, suppose that another node deletes a value in log A with a tombstone
+    /// that names only B. If the empty log B were dropped, the deleted value would reappear. A
+    /// summary is kept for the same reason, unless it contradicts the first commit of a listed log.
     ///
-    /// - Parameter hasTimeLimit: Whether the revocation removes the writes after some time, such as
-    ///   that of a theft. Only summaries are kept then. An ordinary log may be empty here and have
-    ///   a thief's records elsewhere, and without records this server cannot date it.
+    /// - Parameter hasTimeLimit: Whether the revocation removes the writes made after a given time,
+    ///   for example after a theft. If so, only summaries are kept. We cannot tell when an empty
+    ///   log was written, and other servers may hold records that the thief added to the log.
     func mustSurviveRevocation(_ generation: WriterGeneration, hasTimeLimit: Bool) -> Bool {
         let lineage = heads[generation]?.lineage ?? []
         guard generation.isSummary else { return !hasTimeLimit && !lineage.isEmpty }
@@ -35,12 +35,12 @@ extension NodeLogs {
 
     /// The chains of logs that no later log continues and no summary lists, the longest first.
     func openLineages(except current: WriterGeneration) -> [[LineageEntry]] {
-        // Start with the logs that reach beyond what any summary lists of them.
+        // Start with the old logs that no summary covers completely.
         var tips = heads.all.filter { generation, head in
             generation != current && !generation.isSummary
                 && head.frontier > generations.summarisedEnd(of: generation)
         }
-        // Drop each log that another one follows up to its end. The rest are the tips of chains.
+        // Drop every log that a later log continues. Each remaining log is the end of a chain.
         for entry in tips.values.flatMap(\.lineage)
         where entry.through >= tips[entry.generation]?.frontier ?? .max {
             tips[entry.generation] = nil

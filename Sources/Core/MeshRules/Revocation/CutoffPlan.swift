@@ -66,9 +66,11 @@ package struct CutoffPlan {
         )
     }
 
-    /// Whether this server knows the hash of every valid commit. This is false for a corrupt log,
-    /// and for a log that the cutoff shortens if commits are missing before the cutoff. Peers may
-    /// omit superseded commits, but the revocation may make those live again.
+    /// Whether this server knows the hash of every valid commit, as an inventory requires.
+    ///
+    /// Returns false if the log is corrupt. Also returns false if the cutoff shortens the log and
+    /// we lack commits before the cutoff. Peers may have skipped those commits as superseded, but
+    /// removing the end of the log can make their records live again.
     private func knowsAllCommits(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
         guard let head = nodeLogs.heads[log.author.generation], head.firstCorrupt == nil,
             chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })
@@ -80,8 +82,8 @@ package struct CutoffPlan {
         return lastValid == frontier || !hasGap
     }
 
-    /// Encodes the inventory. It includes the headers that prove forks, and the commits known only
-    /// by the hash in their successor, since another server may store those.
+    /// Encodes the hashes of the valid commits, including the headers kept as proof of a fork. Each
+    /// header's `previous` hash is added too, because another server may store a commit we lack.
     private func inventoryLists(of headers: StoredHeaders, in mesh: MeshID) -> [[UInt8]] {
         var valid: [Digest] = []
         for header in headers.chain + headers.evidence.map(\.header) {

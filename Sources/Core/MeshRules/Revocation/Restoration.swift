@@ -11,7 +11,7 @@ internal import MeshReplication
 /// the record and fetches the commit again.
 struct Restoration {
     private enum Phase {
-        /// Waits for the records that the removed ones had superseded.
+        /// Waits for the overwritten records, which are the candidates for restoration.
         case collecting
         /// Waits for the live versions of their keys.
         case merging([ScopedVersion])
@@ -109,7 +109,7 @@ extension ReadSet {
 }
 
 extension Workspace {
-    /// Makes a superseded record live again. Returns false if another one supersedes it too.
+    /// Makes a superseded record live again. Returns false if a live version still supersedes it.
     mutating func restore(_ candidate: ScopedVersion) -> Bool {
         let live = liveVersions(KeyName(scope: candidate.scope, key: candidate.version.record.key))
         let generations = generations(in: candidate.scope)

@@ -6,10 +6,11 @@ internal import MeshTrust
 
 /// Archives and removes the invalid records of revoked nodes.
 ///
-/// For each log, a revocation gives a *cutoff*, the last valid sequence number. The cutoff's
-/// `lists` may refer to an *inventory* of valid commits, which makes all others invalid too.
+/// A revocation gives each log a *cutoff*, the last valid sequence number. It may also refer to an
+/// *inventory*, which lists the hashes of the valid commits. A commit is invalid if it extends past
+/// the cutoff or is missing from the inventory.
 ///
-/// What these records had superseded is restored after all removals, so their order is irrelevant.
+/// `Restoration` revives overwritten values afterwards, so the order of removals does not matter.
 struct RevocationCleanup {
     private enum Phase {
         /// Waits for the logs of the revoked nodes.
@@ -71,8 +72,9 @@ struct RevocationCleanup {
     private mutating func findCutoffs(in work: inout Workspace) -> ReadSet {
         var newEnds: [LogName: UInt64] = [:]
         for logs in work.allLogsOfNodes.values {
-            // Signed documents survive a revocation. A retired node's log is removed even so,
-            // because peers no longer accept its certificate. Its documents are republished.
+            // Documents with their own signature, such as releases, survive a revocation. But if
+            // the node's enrolment key was retired, peers no longer accept the node's certificate.
+            // In that case the log is removed anyway, and the documents are republished.
             for (log, frontier) in logs
             where !DocumentAdmission.holdsSignedDocuments(log.scope)
                 || retired.contains(log.author.node)

@@ -7,23 +7,24 @@ internal import MeshCrypto
 /// subtract only its allotted amount from a bounded counter. A copy may lack the latest
 /// subtractions, so a server that trusted it could subtract that amount twice.
 package struct CopyIdentity: Sendable {
-    /// Stored while a server catches up. It matches no identity, so a restart has to catch up too.
+    /// A placeholder that is stored while the server catches up with its peers. The placeholder
+    /// matches no identity, so a server that restarts in the meantime catches up again.
     package static let unconfirmed: [UInt8] = [0]
 
     private let copyID: UInt64
-    private let certificate: [UInt8]
+    private let certificateHash: [UInt8]
     private let isNewOrRestored: Bool
 
     /// - Parameter copyID: A value from the storage backend that changes if the database is copied.
     package init(copyID: UInt64, certificate: [UInt8], isNewOrRestored: Bool) {
         self.copyID = copyID
-        self.certificate = Blake2b.hash(certificate).array
+        certificateHash = Blake2b.hash(certificate).array
         self.isNewOrRestored = isNewOrRestored
     }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
-        writer.append(certificate)
+        writer.append(certificateHash)
         writer.u64(copyID)
         writer.u8(isNewOrRestored ? 1 : 0)
         return writer.bytes
@@ -35,7 +36,7 @@ package struct CopyIdentity: Sendable {
     package func isSameDatabase(_ stored: [UInt8]?) -> Bool {
         guard let stored else { return !isNewOrRestored }
         let current: [UInt8] = encoded
-        // The last byte is `isNewOrRestored`. If it is set only now, a restore came in between.
+        // The last byte is `isNewOrRestored`. A change from false to true indicates a restore.
         guard stored.count == current.count, !isNewOrRestored || stored.last == current.last else {
             return false
         }
@@ -43,6 +44,6 @@ package struct CopyIdentity: Sendable {
         if stored.dropLast() == current.dropLast() { return true }
         // A copy ID may include the certificate file's change time, to detect copied files. So a
         // different ID is expected if an approval or enrolment has replaced the certificate.
-        return !isNewOrRestored && !stored.starts(with: certificate)
+        return !isNewOrRestored && !stored.starts(with: certificateHash)
     }
 }
