@@ -26,13 +26,6 @@ package struct RevokedCommits: Sendable {
     /// The headers that remain valid, out of the headers stored as proof of the log's length or of
     /// a fork. Nil if no stored header has to be removed.
     package let validEvidence: [SignedHeader]?
-
-    package init(commits: [CommitHeader], lastHeader: CommitHeader?, validEvidence: [SignedHeader]?)
-    {
-        self.commits = commits
-        self.lastHeader = lastHeader
-        self.validEvidence = validEvidence
-    }
 }
 
 /// The stored commits on either side of a sequence number that no stored commit covers.

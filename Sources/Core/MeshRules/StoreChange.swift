@@ -114,33 +114,18 @@ package struct TouchedKeys: Sendable {
     /// Adds the keys that a change may affect. Most changes name only a log, so its whole scope
     /// counts as touched. `Workspace` itself adds the keys of inserted and superseded records.
     mutating func add(_ change: StoreChange) {
-        guard change.touchesUnknownKeys else { return }
         switch change {
         case .revive(let log, _), .remove(let log, _), .truncateLog(let log, _),
             .removeLog(let log), .repairHash(let log, _, _):
             addAll(of: log.scope)
             rewrittenScopes.insert(log.scope)
         case .reportKeyChange(let name): add(name.scope, name.key)
-        default: (areUnknown, touchesSystemScopes) = (true, true)
-        }
-    }
-}
-
-extension StoreChange {
-    /// Whether the change can alter the visible state of keys that `Workspace` has not listed.
-    var touchesUnknownKeys: Bool {
-        switch self {
-        case .revive, .remove, .truncateLog, .removeLog, .repairHash, .removeCorrupt,
-            .reportKeyChange, .beginFeedEpoch:
-            true
+        case .removeCorrupt, .beginFeedEpoch: (areUnknown, touchesSystemScopes) = (true, true)
         case .insert, .supersede, .setSuccessor, .storeCommit, .removeCommit, .setHead,
-            .markMissing, .markUnsigned,
-            .markRepaired,
-            .storeEvidence, .removeEvidence, .storeLosingCommit, .storeRevocation,
-            .storeIdempotencyEntry, .beginGeneration,
-            .removeLosingCommit,
-            .removeFeedNotices, .setMetadata:
-            false
+            .markMissing, .markUnsigned, .markRepaired, .storeEvidence, .removeEvidence,
+            .storeLosingCommit, .storeRevocation, .storeIdempotencyEntry, .beginGeneration,
+            .removeLosingCommit, .removeFeedNotices, .setMetadata:
+            break
         }
     }
 }

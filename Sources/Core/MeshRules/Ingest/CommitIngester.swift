@@ -190,9 +190,8 @@ struct CommitIngester {
         guard let newest = certificates.first else { throw .authorUnknown }
         outcome.authorSite = newest.ticket.site
         // A site that has left a group still relays the site's own writes to the centre.
-        if ruleContext.hasLeftGroupOf(message.scope), !isOwnSite(outcome.authorSite) {
-            throw .wrongAudience
-        }
+        let isOwnSite: Bool = outcome.authorSite == ruleContext.certificates.first?.ticket.site
+        if ruleContext.hasLeftGroupOf(message.scope), !isOwnSite { throw .wrongAudience }
         if !DocumentAdmission.holdsSignedDocuments(message.scope),
             let cutoff = work.revokedLogs.end(of: message.author, in: message.scope)
         {
@@ -360,9 +359,5 @@ struct CommitIngester {
             lastMergedIndex = index
         }
         return lastMergedIndex.map { commits[$0].commit }
-    }
-
-    private func isOwnSite(_ site: String?) -> Bool {
-        site == ruleContext.certificates.first?.ticket.site
     }
 }

@@ -137,14 +137,7 @@ private struct HeaderSearch {
     let targetHash: Digest
     let mesh: MeshID
     /// Bounds the search, because the number of divisions is exponential.
-    private var attemptsLeft = 256
-
-    init(
-        log: LogName, policy: PolicyID, lineage: [LineageEntry], targetHash: Digest, mesh: MeshID
-    ) {
-        (self.log, self.policy, self.lineage) = (log, policy, lineage)
-        (self.targetHash, self.mesh) = (targetHash, mesh)
-    }
+    var attemptsLeft: Int = 256
 
     /// Tries one commit per record, the usual case, which `headers` would reach last.
     func oneCommitPerRecord(of recordHashes: [Digest], from first: UInt64, _ previous: Digest)

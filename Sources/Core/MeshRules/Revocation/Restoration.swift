@@ -56,7 +56,10 @@ struct Restoration {
         switch phase {
         case .collecting: return collect(in: &work)
         case .merging(let candidates):
-            merge(candidates, in: &work)
+            let ordered: [ScopedVersion] = candidates.sorted {
+                ($0.scope, $0.version.dot) < ($1.scope, $1.version.dot)
+            }
+            for item in ordered where work.restore(item) { work.counts.recordsRestored += 1 }
             return nil
         }
     }
@@ -86,15 +89,6 @@ struct Restoration {
         }
         phase = .merging(candidates)
         return candidates.isEmpty && rewrites.isEmpty ? nil : reads
-    }
-
-    /// Each record becomes live again, or is found to be superseded by another one too.
-    private func merge(_ candidates: [ScopedVersion], in work: inout Workspace) {
-        for item in candidates.sorted(by: {
-            ($0.scope, $0.version.dot) < ($1.scope, $1.version.dot)
-        }) {
-            if work.restore(item) { work.counts.recordsRestored += 1 }
-        }
     }
 }
 
