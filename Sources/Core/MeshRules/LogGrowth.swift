@@ -13,8 +13,7 @@ package struct LogGrowth: Sendable {
         let generation: WriterGeneration = log.author.generation
         let before: UInt64 = nodeLogs?.heads[generation]?.frontier ?? 0
         // The totals also count log lengths that are known only from a *summary*, a commit that
-        // states where old logs end. If a summary may already cover the new records, force a
-        // recount.
+        // states where old logs end. If a summary may already cover the new records, recount.
         guard let nodeLogs, !generation.isSummary,
             nodeLogs.generations.summarisedEnd(of: generation) <= before,
             before <= frontier

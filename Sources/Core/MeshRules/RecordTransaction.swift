@@ -250,7 +250,8 @@ package struct RecordTransaction: Sendable {
 
     // MARK: Later phases
 
-    /// If jobs request both a rewrite and a trim, only the rewrite runs. A trim is requested again.
+    /// Starts the `rewriteUnsigned` or `trim` job, if any. If both have work to do, only the
+    /// rewrite runs, and a later transaction requests the trim again.
     private mutating func beginRequestedMaintenance() -> TransactionStep {
         let isTrimRequested: Bool = jobs.contains { if case .trim = $0 { true } else { false } }
         var absentSites: Set<String> = []

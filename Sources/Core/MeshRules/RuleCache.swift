@@ -56,11 +56,11 @@ package struct RuleCache: Sendable {
 
     func subtotal(of counter: KeyName) -> CounterSummary? { counters[counter] }
 
-    /// Caches a subtotal of a counter, unless the cached one is still valid.
+    /// Caches a subtotal of a counter, unless the cached subtotal is still valid.
     ///
-    /// A counter is the sum of its *cells*, which are records with one node's increments. A cell
-    /// has an entry per writer generation, so it can gain one with each reboot. At 64 entries it is
-    /// full, and the node begins another. The subtotal saves adding up the full cells each time.
+    /// A counter is the sum of its *cells*. A cell is a record that holds one node's increments,
+    /// and it can gain an entry each time the node reboots. At 64 entries the cell is full, and the
+    /// node starts another cell. The subtotal avoids adding up the full cells on every increment.
     mutating func cacheSubtotal(_ counter: KeyName, live: [RecordVersion], writer: WriterGeneration)
     {
         guard live.count > 1, live.contains(where: { $0.cell?.isFull == true }),

@@ -113,14 +113,15 @@ struct Workspace {
 
     func metadata(_ name: String) -> [UInt8]? { loaded.metadata[name] }
 
-    /// The time of the oldest request from this server's clients that still has an idempotency
-    /// entry. It is nil if no entry has been evicted yet.
+    /// How far back this server can recognise retries from its own clients. This is the time of the
+    /// oldest request that still has an idempotency entry, or nil if no entry has been evicted yet.
     var entriesEvictedBefore: HybridTime? { loaded.oldestIdempotencyEntry?.attempts?.firstStamp }
 
     /// Whether the commit or record with this hash was discarded when a fork was resolved.
     func hasLostFork(_ hash: Digest) -> Bool { loaded.losingCommits[hash] != nil }
 
-    /// Which records of a commit that lost a fork are kept for its author to write again.
+    /// The offsets of the records that we keep from a commit that lost a fork. We keep the records
+    /// in order to return them to their author, which writes them again.
     func retainedOffsets(of losingCommit: Digest) -> Set<Int> {
         loaded.losingCommits[losingCommit] ?? []
     }

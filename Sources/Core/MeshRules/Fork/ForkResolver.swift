@@ -14,8 +14,9 @@ struct ForkResolver {
     let node: NodeID
     let mesh: MeshID
 
-    /// Adds the reads that show whether a commit has already lost a fork. The commit's author looks
-    /// up the ID of each record, and other nodes look up the ID of the commit.
+    /// Requests the data that shows whether a commit has already lost a fork. The author remembers
+    /// the hash of each record that it has rewritten. Other nodes remember the hash of each commit
+    /// that they have forwarded to the author.
     func addReads(of commit: Commit, to reads: inout ReadSet) {
         if commit.header.author.node == node {
             reads.losingCommits.formUnion(commit.records.map { Record.id(of: $0, in: mesh) })
@@ -59,8 +60,9 @@ struct ForkResolver {
             } else if !commit.records.isEmpty {
                 forwardToAuthor(commit, in: &work, outcome: &outcome)
             }
-            // Reply with the winners, identified by their first sequence numbers. A peer that sent
-            // only a header gets only headers. Each reply has a lower hash, so the exchange ends.
+            // Send the winning commits to the peer. If the peer sent only a header, send only
+            // headers. The peer may answer with another rival, but every answer has a lower hash
+            // than the last, so the exchange terminates.
             outcome.replies.append(
                 .commits(
                     header.scope, header.author, containing: winners.map(\.header.first).sorted(),
@@ -114,8 +116,8 @@ struct ForkResolver {
         outcome.losingCommits.append(message)
     }
 
-    /// Reduces a stored commit to its live records. Returns nil if it has none, or if a hash that
-    /// their Merkle proof needs is lost.
+    /// Returns a copy of the commit with only its live records. Returns nil if no record is live,
+    /// or if a hash that the Merkle proof needs has been lost.
     private func liveRemainder(of rival: StoredCommit, in work: Workspace) -> Commit? {
         let header: CommitHeader = rival.header
         let live: [RecordVersion] = work.liveRecords(of: header.log, in: header.range)

@@ -65,8 +65,10 @@ struct RecordRewriter {
         work.counts.rewritten += 1
     }
 
-    /// Builds the record to write. A counter's record is a cell, which totals one node's
-    /// increments. Returns nil if this node's live cells already include the original's increments.
+    /// Builds the record to write, or returns nil if no write is needed.
+    ///
+    /// A counter record (`CounterCell`) holds a running total of one node's increments. No write is
+    /// needed if this node's live counter records already include the original record's increments.
     private func replacement(
         for rewrite: Rewrite, by author: Author, ownVersions: [RecordVersion], in work: Workspace
     ) -> Record? {

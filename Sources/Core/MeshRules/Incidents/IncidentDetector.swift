@@ -65,8 +65,9 @@ struct IncidentDetector {
         guard admitted.commit.header.author.node == node else { return }
         let header: CommitHeader = admitted.commit.header
         if header.scope.isBuiltIn || missingRecords.mayAffect(header.scope) { return }
-        // Records written before a known loss, such as a deliberate restore, are no sign of a
-        // rollback. A peer that was offline may send them back much later.
+        // After a known loss, such as a deliberate restore, we expect peers to return our old
+        // records. A peer that was offline may do so much later. Therefore only records written
+        // after the database was last incomplete indicate a rollback.
         let stored: String = String(
             decoding: work.metadata(Self.lastIncompleteKey) ?? [], as: UTF8.self)
         // A time in the future comes from a clock that has been corrected since.

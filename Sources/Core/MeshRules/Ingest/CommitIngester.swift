@@ -107,8 +107,9 @@ struct CommitIngester {
         } catch {
             outcome.refusal = error
         }
-        // If a peer knows more of this node's current log than the node itself, then the node has
-        // lost its latest writes, or a clone is running. Appending could reuse sequence numbers.
+        // The peer knows records of our current log that we do not. Either we have lost our latest
+        // writes, or a clone of this machine is running. In both cases, appending to the log could
+        // reuse sequence numbers, so we start new logs.
         if log.author == localAuthor.initial,
             outcome.stored > 0 || outcome.hasGap || outcome.isFork || outcome.hasAdvanced
         {
@@ -128,7 +129,8 @@ struct CommitIngester {
     ) throws(Refusal) {
         let message: CommitsMessage = received.message
         let certificates: [Certificate] = try authorize(message, in: work, outcome: &outcome)
-        // Old commits are still of use if the author resends counter records that a relay skipped.
+        // The author may be resending counter records that a relaying server omitted. Check the
+        // records for duplicate increments before we drop the commits as already received.
         let isResentCounterHistory: Bool = try counterGaps.checkResentCommits(
             from: received, records: records, certificates: certificates, validator: validator,
             localAuthor: localAuthor, in: &work, retries: &followUps.retries)

@@ -74,8 +74,9 @@ struct CommitMerger {
             }
             rows[sequence] = StoredCommit.Row(id: id, isLive: isLive)
         }
-        // Both Merkle proofs lead to the same signed root, so their union does too. The parity
-        // allows a record's hash to be recovered if its row is corrupted later.
+        // The stored copy and the arriving copy may hold different records of the commit. Both
+        // Merkle proofs lead to the same signed root, so we can combine them. The parity lets us
+        // recover a record's hash if the row is corrupted later.
         let proof: CommitProof = stored.flatMap { $0.proof.merging(commit.proof) } ?? commit.proof
         work.storeCommit(
             header, commit.signature, proof: proof,
@@ -202,7 +203,8 @@ struct CommitMerger {
         _ version: RecordVersion, of scope: Scope, in work: inout Workspace,
         followUps: inout FollowUps
     ) {
-        // The record was acknowledged, but the newest policy may no longer let this node write.
+        // The client was told that the write succeeded, so the record must be kept. The newest
+        // policy may no longer let this node write, so look for any known policy that does.
         let policies = work.policies(of: scope.namespace, root: root).filter {
             $0.policy.merge == version.merge
         }

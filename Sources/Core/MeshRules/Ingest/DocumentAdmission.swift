@@ -7,9 +7,9 @@ internal import MeshTrust
 
 /// Validates records whose body is a system document, such as a release or a revocation.
 ///
-/// The signatures inside the document make it valid, whoever wrote the record. So every server may
-/// relay one, and none can forge one. A policy is signed by an operator, but only the centre writes
-/// its record.
+/// A document carries its own signatures, so it is valid no matter who wrote the enclosing record.
+/// Any server may therefore relay a document, but no server can forge one. Policies are stricter:
+/// an operator signs the policy, and only the centre may write the record.
 package enum DocumentAdmission {
     /// Whether a scope's records carry their own signatures, and so survive their author's
     /// revocation.

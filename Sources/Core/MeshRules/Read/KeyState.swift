@@ -62,10 +62,10 @@ package struct KeyState: Sendable {
 
     /// Merges and orders versions. A write that several servers applied appears once.
     ///
-    /// In a register, the latest timestamp comes first. In a log, the entry that arrived here first
-    /// does, because an attacker could manipulate any order by timestamp or hash. Counter cells
-    /// (the writers' contributions) become their sum. Fields become one object, followed by the
-    /// conflicting versions of fields.
+    /// - Register: the version with the latest timestamp comes first.
+    /// - Log: entries are in order of arrival, because an attacker can game timestamps and hashes.
+    /// - Counter: the writers' contributions (cells) are added up into one version.
+    /// - Fields: the merged object comes first, followed by conflicting versions of single fields.
     package init(_ key: RecordKey, _ versions: [StoredVersion]) {
         (self.key, stored) = (key, versions)
         etag = EntityTag.of(versions.map(\.dot))

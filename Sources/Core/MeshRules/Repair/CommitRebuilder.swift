@@ -110,13 +110,14 @@ struct CommitRebuilder {
         return []
     }
 
-    /// Guesses the *lineage* in a log's lost first commit: the list of this node's earlier logs
-    /// that the log follows. For a log C, the guesses are:
+    /// Guesses the *lineage* in a log's lost first commit. The lineage lists the earlier logs of
+    /// this node that the log follows. For a log C, the guesses are:
     ///
-    /// 1. The list in C's loaded head.
-    /// 2. The start of a later log's list. If D lists `[A, B, C]`, then C listed `[A, B]`.
+    /// 1. The lineage in C's loaded `LogHead`.
+    /// 2. A prefix of a later log's lineage. If D lists `[A, B, C]`, then C listed `[A, B]`.
     /// 3. The empty list.
-    /// 4. A limited number of chains of logs that nothing else continues, since C may have done so.
+    /// 4. Chains of logs that have no known successor, because C may have been the successor.
+    ///    Only a limited number of chains are tried.
     private func candidateLineages(of log: LogName, in work: Workspace) -> [[LineageEntry]] {
         let nodeLogs = work.nodeLogs(NodeLogsID(scope: log.scope, node: log.author.node))
         let generation = log.author.generation

@@ -26,9 +26,10 @@ package enum UndoClass: UInt8, CaseIterable, Sendable {
 
 /// The superseded records of one class that have the same author and the same superseding node.
 ///
-/// When a class is full, its largest buckets are trimmed. Two compromised servers that keep
-/// overwriting each other thus evict their own history, and not that of pairs that use less space.
-/// Writer generations are ignored, because a node can begin any number of them.
+/// When a class is full, the largest buckets are trimmed first. Suppose that compromised servers A
+/// and B keep overwriting each other. They evict their own history, and smaller buckets are
+/// unaffected. Buckets are keyed by node rather than by log, because a node can start any number of
+/// logs.
 package struct UndoBucket: Hashable, Sendable {
     package let undoClass: UndoClass
     /// A 60-bit hash of the two nodes, which is too long for an attacker to craft a collision.

@@ -46,8 +46,10 @@ package struct CutoffPlan {
         record.isAutomatic ? record.lifetime?.start ?? record.stamp : record.stamp
     }
 
-    /// Returns the cutoff and the encoded lists of its inventory, which is empty if it could be
-    /// incomplete. Returns nil if the log has no records and no other log depends on it.
+    /// Returns the cutoff, and the inventory encoded as lists of hashes.
+    ///
+    /// If this server may not know every valid commit, `lists` is empty and only the cutoff
+    /// applies. Returns nil if the log has no records and no other log depends on the log.
     package func cutoff(
         of headers: StoredHeaders, corruption: Set<CorruptItem>, in mesh: MeshID
     ) -> (cutoff: Revocation.Cutoff, lists: [[UInt8]])? {
@@ -75,7 +77,8 @@ package struct CutoffPlan {
         guard let head = nodeLogs.heads[log.author.generation], head.firstCorrupt == nil,
             chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })
         else { return false }
-        // A gap of one record is harmless: it is one commit, whose hash is `next.previous`.
+        // A single missing record must be a whole commit, and `next.previous` gives us that
+        // commit's hash. Only a gap of two or more records can hide a commit.
         let hasGap = zip(chain, chain.dropFirst()).contains { header, next in
             header.last < lastValid && next.first > header.last + 2
         }

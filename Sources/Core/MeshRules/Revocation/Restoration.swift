@@ -3,12 +3,12 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Undoes the overwrites made by records that a revocation or a fork has removed. For example, if B
-/// superseded A and B is removed, A becomes live again.
+/// Undoes the overwrites made by records that a revocation or a fork has removed. For example, if
+/// record B superseded record A and B is removed, A becomes live again.
 ///
-/// Superseded records are retained for this purpose with their signed commits, so a restored record
-/// replicates like any other. If its commit was removed as corrupt meanwhile, the next scrub finds
-/// the record and fetches the commit again.
+/// The store retains superseded records together with their signed commits, so A can be replicated
+/// like any other record. If A's commit has been deleted as corrupt in the meantime, the next
+/// background integrity scan finds A and fetches the commit again.
 struct Restoration {
     private enum Phase {
         /// Waits for the overwritten records, which are the candidates for restoration.

@@ -96,7 +96,8 @@ struct RevocationCleanup {
         _ revoked: RevokedCommits, of log: LogName, _ newEnds: inout [LogName: UInt64],
         in work: inout Workspace
     ) {
-        // Evidence is the signed headers that prove a log's length or a fork. Keep the valid ones.
+        // Some headers are stored on their own, as evidence of the log's length or of a fork.
+        // Replace the stored headers with the subset that is still valid.
         if let evidence = revoked.validEvidence {
             work.change(.removeEvidence(log))
             if !evidence.isEmpty { work.change(.storeEvidence(log, evidence)) }

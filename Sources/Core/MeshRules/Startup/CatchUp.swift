@@ -4,9 +4,11 @@ package import MeshCore
 
 /// Decides when a new or restored server may trust its access data, such as API tokens.
 ///
-/// If records are missing, a valid token looks unknown and a revoked one looks valid. A client
-/// takes a denial as final, so denials wait for `isComplete`. Grants need only the weaker
-/// `isUsable`. `rebuildLosses` are the records that were lost in rebuilding a corrupt database.
+/// While records are missing, a valid token may look unknown and a revoked token may look valid.
+/// Clients treat a denial as final, so the server denies access only if `isComplete` is true.
+/// Granting access requires only the weaker condition `isUsable`.
+///
+/// The parameter `rebuildLosses` describes the records lost when a corrupt database was rebuilt.
 package struct CatchUp: Sendable {
     /// How long after its start a server with old data waits for an anti-entropy round.
     package static let gracePeriod = Duration.seconds(10)

@@ -3,9 +3,11 @@
 internal import MeshCore
 internal import MeshCrypto
 
-/// Distinguishes a plain restart from a start on a copied or restored database. A server may
-/// subtract only its allotted amount from a bounded counter. A copy may lack the latest
-/// subtractions, so a server that trusted it could subtract that amount twice.
+/// Distinguishes a plain restart from a start on a copied or restored database.
+///
+/// The difference matters for bounded counters, from which each server may subtract only an
+/// allotted amount. A copied database may lack the latest subtractions. A server that trusted the
+/// copy could spend the same allotment twice.
 package struct CopyIdentity: Sendable {
     /// A placeholder that is stored while the server catches up with its peers. The placeholder
     /// matches no identity, so a server that restarts in the meantime catches up again.
