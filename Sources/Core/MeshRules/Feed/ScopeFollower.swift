@@ -124,11 +124,12 @@ package struct ScopeFollower: Sendable {
                 with: snapshot.heads, declaredEnds: snapshot.declaredEnds, commitHash: commitHash)
             && progress.highestDelivered(of: snapshot.localAuthor) <= ownLogEnd
         var items = revokedAfter.map { FeedItem(retractionAfter: $0, in: scope) }
+        let hasInvalidRecords: Bool = !revokedAfter.isEmpty || !isSameHistory
         // A reset that this connection began continues, unless there is a new cause.
         let needsReset =
-            !revokedAfter.isEmpty || !isSameHistory || progress.wouldRegress
+            hasInvalidRecords || progress.wouldRegress
             || (progress.isResetting && phase != .streaming)
-        if !revokedAfter.isEmpty || !isSameHistory { progress.requireReset() }
+        if hasInvalidRecords { progress.requireReset() }
         let timeout = snapshot.heads.isEmpty ? Self.timeoutWhenEmpty : Self.timeout
         let until = deadline ?? now + timeout
         // Wait for missing records until the deadline, but for a repair as long as it takes.
@@ -147,9 +148,8 @@ package struct ScopeFollower: Sendable {
         }
         logsToAdvance.formUnion(unreadLogs.map(\.log.author))
         if needsReset || (phase != .streaming && !progress.isCurrentAtCursor) {
-            (logsToScan, lastScanned, firstAfterCursor) = (
-                unreadLogs.reversed().map(\.log.author), nil, .max
-            )
+            logsToScan = unreadLogs.reversed().map(\.log.author)
+            (lastScanned, firstAfterCursor) = (nil, .max)
             // A forked log has two histories, so frontiers do not show which server lags. The
             // consumer may get an older state now and the newer one again later. New event IDs keep
             // it from discarding the newer state as a duplicate.

@@ -66,6 +66,7 @@ package struct PurgeLedger: Hashable, Sendable {
 
     package init() {}
 
+    private var unlisted: DotSet { unlistedVerified.union(unlistedUnverified) }
     private var recentlyListed: DotSet { batches.reduce(DotSet()) { $0.union($1.dots) } }
 
     package var allDots: DotSet {
@@ -79,8 +80,7 @@ package struct PurgeLedger: Hashable, Sendable {
 
     /// The records that must stay purged here although they have left the lists.
     package func blocklist(under rule: PurgeRule) -> DotSet {
-        isAwaitingRelist(under: rule)
-            ? unlistedVerified.union(unlistedUnverified) : unlistedVerified
+        isAwaitingRelist(under: rule) ? unlisted : unlistedVerified
     }
 
     package func isAwaitingRelist(under rule: PurgeRule) -> Bool {
@@ -89,16 +89,14 @@ package struct PurgeLedger: Hashable, Sendable {
 
     /// Updates which dots have left or rejoined the lists, and applies the timeouts.
     package mutating func reconcile(with lists: ScopePurgeLists, under rule: PurgeRule) {
-        let unlistedBefore: DotSet = unlistedVerified.union(unlistedUnverified)
+        let unlistedBefore: DotSet = unlisted
         unlistedVerified = verified.subtracting(lists.dots)
         addBatch(unlistedUnverified.intersection(lists.dots), at: rule.now)
         unlistedUnverified = unlistedUnverified.union(doubted).union(recentlyListed).subtracting(
             lists.dots)
         futureDated = futureDated.union(lists.futureDated.intersection(verified))
         updateBatches { $0.intersection(lists.dots) }
-        let hasNewlyUnlisted: Bool = !unlistedVerified.union(unlistedUnverified).subtracting(
-            unlistedBefore
-        ).isEmpty
+        let hasNewlyUnlisted: Bool = !unlisted.subtracting(unlistedBefore).isEmpty
         lastUnlistedAt = hasNewlyUnlisted ? rule.now : lastUnlistedAt.map { min($0, rule.now) }
         if !isAwaitingRelist(under: rule) {
             // The timeout is over, so the doubted records that left the lists are restored. Forget
@@ -144,9 +142,8 @@ package struct PurgeLedger: Hashable, Sendable {
         let denied: DotSet = requested.intersection(unlistedVerified)
         requested = DotSet()
         guard !denied.isEmpty else { return }
-        (verified, unlistedVerified) = (
-            verified.subtracting(denied), unlistedVerified.subtracting(denied)
-        )
+        verified = verified.subtracting(denied)
+        unlistedVerified = unlistedVerified.subtracting(denied)
         (unlistedUnverified, lastUnlistedAt) = (unlistedUnverified.union(denied), now)
     }
 

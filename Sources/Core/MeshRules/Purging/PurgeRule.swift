@@ -50,9 +50,8 @@ package struct PurgeRule: Sendable {
         earlierPolicyCutoff = zip(valid, retentions.dropFirst()).compactMap { successor, replaced in
             replaced.period.map { Duration.milliseconds(min(now, successor.created)) - $0.duration }
         }.max()
-        (retention, isEnabled) = (
-            retentions.first ?? .forever, retentions.contains { $0 != .forever }
-        )
+        retention = retentions.first ?? .forever
+        isEnabled = retentions.contains { $0 != .forever }
         self.now = now
     }
 

@@ -87,7 +87,7 @@ package struct TombstonePlan: PurgePlan {
     /// that its tombstones may have superseded.
     package var additions: [Author: SequenceSet] {
         var purgeThrough = logs.mapValues(\.lastOldSequence)
-        var rowsOfPurgedKeys: [Author: [ClosedRange<UInt64>]] = [:]
+        var rowsOfPurgedKeys: [Dot] = []
         var purgedKeys: Set<RecordKey> = []
         // A node's log can continue its earlier logs, the ancestors. A version vector that names
         // the log covers those too, so they must be fully scanned as well.
@@ -98,27 +98,23 @@ package struct TombstonePlan: PurgePlan {
                     isFullyScanned)
             }
             guard ends.allSatisfy({ isFullyScanned($0) && areAncestorsScanned[$0.author] == true })
-            else {
-                continue
-            }
+            else { continue }
             purgedKeys.insert(key)
             for end in ends {
                 purgeThrough[end.author] = max(purgeThrough[end.author] ?? 0, end.sequence)
             }
-            for dot in tombstones {
-                rowsOfPurgedKeys[dot.author, default: []].append(dot.sequence...dot.sequence)
-            }
+            rowsOfPurgedKeys += tombstones
         }
         for end in areAncestorsScanned.filter(\.value).keys.flatMap(generations.ancestors) {
             purgeThrough[end.author] = max(purgeThrough[end.author] ?? 0, end.sequence)
         }
-        for (key, dot) in recentlySuperseded where purgedKeys.contains(key) {
-            rowsOfPurgedKeys[dot.author, default: []].append(dot.sequence...dot.sequence)
-        }
+        rowsOfPurgedKeys += recentlySuperseded.filter { purgedKeys.contains($0.key) }.map(\.dot)
+        let rowsByAuthor: [Author: [Dot]] = Dictionary(grouping: rowsOfPurgedKeys, by: \.author)
         var additions: [Author: SequenceSet] = [:]
         for (author, log) in logs where isUpToDate(author) {
+            let rows: [Dot] = rowsByAuthor[author] ?? []
             additions[author] = log.obsolete.prefix(through: purgeThrough[author] ?? 0)
-                .union(SequenceSet(rowsOfPurgedKeys[author] ?? []))
+                .union(SequenceSet(rows.map { $0.sequence...$0.sequence }))
         }
         return additions
     }

@@ -62,9 +62,7 @@ struct GapTracker {
         var remaining: HistoryGaps = gaps
         guard received.sender == .author, message.advancesLog,
             let range = remaining.close(with: message)
-        else {
-            return false
-        }
+        else { return false }
         var policyCheck: CommitValidator.PolicyCheck?
         var admitted: [AdmittedCommit] = []
         var unverified: Int = 0

@@ -67,12 +67,6 @@ struct NeighbourRequest {
             ? entry.attempts?.fingerprint == fingerprint : entry.requestHash == hash(contentHashes)
     }
 
-    private init(writeCount: Int, attempts: RequestAttempts?, mergesByField: Bool) {
-        self.writeCount = writeCount
-        self.attempts = attempts
-        self.mergesByField = mergesByField
-    }
-
     private mutating func add(_ record: Record, _ requestInfo: RequestInfo, at dot: Dot) {
         let earlier: Receipt? = receipts[requestInfo.index]
         guard requestInfo.count == writeCount, earlier == nil || mergesByField else { return }

@@ -17,9 +17,7 @@ struct ReplayLookup {
     /// Which neighbour applied a request and when, according to one of the request's records.
     private typealias Attempt = (author: Author, stamp: HybridTime)
 
-    private let missingRecords: MissingRecords
-
-    init(missingRecords: MissingRecords) { self.missingRecords = missingRecords }
+    let missingRecords: MissingRecords
 
     /// The receipts that this server returned before, unless corruption has destroyed the writes.
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
@@ -70,9 +68,7 @@ struct ReplayLookup {
     func downgradeIfUncertain(
         _ refusal: WriteRefusal, of parts: [RequestPart], rights: RightsDirectory,
         in work: Workspace
-    )
-        -> WriteRefusal
-    {
+    ) -> WriteRefusal {
         switch refusal {
         case .floor(let shortage) where !shortage.isValueTooLow: return refusal
         case .floor(let shortage) where rights.isCatchingUp(on: shortage.missingRights.scope):
@@ -94,12 +90,8 @@ struct ReplayLookup {
                 return true
             }
             if neighbourEntryReceipts(for: part, in: work) != nil { return true }
-            for index in part.writes.indices {
-                guard let increment = part.increment(at: index) else { continue }
-                if receipt(for: increment, in: work) != nil {
-                    return true
-                }
-            }
+            let increments: [KeyedIncrement] = part.writes.indices.compactMap(part.increment(at:))
+            if increments.contains(where: { receipt(for: $0, in: work) != nil }) { return true }
         }
         return false
     }
@@ -200,12 +192,10 @@ struct ReplayLookup {
         _ increment: KeyedIncrement, by counter: CounterView, in work: Workspace
     ) throws(WriteRefusal) -> Bool {
         let entries: [IdempotencyEntry] = entries(for: increment, in: work)
-        if Self.cellDot(including: increment.value, among: counter.active, entries: entries) != nil
-        {
-            return true
-        }
-        guard entries.isEmpty else { throw .idempotencyMismatch }
-        return false
+        let dot: Dot? = Self.cellDot(
+            including: increment.value, among: counter.active, entries: entries)
+        if dot == nil, !entries.isEmpty { throw .idempotencyMismatch }
+        return dot != nil
     }
 
     /// The receipt for an increment that a cell lists, or that has an idempotency entry.

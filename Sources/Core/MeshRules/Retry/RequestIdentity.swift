@@ -105,17 +105,13 @@ enum IncrementEntries {
 
     /// How many increments of a writer generation the cells count.
     static func count(of author: Author, among versions: [RecordVersion]) -> UInt64 {
-        var count: UInt64 = 0
-        for version in versions where version.dot.author.node == author.node {
-            count = max(
-                count, version.cell?.entries.last { $0.generation == author.generation }?.count ?? 0
-            )
-        }
-        return count
+        versions.lazy.filter { $0.dot.author.node == author.node }
+            .compactMap { $0.cell?.entries.last { $0.generation == author.generation }?.count }
+            .max() ?? 0
     }
 
-    static func generationTotals(of node: NodeID, among versions: [RecordVersion]) -> [CounterCell
-        .Entry]
+    static func generationTotals(of node: NodeID, among versions: [RecordVersion])
+        -> [CounterCell.Entry]
     {
         versions.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
     }

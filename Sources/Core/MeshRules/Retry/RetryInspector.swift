@@ -20,9 +20,7 @@ extension RuleContext {
 /// Duplicates are queued in `RetryRepair`, and writes that cannot be checked are counted as
 /// `unverified`. Requests are also stored as idempotency entries, to recognise later retries.
 struct RetryInspector {
-    private let author: LocalAuthor
-
-    init(author: LocalAuthor) { self.author = author }
+    let author: LocalAuthor
 
     /// Examines a commit before its records are merged.
     func inspect(
@@ -40,19 +38,17 @@ struct RetryInspector {
             admitted.merge == .counter
                 || admitted.records.contains(where: { $0.extensions[RequestInfo.tag] != nil })
         else { return }
-        // Each `RetryDetection` is a temporary, because it holds a copy of `work`. If it stayed
-        // alive in a variable, the next change of `work` would trigger a copy-on-write.
         let nextLocalDot: Dot = author.dotAfterHead(of: scope, in: work)
+        // A `RetryDetection` holds a copy of `work`, so create a temporary for each use. Keeping
+        // the value in a variable would make the next change of `work` trigger a copy-on-write.
+        let detection: (Workspace) -> RetryDetection = {
+            RetryDetection(admitted: admitted, work: $0, nextLocalDot: nextLocalDot)
+        }
         if admitted.merge == .counter {
-            inspectCounters(of: admitted, nextLocalDot: nextLocalDot, in: &work, retries: &retries)
+            inspectCounters(of: scope, using: detection, in: &work, retries: &retries)
         } else {
-            let attemptsByID = RetryDetection(
-                admitted: admitted, work: work, nextLocalDot: nextLocalDot
-            ).attemptsByID
-            let unverified: Int = RetryDetection(
-                admitted: admitted, work: work, nextLocalDot: nextLocalDot
-            )
-            .findDuplicateRequests(attemptsByID, for: &retries)
+            let attemptsByID = detection(work).attemptsByID
+            let unverified: Int = detection(work).findDuplicateRequests(attemptsByID, for: &retries)
             work.counts.retriesUnverified += unverified
             NeighbourRequest.storeAll(of: admitted, attemptsByID: attemptsByID, in: &work)
         }
@@ -60,19 +56,14 @@ struct RetryInspector {
 
     /// Each server keeps its own record of a counter, a *cell*, which lists its recent increments.
     private func inspectCounters(
-        of admitted: AdmittedCommit, nextLocalDot: Dot, in work: inout Workspace,
+        of scope: Scope, using detection: (Workspace) -> RetryDetection, in work: inout Workspace,
         retries: inout RetryRepair
     ) {
-        let scope: Scope = admitted.commit.header.scope
         var previousCells: RetryDetection.LastCells = [:]
-        let increments = RetryDetection(admitted: admitted, work: work, nextLocalDot: nextLocalDot)
-            .findIncrements(after: &previousCells, for: &retries)
+        let increments = detection(work).findIncrements(after: &previousCells, for: &retries)
         // After a restore, the commit may be this node's own, and show that it has already undone
         // some duplicates. Mark those as cancelled, so that they are not undone twice.
-        let possiblyCancelled = RetryDetection(
-            admitted: admitted, work: work, nextLocalDot: nextLocalDot
-        ).possiblyCancelledIncrements
-        for (key, increment, dot) in possiblyCancelled {
+        for (key, increment, dot) in detection(work).possiblyCancelledIncrements {
             work.storeIdempotencyEntry(
                 IncrementEntries.localKey(increment.id, of: key, in: scope),
                 IncrementEntries.cancelled(

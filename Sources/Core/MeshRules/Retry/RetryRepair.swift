@@ -91,10 +91,7 @@ struct RetryRepair {
         // Writing a correction needs the key's versions, this node's logs and the policy.
         for name in keys.union(counters) {
             reads.keys.insert(name)
-            reads.logsByNode.insert(NodeLogsID(scope: name.scope, node: context.node))
-            if let policy = SystemNamespaces.policyKey(of: name.scope.namespace) {
-                reads.keys.insert(policy)
-            }
+            WriteAdmission.addReads(of: name.scope, at: context.node, to: &reads)
         }
         rounds += 1
         return rounds == 1 || (readsExtent != before && rounds <= Self.roundsMax) ? reads : nil

@@ -24,6 +24,8 @@ struct VersionWithAttempts {
         }
     }
 
+    var isWholeKey: Bool { stored.record.part.isEmpty }
+
     /// Whether the same write also exists under another dot (author and sequence number).
     var isDuplicated: Bool { attempts != nil || reassertion != nil }
 
@@ -82,18 +84,16 @@ struct VersionRepair {
                 return stale.isEmpty ? nil : (version, stale)
             }
         // Rewriting a whole object supersedes its author's fields, so those are rewritten after it.
-        if plans.contains(where: { $0.version.stored.record.part.isEmpty }) {
+        if plans.contains(where: { $0.version.isWholeKey }) {
             let planned = Set(plans.flatMap { $0.stale + [$0.version] }.map(\.stored.dot))
             plans += localVersions.filter {
-                $0.isLive && !$0.stored.record.part.isEmpty && !planned.contains($0.stored.dot)
+                $0.isLive && !$0.isWholeKey && !planned.contains($0.stored.dot)
             }.map { ($0, []) }
         }
-        let wholeFirst =
-            plans.filter(\.version.stored.record.part.isEmpty)
-            + plans.filter { !$0.version.stored.record.part.isEmpty }
-        return wholeFirst.compactMap { reassert($0.version, over: $0.stale) }
-            + localVersions.filter { $0.isLive && $0.stored.record.part.isEmpty }.flatMap(
-                fieldDeletions)
+        let wholeKeyFirst =
+            plans.filter(\.version.isWholeKey) + plans.filter { !$0.version.isWholeKey }
+        return wholeKeyFirst.compactMap { correction(of: $0.version, over: $0.stale) }
+            + localVersions.filter { $0.isLive && $0.isWholeKey }.flatMap(fieldDeletions)
     }
 
     /// Whether `version` is later than the request behind `duplicate`. It normally is if its author
@@ -143,7 +143,7 @@ struct VersionRepair {
         return versions.filter { other in
             // A put without a field name only says that the object exists, so two never conflict.
             let isObjectMarker =
-                other.stored.merge == .fields && other.stored.record.part.isEmpty
+                other.stored.merge == .fields && other.isWholeKey
                 && other.stored.record.kind == .put && record.kind == .put
             return other.isLive && other.stored.merge == version.stored.merge && !isObjectMarker
                 && other.stored.record.part == record.part && isLater(version, than: other)
@@ -171,33 +171,24 @@ struct VersionRepair {
         return stale
     }
 
-    private func reassert(_ version: VersionWithAttempts, over stale: [VersionWithAttempts])
-        -> Correction?
-    {
-        let record = version.stored.record
-        return correction(
-            of: version, kind: record.kind, part: record.part, body: record.body, over: stale)
-    }
-
     /// Deletes the stale fields of an object that was deleted or created again, one by one.
     /// Reasserting the whole object would also supersede other fields by the same author.
     private func fieldDeletions(for object: VersionWithAttempts) -> [Correction] {
-        let fields = versions.filter { $0.isLive && !$0.stored.record.part.isEmpty }
+        let fields = versions.filter { $0.isLive && !$0.isWholeKey }
         return Dictionary(grouping: fields, by: \.stored.record.part)
             .sorted { $0.key.lexicographicallyPrecedes($1.key) }
             .compactMap { part, siblings in
                 guard siblings.contains(where: { $0.stored.record.kind == .put }),
                     siblings.allSatisfy({
                         $0.stored.merge == object.stored.merge && isLater(object, than: $0)
-                    }
-                    )
+                    })
                 else { return nil }
-                return correction(of: object, kind: .delete, part: part, body: [], over: siblings)
+                return correction(of: object, deletingField: part, over: siblings)
             }
     }
 
     private func correction(
-        of version: VersionWithAttempts, kind: Record.Kind, part: [UInt8], body: [UInt8],
+        of version: VersionWithAttempts, deletingField field: [UInt8]? = nil,
         over stale: [VersionWithAttempts]
     ) -> Correction? {
         // A reassertion can provoke another. `depth` counts that chain, so that it always ends.
@@ -207,16 +198,15 @@ struct VersionRepair {
             of: version.write, depth: depth + 1,
             superseding: stale.prefix(Reassertion.staleWritesMax).map(\.write))
         let source = version.stored.record
-        let isSamePart = part == source.part
-        let replaced = (isSamePart ? stale + [version] : stale).map(\.stored)
+        let isRewrite = field == nil
+        let replaced = (isRewrite ? stale + [version] : stale).map(\.stored)
         let dots = Set(replaced.map(\.dot))
         let context = Context(replaced.flatMap { $0.record.context.dots + [$0.dot] })
         let record = Record(
-            kind: kind, stamp: source.stamp, key: source.key, part: part,
-            context: context.truncated(keeping: dots),
-            contentType: isSamePart ? source.contentType : "",
-            body: body,
-            extensions: (isSamePart ? source.extensions : .none).setting(reassertion.field))
+            kind: isRewrite ? source.kind : .delete, stamp: source.stamp, key: source.key,
+            part: field ?? source.part, context: context.truncated(keeping: dots),
+            contentType: isRewrite ? source.contentType : "", body: isRewrite ? source.body : [],
+            extensions: (isRewrite ? source.extensions : .none).setting(reassertion.field))
         let duplicateDots = versions.filter { $0.isSameWrite(as: version) }.map(\.stored.dot)
         return Correction(
             record: record, merge: version.stored.merge, supersedes: dots.union(duplicateDots),

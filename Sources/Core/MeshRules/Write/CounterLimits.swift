@@ -19,12 +19,6 @@ struct CounterLimits {
         }
     }
 
-    /// How much this node may subtract from a counter with a floor.
-    /// The value caps the rights, because other nodes may have subtracted without a floor.
-    private func spendable(_ rights: CounterRights, value: Int64) -> Int64 {
-        max(0, min(rights.of(author.node), value))
-    }
-
     /// Throws if a decrement, together with the request's earlier ones, exceeds this node's rights.
     func checkFloor(
         for amount: Int64, of counter: KeyName, view: CounterView, after planned: PlannedKey
@@ -32,7 +26,8 @@ struct CounterLimits {
         if amount >= 0 { return }
         let value: Int64 = view.value
         let rights = CounterRights(view.cells, succession: succession)
-        let available: Int64 = spendable(rights, value: value)
+        // The value caps the rights, because other nodes may have subtracted without a floor.
+        let available: Int64 = max(0, min(rights.of(author.node), value))
         // Bounded: both amounts are below 2^53 in magnitude, so the result fits in 64 bits.
         let wanted: Int64 = -amount - planned.added.amount
         guard available < wanted else { return }

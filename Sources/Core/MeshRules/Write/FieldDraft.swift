@@ -140,11 +140,9 @@ struct FieldDraft {
                 "the value of '\(key)' must be a JSON object: byte \(error.offset): \(error.reason)"
             )
         }
-        for (name, _) in members {
-            guard (1...FieldSpecification.nameBytesMax).contains(name.count) else {
-                throw .notFields(
-                    "a field name must have 1 to \(FieldSpecification.nameBytesMax) bytes")
-            }
+        let nameBytesMax: Int = FieldSpecification.nameBytesMax
+        guard members.allSatisfy({ (1...nameBytesMax).contains($0.name.count) }) else {
+            throw .notFields("a field name must have 1 to \(nameBytesMax) bytes")
         }
         return members
     }

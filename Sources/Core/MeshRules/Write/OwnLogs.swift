@@ -72,21 +72,17 @@ struct OwnLogs {
     private func intactEnd(of generation: WriterGeneration, head: LogHead, in work: Workspace)
         -> UInt64
     {
-        let corrupt: UInt64? = Self.firstCorrupt(of: log(of: generation), among: work.corruption)
-        let first: UInt64 = min(head.forkStart ?? .max, head.firstCorrupt ?? .max, corrupt ?? .max)
-        return min(head.frontier, first - 1)
-    }
-
-    /// Corruption that this transaction's reads found is not yet recorded in the log's head.
-    private static func firstCorrupt(of log: LogName, among corruption: Set<CorruptItem>) -> UInt64?
-    {
-        corruption.compactMap { item in
+        let log: LogName = self.log(of: generation)
+        // Corruption that this transaction's reads found is not yet recorded in the log's head.
+        let corrupt: UInt64? = work.corruption.compactMap { item -> UInt64? in
             switch item {
-            case .record(log, let sequence): sequence
-            case .commit(log, let range): range.lowerBound
+            case .record(log, let sequence): max(sequence, 1)
+            case .commit(log, let range): max(range.lowerBound, 1)
             default: nil
             }
-        }.min().map { max($0, 1) }
+        }.min()
+        let first: UInt64 = min(head.forkStart ?? .max, head.firstCorrupt ?? .max, corrupt ?? .max)
+        return min(head.frontier, first - 1)
     }
 
     private func nodeLogs(in work: Workspace) -> NodeLogs {

@@ -55,10 +55,7 @@ struct RequestWriter {
                     reads.idempotencyEntries.insert(increment.entryKeys.neighbours)
                 }
             }
-            if let name = SystemNamespaces.policyKey(of: part.scope.namespace) {
-                reads.keys.insert(name)
-            }
-            reads.logsByNode.insert(NodeLogsID(scope: part.scope, node: node))
+            WriteAdmission.addReads(of: part.scope, at: node, to: &reads)
             if let identity = part.identity {
                 reads.idempotencyEntries.insert(part.entryKeys.own)
                 reads.idempotencyEntries.insert(part.entryKeys.neighbours)
@@ -318,9 +315,8 @@ struct RequestWriter {
             guard case .increment(let increment) = step, let dot = receipts[index].dot else {
                 continue
             }
-            let key: RecordKey = part.writes[index].key
-            let count = IncrementEntries.count(
-                of: dot.author, among: work.liveVersions(key, in: part.scope))
+            let live: [RecordVersion] = work.liveVersions(increment.counter)
+            let count: UInt64 = IncrementEntries.count(of: dot.author, among: live)
             work.storeIdempotencyEntry(
                 increment.entryKeys.own,
                 IncrementEntries.entry(increment.value, at: dot, ordinal: count, attempts: attempts)

@@ -34,10 +34,7 @@ struct RightsTransfer {
 
     static func addReads(of counter: KeyName, at node: NodeID, to reads: inout ReadSet) {
         reads.keys.insert(counter)
-        if let name = SystemNamespaces.policyKey(of: counter.scope.namespace) {
-            reads.keys.insert(name)
-        }
-        reads.logsByNode.insert(NodeLogsID(scope: counter.scope, node: node))
+        WriteAdmission.addReads(of: counter.scope, at: node, to: &reads)
     }
 
     /// Writes a cell that records the transfer, or counts the request as refused.
@@ -96,8 +93,8 @@ struct RightsTransfer {
         let mayAllWrite: Bool =
             policy.writers == .any || (policy.writers == .site && policy.audience != .all)
         guard isReceiverKnown || mayAllWrite else { return false }
-        return (isReceiverKnown ? [request.sender, request.receiver] : [request.sender]).allSatisfy
-        {
+        let nodes: [NodeID] = [request.sender] + (isReceiverKnown ? [request.receiver] : [])
+        return nodes.allSatisfy {
             policy.admits(
                 work.certificates(of: $0).map(fleet.withCurrentGroups), to: request.message.scope)
         }

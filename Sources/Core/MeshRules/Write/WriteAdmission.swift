@@ -44,4 +44,10 @@ struct WriteAdmission {
         // No client waits for the reason.
         try? admit([], to: scope, in: &work)
     }
+
+    /// Requests what every write to a scope needs: the namespace's policy and this node's logs.
+    static func addReads(of scope: Scope, at node: NodeID, to reads: inout ReadSet) {
+        if let name = SystemNamespaces.policyKey(of: scope.namespace) { reads.keys.insert(name) }
+        reads.logsByNode.insert(NodeLogsID(scope: scope, node: node))
+    }
 }

@@ -204,14 +204,11 @@ struct WritePlanner {
             return .record(RecordContent(.delete).with(nil, isAutomatic: write.isExpiry))
         case .put(let type, let body) where merge != .fields:
             return .record(RecordContent(.put, contentType: type, body: body).with(lifetime))
-        case .put(_, let body):
-            return .fields(
-                try key.fields?.change(write.key, to: body, isPatch: false, lifetime: lifetime)
-                    ?? [])
-        case .patch(let body):
-            return .fields(
-                try key.fields?.change(write.key, to: body, isPatch: true, lifetime: lifetime) ?? []
-            )
+        case .put(_, let body), .patch(let body):
+            let isPatch: Bool = if case .patch = write.effect { true } else { false }
+            let contents: [RecordContent]? = try key.fields?.change(
+                write.key, to: body, isPatch: isPatch, lifetime: lifetime)
+            return .fields(contents ?? [])
         case .increment: return .nothing
         }
     }
