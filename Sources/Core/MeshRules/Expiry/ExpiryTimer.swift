@@ -5,9 +5,9 @@ package import MeshCore
 /// One server's countdown of a key's time to live. It starts when the server sees the value, so the
 /// writer's clock plays no part.
 ///
-/// The timer is due at the earlier of two deadlines, both in milliseconds. One is in uptime, summed
-/// over restarts, which no clock setting can disturb. The other is in wall-clock time, so that
-/// downtime counts too. It applies only while the centre and a second server confirm the clock.
+/// The timer is due at the earlier of two deadlines, both in milliseconds. `uptimeDeadline` counts
+/// uptime summed over restarts, so clock changes have no effect. `wallDeadline` includes downtime,
+/// but applies only while the centre and a second server confirm the clock.
 package struct ExpiryTimer: Equatable, Sendable {
     /// A confirmed clock may be two minutes slow at one reading and two minutes fast at the next.
     private static let clockMargin: UInt64 = 300_000

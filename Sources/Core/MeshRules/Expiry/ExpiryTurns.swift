@@ -11,7 +11,7 @@ package struct ExpiryTurns: Sendable {
     package struct Peer: Sendable {
         let node: NodeID
         let isAlive: Bool
-        /// How long ago it proved to store the same records as this server; nil if it never has.
+        /// The time since the peer last had the same records as this server; nil if it never had.
         let syncAge: Duration?
 
         package init(_ node: NodeID, isAlive: Bool, syncAge: Duration?) {
@@ -32,7 +32,7 @@ package struct ExpiryTurns: Sendable {
         (self.node, self.site, self.uptime, self.peers) = (node, site, uptime, peers)
     }
 
-    /// - Parameter homeSite: The site of the key's scope, or in a shared scope that of its writer.
+    /// - Parameter homeSite: The scope's site, or the writer's site if sites share the scope.
     package func mayExpire(writtenBy writer: NodeID, homeSite: String, overdue: Duration) -> Bool {
         var remaining: Duration = overdue
         if homeSite != site, let servers = peers[homeSite] {

@@ -27,20 +27,21 @@ package struct ScopeSnapshot {
 /// Decides which events of one scope a connection to the change feed receives. An event carries
 /// either a log entry or a *state*, which is the merged value of a key.
 ///
-/// A consumer resumes with a *cursor*, a position in one server's feed, and with its `progress`,
-/// the sequence numbers that it has received of each log. Another server cannot use the cursor, so
-/// it starts at the end of its own feed. The follower then has up to three phases:
+/// A consumer resumes with two values. The *cursor* is a position in one server's feed. `progress`
+/// has a *frontier* for each log: the sequence number up to which the consumer has every record. If
+/// the consumer moves from server A to server B, B cannot use A's cursor. B puts the cursor at the
+/// end of B's feed, and goes through up to three phases:
 ///
-/// 1. It waits while this server lags and would send older states than the consumer has.
-/// 2. It scans each log for the unread records before the new cursor.
-/// 3. It streams the feed from the cursor.
+/// 1. B waits as long as B lags and would send older states than the consumer has.
+/// 2. B scans each log for the unread records before the new cursor.
+/// 3. B streams the feed from the cursor.
 ///
 /// If the wait times out, or the consumer has read records that were revoked, forked or rolled
 /// back, the whole scope is sent again (a *reset*). See the article `FeedProgress`.
 package struct ScopeFollower: Sendable {
     /// How long to wait without progress for records that the consumer has and this server lacks.
     package static let timeout = Duration.seconds(60)
-    /// The same for a scope of which this server stores nothing, as when the server is new.
+    /// Replaces `timeout` if this server stores nothing of the scope, as when the server is new.
     package static let timeoutWhenEmpty = Duration.seconds(3600)
 
     private enum Phase: Equatable {
@@ -85,6 +86,7 @@ package struct ScopeFollower: Sendable {
         deadline != nil || dot.map { progress.isAheadOfServer(in: $0.author) } ?? true
     }
 
+    /// Starts streaming without sending the records that are already stored.
     package mutating func skipExisting(_ snapshot: ScopeSnapshot) {
         for (log, head) in snapshot.heads {
             progress.advanceFrontier(log.author, to: head.delivered?.through ?? 0)
@@ -94,7 +96,7 @@ package struct ScopeFollower: Sendable {
         phase = .streaming
     }
 
-    /// Stops relying on the cursor if a record that the consumer never received lies before it.
+    /// Discards the cursor if resuming from the cursor would skip an undelivered record.
     ///
     /// This can happen when a server resumes from a VM snapshot, and so reuses feed positions.
     ///
@@ -112,6 +114,7 @@ package struct ScopeFollower: Sendable {
         }
     }
 
+    /// Chooses the phase. Returns the events that announce revoked records or the start of a reset.
     package mutating func plan(
         _ snapshot: ScopeSnapshot, at now: Duration, commitHash: (LogName, UInt64) throws -> Digest?
     ) rethrows -> [FeedItem] {
@@ -125,14 +128,14 @@ package struct ScopeFollower: Sendable {
             && progress.highestDelivered(of: snapshot.localAuthor) <= ownLogEnd
         var items = revokedAfter.map { FeedItem(retractionAfter: $0, in: scope) }
         let hasInvalidRecords: Bool = !revokedAfter.isEmpty || !isSameHistory
-        // A reset that this connection began continues, unless there is a new cause.
+        // Restart an unfinished reset, unless this connection is already streaming the reset.
         let needsReset =
             hasInvalidRecords || progress.wouldRegress
             || (progress.isResetting && phase != .streaming)
         if hasInvalidRecords { progress.requireReset() }
         let timeout = snapshot.heads.isEmpty ? Self.timeoutWhenEmpty : Self.timeout
         let until = deadline ?? now + timeout
-        // Wait for missing records until the deadline, but for a repair as long as it takes.
+        // Wait for missing records until the deadline. Wait for a corruption repair without limit.
         if (progress.wouldRegress && now < until) || (needsReset && snapshot.isRepairing) {
             progress.markBehindCursor()
             phase = .waiting(until: now < until ? until : now + timeout)
@@ -150,9 +153,9 @@ package struct ScopeFollower: Sendable {
         if needsReset || (phase != .streaming && !progress.isCurrentAtCursor) {
             logsToScan = unreadLogs.reversed().map(\.log.author)
             (lastScanned, firstAfterCursor) = (nil, .max)
-            // A forked log has two histories, so frontiers do not show which server lags. The
-            // consumer may get an older state now and the newer one again later. New event IDs keep
-            // it from discarding the newer state as a duplicate.
+            // A forked log has two histories, so sequence numbers do not show which server lags.
+            // The consumer may get an older state now and the newer state again later. Change the
+            // event IDs, or the consumer would discard the newer state as a duplicate.
             let isBeyondFork: Bool = unreadLogs.contains {
                 $0.head.forkStart ?? .max <= progress.highestDelivered(of: $0.log.author)
             }
@@ -183,7 +186,7 @@ package struct ScopeFollower: Sendable {
         }
         let item = versions.flatMap { versions in
             self.eventIfNeeded(version, of: versions, wasStreamed: { _ in false }) { other in
-                // Whether the stream, this log or a later log will still supply `other`.
+                // Whether the rest of the scan, or the stream that follows, will deliver `other`.
                 if other.position > cursor { return !progress.covers(other.dot) }
                 if other.dot.author == dot.author { return other.dot.sequence > dot.sequence }
                 return !progress.covers(other.dot) && logsToScan.contains(other.dot.author)
@@ -202,8 +205,8 @@ package struct ScopeFollower: Sendable {
         if logsToScan.isEmpty { phase = .streaming }
     }
 
-    /// Advances the consumer's frontier, up to which it has received the log without a gap. It must
-    /// not pass a corrupt record or a fork, which is where `head.delivered` ends.
+    /// Advances the consumer's frontier in the current log. The frontier stops before any record
+    /// that is left for streaming, and before corruption or a fork (where `head.delivered` ends).
     private mutating func advanceScan(to sequence: UInt64, head: LogHead) {
         guard let author = logsToScan.last else { return }
         progress.advanceFrontier(
@@ -227,7 +230,8 @@ package struct ScopeFollower: Sendable {
             return nil
         }
         if isDelivered(version) { return nil }
-        // The consumer is already past this record, so a repair has restored it. Use new event IDs.
+        // A record behind the frontier reappears only if a repair has restored the record. The key
+        // may return to a state that the consumer has seen, so the event needs a new ID.
         if isState, progress.covers(dot) { progress.renewEventIDs() }
         let item = versions.flatMap { versions in
             self.eventIfNeeded(
@@ -247,8 +251,8 @@ package struct ScopeFollower: Sendable {
     package mutating func streamRemoval(
         of key: RecordKey, leaving versions: [StoredVersion]?
     ) -> FeedItem? {
-        // Removed log entries need no event. If their author was revoked, `plan` tells the consumer
-        // to discard them, and otherwise a repair will restore them.
+        // A log entry is removed because of revocation or corruption, and needs no event. `plan`
+        // reports a revocation to the consumer, and a repair restores a corrupt entry.
         guard let versions, progress.hasStates, !versions.contains(where: { $0.merge == .log })
         else { return nil }
         guard deadline == nil else {
@@ -279,8 +283,8 @@ package struct ScopeFollower: Sendable {
     }
 
     /// Avoids redundant events for a key with several live versions. If two servers stored the same
-    /// retried log entry, only the first is sent. A state merges all versions, so it is sent only
-    /// when the last of them is reached.
+    /// retried log entry, only the first copy gets an event. A state merges all versions of the
+    /// key, so only the last version gets an event.
     package static func needsEvent(
         _ version: StoredVersion, among versions: [StoredVersion],
         wasSent: (StoredVersion) -> Bool, comesLater: (StoredVersion) -> Bool

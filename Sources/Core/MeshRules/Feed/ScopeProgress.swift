@@ -4,8 +4,8 @@ package import MeshCore
 package import MeshReplication
 package import MeshTrust
 
-/// What one change-feed consumer has received of one scope. It consists of sequence numbers per
-/// log, so it is valid at every server, whereas a cursor is a position in one server's feed.
+/// Tracks what one change-feed consumer has received of one scope. The progress is a sequence
+/// number per log, and is valid at every server. A *cursor* is valid in only one server's feed.
 ///
 /// A consumer receives log entries or *states*, the merged values of keys. If a server cannot tell
 /// which states the consumer has, it resends the whole scope (a *reset*). The consumer stores its
@@ -13,12 +13,12 @@ package import MeshTrust
 /// (`ScopeStatus`). The article `FeedProgress` explains the rules.
 package struct ScopeProgress: Sendable {
     package enum CursorValidity: Sendable {
-        /// The feed continues from it.
+        /// The feed can continue from the cursor.
         case valid
         /// The cursor is from this server, but the row that it points to is gone. Only the logs
         /// show whether the row was purged or lost in a rollback.
         case rowMissing
-        /// It is missing or from another server.
+        /// The consumer sent no cursor, or a cursor from another server.
         case foreign
         /// The cursor is from this server, but a repair has since restarted the feed, or the feed
         /// has forgotten deletions that came after the cursor.
@@ -27,6 +27,7 @@ package struct ScopeProgress: Sendable {
 
     private var logs: [LogTag: LogProgress] = [:]
     private var status: ScopeStatus
+    /// The consumer's copy of `status`, from which `takeChanges` detects a change.
     private var storedStatus: ScopeStatus?
     package var erasures = ErasureProgress()
     private var storedErasures = ErasureProgress()
@@ -111,8 +112,8 @@ package struct ScopeProgress: Sendable {
         if isCurrentAtCursor { isPastInitialLoad = true }
         if cursor != .valid || filterHash == nil { markBehindCursor() }
         let filterHash = filterHash ?? status.filterHash
-        // Without a valid cursor, only `logs` shows what the consumer has. That is not enough if it
-        // may have values that are newer than those sequence numbers (`statesMayBeAhead`).
+        // Without a valid cursor, only `logs` shows what the consumer has. If `statesMayBeAhead` is
+        // set, the consumer may have newer values than `logs` shows, and needs a reset.
         let areStatesUnknown =
             switch cursor {
             case .valid: false
@@ -126,7 +127,7 @@ package struct ScopeProgress: Sendable {
     /// Treats a cursor that the server accepted as one from another server.
     mutating func discardCursor() { resume(with: .foreign, filterHash: status.filterHash) }
 
-    /// Call this if the cursor, which all scopes share, may skip undelivered records of this one.
+    /// All scopes share one cursor. Call this if the cursor may pass this scope's unsent records.
     package mutating func markBehindCursor() { status.flags.remove(.isCurrentAtCursor) }
 
     package mutating func requireReset() { status.flags.insert(.isResetting) }
@@ -139,9 +140,9 @@ package struct ScopeProgress: Sendable {
         renewEventIDs()
     }
 
-    /// Forgets the logs of which revoked records were delivered.
+    /// Forgets each log from which the consumer has received records that are now revoked.
     ///
-    /// - Returns: The last valid record of each. If there is any, the scope needs a reset.
+    /// - Returns: Each forgotten log's last valid record. Unless empty, the scope needs a reset.
     package mutating func forgetRevokedLogs(in scope: Scope, by revoked: RevokedLogs) -> [Dot] {
         guard !revoked.isEmpty, !DocumentAdmission.holdsSignedDocuments(scope) else { return [] }
         var cutoffs: [Dot] = []
@@ -221,7 +222,7 @@ package struct ScopeProgress: Sendable {
     package mutating func advanceFrontier(_ author: Author, to sequence: UInt64) {
         let tag = LogTag(author)
         var progress = logs[tag] ?? LogProgress()
-        // While this server lags, keep the frontier: `compare` has yet to check it for a fork.
+        // If this server lags, `compare` has yet to check the old frontier for a fork, so keep it.
         guard sequence > progress.frontier, !logsAheadOfServer.contains(tag) else { return }
         if hasStates { status.flags.insert(.statesMayBeAhead) }
         recordGap(author, through: sequence)
@@ -230,7 +231,7 @@ package struct ScopeProgress: Sendable {
         set(progress, for: tag)
     }
 
-    /// Skips a log up to `sequence`, even past a corrupt record or a fork. The frontier stays.
+    /// Raises `highest` but not the frontier, so `sequence` may lie beyond corruption or a fork.
     mutating func markUnwanted(_ author: Author, upTo sequence: UInt64) {
         guard sequence > highestDelivered(of: author) else { return }
         var progress: LogProgress = logs[LogTag(author)] ?? LogProgress()
@@ -263,6 +264,7 @@ package struct ScopeProgress: Sendable {
         isPastInitialLoad = true
     }
 
+    /// Remembers skipped log entries for `takeGaps`. Skipped states are normal and are ignored.
     private mutating func recordGap(_ author: Author, through end: UInt64) {
         guard !hasStates, !isResetting else { return }
         let received: UInt64 = highestDelivered(of: author)
@@ -276,6 +278,7 @@ package struct ScopeProgress: Sendable {
         changedLogs.insert(tag)
     }
 
+    /// Returns 0 if the commit is unknown, as `LogProgress.commitHash` expects.
     private static func shortCommitHash(
         containing sequence: UInt64, of log: LogName, _ head: LogHead,
         _ lookUp: (LogName, UInt64) throws -> Digest?

@@ -6,16 +6,16 @@ package import MeshTrust
 
 /// Decides where a server stores copies of a `PermanentRecord`, such as a policy or an erasure.
 ///
-/// Such a record must survive even if its log is revoked or rolled back. A record for one site or
-/// one group of sites is on few servers, so the centre places copies at other sites.
+/// A permanent record must survive even if its log is revoked or rolled back. Few servers store a
+/// record for one site or one group of sites, so the centre places copies at other sites.
 package struct RecordPlacement: Sendable {
     package enum Target: Hashable, Sendable {
         /// The record's own scope, from which the record has been lost.
         case original
         /// A copy for the centre, because this server may not write the original.
         case forCentre(site: String)
-        /// A copy for a site that has left a group. The site no longer receives the group's
-        /// records, but must still learn of an order to erase those on its disk.
+        /// A copy for a site that has left a group. The site no longer replicates the group's
+        /// scope, but must still receive any order to erase the group's records from disk.
         case formerGroupMember(site: String)
         /// A copy from which a restored or new central server recovers the record.
         case backup(site: String)
@@ -25,7 +25,7 @@ package struct RecordPlacement: Sendable {
 
     /// This server's newest certificate, with the groups that it belongs to now.
     private let ownCertificate: Certificate
-    /// Its certificates with all past and present groups, against which peers check its writes.
+    /// This server's certificates with past groups included, as peers use them to check writes.
     private let ownWriteCertificates: [Certificate]
     private let fleet: FleetState
     /// For each site, the certificates of each active non-central server, the newest first.
@@ -68,7 +68,7 @@ package struct RecordPlacement: Sendable {
         ageRanks = Dictionary(uniqueKeysWithValues: zip(sitesByAge, 0...))
     }
 
-    /// Where a record of a scope belongs if no log holds it any more.
+    /// Where to write a permanent record again after the record has disappeared from `scope`.
     package func targetIfLost(in scope: Scope) -> Target? {
         let mayWrite: Bool =
             SystemNamespaces.policy(of: scope.namespace)?.admits(ownWriteCertificates, to: scope)
@@ -104,8 +104,8 @@ package struct RecordPlacement: Sendable {
                 chosen.append(.backup(site: candidate))
             }
         }
-        // If the centre is sharded, this shard may serve too few sites. It then also uses the site
-        // of the centre's own applications, which all shards share.
+        // One shard of a sharded centre may serve too few sites. In that case, add a backup at
+        // `centreSite`, the site of the centre's own applications, which all shards share.
         let centreSite: String = ownCertificate.ticket.defaultSite
         if chosen.count < Self.backupSiteCount, ownCertificate.ticket.isCentral,
             centreSite != ownCertificate.ticket.site,

@@ -4,9 +4,9 @@ internal import MeshCore
 
 /// Estimates the age of change feed positions that lie in the future.
 ///
-/// A position is normally the time of its change, but positions never decrease. If the clock was
-/// far ahead and is corrected, they only count changes until it catches up, perhaps for years.
-/// Samples of the feed's last position then give a lower bound for the age of any position.
+/// A position is normally the time of the change, but positions never decrease. If the clock is set
+/// back from the far future, positions stay ahead of the clock, perhaps for years. This type then
+/// samples the feed's last position. A position is at least as old as any sample that includes it.
 package struct FeedTimeline: Hashable, Sendable {
     private struct Sample: Hashable {
         let end: FeedPosition

@@ -6,9 +6,9 @@ internal import MeshTrust
 
 /// Keeps purged and erased records from coming back in a peer's commits.
 ///
-/// A record is removed if an operator's erasure covers it, or if the retention policy allows its
-/// removal and it is on a *purge list*, the centre's replicated list of obsolete records. Revoking
-/// a central server can void its lists, so a local blocklist stands in for the lost ones.
+/// A record is removed if an operator has ordered its erasure. A record is also removed if the
+/// centre has put it on a *purge list* and the retention policy agrees. Lists can disappear when a
+/// central server is revoked. `blocklists` names the records that must stay purged regardless.
 struct PurgeFilter {
     let root: RootDocument
     let erasures: [Scope: ErasureSet]

@@ -3,8 +3,8 @@
 package import MeshCore
 package import MeshReplication
 
-/// One small transaction of the background work that removes records for good. That work follows
-/// the centre's *purge lists* of obsolete records, and an operator's orders to erase keys.
+/// One transaction of the background task that permanently removes records. The task removes the
+/// records on the centre's *purge lists*, and the keys that an operator has ordered erased.
 ///
 /// A live value on a purge list is first only *hidden*: it is marked as superseded, so that it can
 /// be restored if the list's author is revoked. Jobs are planned from an earlier snapshot, so a row

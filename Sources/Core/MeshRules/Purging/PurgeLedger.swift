@@ -5,9 +5,10 @@ package import MeshReplication
 
 /// A server's local history of a scope's purge lists, which name the records that replicas remove.
 ///
-/// Revoking a central server can void its lists. If they were honest, the records must stay purged,
-/// or a stale replica could bring deleted values back. If a thief forged them, the records must be
-/// restored. To tell the two apart, the ledger gives each listed record's ID (dot) a state:
+/// When a central server is revoked, the lists that it wrote can disappear. If a list was genuine,
+/// the records must stay purged, or a stale replica could bring deleted values back. If a thief
+/// forged the list, the records must be restored. So the ledger tracks a state for each listed
+/// record ID (*dot*):
 ///
 /// | While listed     | Meaning                             | If it leaves the lists        |
 /// |------------------|-------------------------------------|-------------------------------|
@@ -15,9 +16,9 @@ package import MeshReplication
 /// | `doubted`        | Only the list says it is obsolete   | Restored after that timeout   |
 /// | `verified`       | Known to be obsolete without a list | Refused until listed again    |
 ///
-/// A refused record is not accepted from peers. A recently listed dot that is not doubted becomes
-/// verified when its row is deleted, or after a delay. If it then leaves the lists, a site server
-/// asks the centre to list it again, in a `RelistRequest`.
+/// "Refused" means that this server does not accept the record from peers. Unless a dot is doubted,
+/// the dot becomes verified when its row is deleted, or after a delay. If a verified dot leaves the
+/// lists, a site server sends the centre a `RelistRequest` for the dot.
 ///
 /// The article `Purging` has the rules, under "Lost lists". Times are milliseconds since 1970.
 package struct PurgeLedger: Hashable, Sendable {
@@ -45,6 +46,7 @@ package struct PurgeLedger: Hashable, Sendable {
 
     /// For how long after a list is lost the centre accepts requests to list its dots again.
     package static let relistPeriod: Duration = .seconds(30 * 86_400)
+    private static let formatVersion: UInt8 = 1
     private static let batchesMax: Int = 32
 
     package private(set) var verified = DotSet()
@@ -52,8 +54,7 @@ package struct PurgeLedger: Hashable, Sendable {
     package private(set) var unlistedUnverified = DotSet()
     /// The dots in this server's unanswered `RelistRequest`.
     package var requested = DotSet()
-    /// The verified dots that the lists marked as expired despite a future timestamp. They are
-    /// copied here so that the marks survive the loss of the lists.
+    /// A copy of `ScopePurgeLists.futureDated` for the verified dots, in case the lists are lost.
     package private(set) var futureDated = DotSet()
     /// The record was live here or had not arrived when it was listed, so the list may be forged.
     private var doubted = DotSet()
@@ -62,6 +63,7 @@ package struct PurgeLedger: Hashable, Sendable {
     /// The part of `verified` that has left the lists.
     package private(set) var unlistedVerified = DotSet()
     private var lastUnlistedAt: UInt64?
+    /// How many central servers had been revoked at the last call of `detectPossibleForgery`.
     private var revokedCentres: UInt64 = 0
 
     package init() {}
@@ -91,6 +93,7 @@ package struct PurgeLedger: Hashable, Sendable {
     package mutating func reconcile(with lists: ScopePurgeLists, under rule: PurgeRule) {
         let unlistedBefore: DotSet = unlisted
         unlistedVerified = verified.subtracting(lists.dots)
+        // An unverified dot that is listed again restarts its verification delay.
         addBatch(unlistedUnverified.intersection(lists.dots), at: rule.now)
         unlistedUnverified = unlistedUnverified.union(doubted).union(recentlyListed).subtracting(
             lists.dots)
@@ -99,11 +102,11 @@ package struct PurgeLedger: Hashable, Sendable {
         let hasNewlyUnlisted: Bool = !unlisted.subtracting(unlistedBefore).isEmpty
         lastUnlistedAt = hasNewlyUnlisted ? rule.now : lastUnlistedAt.map { min($0, rule.now) }
         if !isAwaitingRelist(under: rule) {
-            // The timeout is over, so the doubted records that left the lists are restored. Forget
-            // them, because the centre would grant a request to relist any dot in its ledger.
-            (doubted, unlistedUnverified) = (
-                doubted.subtracting(unlistedUnverified), unlistedUnverified.subtracting(doubted)
-            )
+            // The timeout is over, so doubted records that left the lists are restored. Remove
+            // their dots from the ledger, or a `RelistRequest` could get the records purged again.
+            let restored: DotSet = doubted.intersection(unlistedUnverified)
+            doubted = doubted.subtracting(restored)
+            unlistedUnverified = unlistedUnverified.subtracting(restored)
         }
         if timeSinceUnlisting(at: rule.now) ?? .zero >= Self.relistPeriod {
             (unlistedUnverified, lastUnlistedAt) = (DotSet(), nil)
@@ -136,8 +139,9 @@ package struct PurgeLedger: Hashable, Sendable {
         updateBatches { $0.subtracting(verifiable) }
     }
 
-    /// Handles the centre's answer. Requested dots that it has not listed again lose their verified
-    /// state. They stay refused for one more timeout, in case the new list is still on its way.
+    /// Call this when the centre has answered the `RelistRequest`. Requested dots that are still
+    /// unlisted stop being verified. The new list may still be in transit, so the records stay
+    /// refused for one more `lostListTimeout`.
     package mutating func closeRelistRequest(at now: UInt64) {
         let denied: DotSet = requested.intersection(unlistedVerified)
         requested = DotSet()
@@ -147,7 +151,7 @@ package struct PurgeLedger: Hashable, Sendable {
         (unlistedUnverified, lastUnlistedAt) = (unlistedUnverified.union(denied), now)
     }
 
-    /// Forgets the verified, unlisted dots beyond the ends of logs that a revocation has truncated.
+    /// A revocation can truncate a log. Forgets the `unlistedVerified` dots beyond the new end.
     package mutating func forgetUnlisted(outside existingDots: DotSet) {
         verified = verified.subtracting(unlistedVerified.subtracting(existingDots))
         unlistedVerified = unlistedVerified.intersection(existingDots)
@@ -158,8 +162,9 @@ package struct PurgeLedger: Hashable, Sendable {
         UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !doubted.isEmpty
     }
 
-    /// Returns the dots that may stay listed after a possible forgery: those that exist in a log
-    /// and were not listed recently. Returns nil, to keep all, if that would unlist no doubted dot.
+    /// Returns the dots that may stay listed after a possible forgery. A dot may stay if the dot
+    /// exists in a log and was not listed recently. Returns nil if every doubted dot would stay, in
+    /// which case the lists need no change.
     package func dotsToKeepListed(among existingDots: DotSet) -> DotSet? {
         let notRecent: DotSet = existingDots.subtracting(recentlyListed)
         return doubted.subtracting(notRecent).isEmpty ? nil : notRecent
@@ -186,7 +191,7 @@ package struct PurgeLedger: Hashable, Sendable {
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
-        writer.u8(1)
+        writer.u8(Self.formatVersion)
         for set in Self.sets { self[keyPath: set].encode(to: &writer) }
         writer.u64(lastUnlistedAt ?? 0)
         writer.varint(revokedCentres)
@@ -200,7 +205,7 @@ package struct PurgeLedger: Hashable, Sendable {
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
-        guard try reader.u8() == 1 else { throw .invalid("purge ledger version") }
+        guard try reader.u8() == Self.formatVersion else { throw .invalid("purge ledger version") }
         for set in Self.sets { self[keyPath: set] = try DotSet(from: &reader) }
         let time: UInt64 = try reader.u64()
         lastUnlistedAt = time == 0 ? nil : time

@@ -9,16 +9,16 @@ package import MeshTrust
 /// Lists name expired entries of append-only (`log`) namespaces, and old tombstones with the values
 /// that they deleted. A stolen central server could forge a list, so each server protects itself:
 ///
-/// - It deletes a log entry only after checking the entry's age itself.
-/// - A listed value may still be current here, if its tombstone never arrived or the list is
-///   forged. So it first hides the value, and deletes the row only after `undoPeriod`.
-/// - Revoking a list's author can void the list, which is then *lost*. Its hidden values are
-///   restored after `lostListTimeout`, unless they are listed again.
+/// - The server deletes a log entry only after checking the entry's age on its own clock.
+/// - A listed value may still be live, because the tombstone never arrived or the list is forged.
+///   The server first hides the value, and deletes the row only after `undoPeriod`.
+/// - When a list's author is revoked, the list can disappear (is *lost*). The server restores the
+///   hidden values after `lostListTimeout`, unless a new list names them.
 ///
 /// See the article `Purging`.
 package struct PurgeRule: Sendable {
     package enum Action: Sendable {
-        /// It becomes a superseded row, which a revocation of the list can restore.
+        /// Marks the row as superseded. The row can be restored if the list's author is revoked.
         case hide
         case remove
     }
@@ -34,8 +34,8 @@ package struct PurgeRule: Sendable {
     package let isEnabled: Bool
     /// Milliseconds since 1970 on this server's clock.
     package let now: UInt64
-    /// Estimates a row's age if its feed position, which encodes its arrival time, is in the future
-    /// because the clock was set back. If nil, the record's own timestamp is used instead.
+    /// A row's feed position normally gives the arrival time. If the clock was set back, positions
+    /// lie in the future, and `timeline` estimates ages. Without it, record timestamps are used.
     package var timeline: FeedTimeline?
     /// Log entries stamped up to this time since 1970 had expired before their policy was replaced.
     /// They stay expired even if the new policy has a longer period.
@@ -74,14 +74,15 @@ package struct PurgeRule: Sendable {
         isAppendOnly || retention == .dropped ? .zero : undoPeriod
     }
 
-    /// How long values stay hidden after their list is lost. If they really were deleted, this
-    /// gives their tombstones or a new list time to arrive, so that they never reappear.
+    /// How long values stay hidden after a list is lost. The delay lets tombstones or a new list
+    /// arrive, so that values that really were deleted do not reappear.
     package var lostListTimeout: Duration {
         min(max(verificationDelay, .seconds(20)), .seconds(60))
     }
 
-    /// How long the centre lists no tombstones after a list is lost. It takes a record that it
-    /// lacks for superseded, so the values that other servers restore must reach it first.
+    /// How long the centre stops listing tombstones after a list is lost. Other servers are about
+    /// to restore hidden values. Until the values reach the centre, the centre would assume that
+    /// they were superseded, and would list them again.
     package var pauseAfterListLoss: Duration { lostListTimeout + min(undoPeriod, .seconds(3600)) }
 
     /// Whether the policy lets a listed record be purged. This checks the age of a log entry, so a
@@ -110,9 +111,9 @@ package struct PurgeRule: Sendable {
         return age(of: row) >= undoPeriod ? .remove : nil
     }
 
-    /// Whether to delay a recent list because this server knows fewer records than the list's
-    /// author did, and so may lack the versions that replace the listed ones. An arrival time more
-    /// than a minute in the future does not count as recent.
+    /// Whether to wait before applying a recent list. If this server has fewer of the scope's
+    /// records than the list's author had, the successors of listed records may still be missing. A
+    /// list does not count as recent if `arrived` is more than a minute in the future.
     package func mustWait(for list: PurgeList, arrived: FeedPosition, frontierSum: UInt64) -> Bool {
         retention != .dropped && frontierSum < list.frontierSum
             && arrived <= FeedPosition(at: now + 60_000)

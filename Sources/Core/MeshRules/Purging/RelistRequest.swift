@@ -5,18 +5,18 @@ package import MeshReplication
 
 /// A site server's request that the centre put obsolete records back on its purge lists.
 ///
-/// Purge lists name the records that all replicas remove. Revoking a central server can void its
-/// lists, and a stale replica could then bring those records back. The stored format calls this
-/// request a "purge claim".
+/// Purge lists name the records that all replicas remove. When a central server is revoked, the
+/// lists that it wrote can disappear, and a stale replica could bring the records back. The content
+/// type and the decoding errors call a relist request a "purge claim".
 package struct RelistRequest: Sendable {
     package struct CentreKnowledge {
         /// The records that the central server has seen in a purge list.
         package var onceListed = DotSet()
-        /// The records that it knows were written, because its logs reach that far.
+        /// Every sequence number up to the end of each log, whether or not a record is stored.
         package var written = DotSet()
-        /// The records for which it has rows, live or not.
+        /// The records for which the central server has rows, live or not.
         package var stored = DotSet()
-        /// The authors for whom the requester may speak: itself, and departed or revoked nodes.
+        /// The nodes whose records the requester may vouch for: the requester and former members.
         package var eligibleAuthors: Set<NodeID> = []
         package var requestAge: Duration = .zero
         /// Whether a central server was revoked within `PurgeLedger.relistPeriod`.
@@ -26,6 +26,7 @@ package struct RelistRequest: Sendable {
     }
 
     package static let keyPrefix: [UInt8] = Array("purged/".utf8)
+    private static let formatVersion: UInt8 = 1
     private static let contentType: String = "application/vnd.mesh.purge-claim"
     /// The number of sequence ranges that fit in a request, even if each is in a different log.
     private static let rangesMax: Int = 1000
@@ -42,7 +43,7 @@ package struct RelistRequest: Sendable {
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
-        guard try reader.u8() == 1 else { throw .invalid("purge claim version") }
+        guard try reader.u8() == Self.formatVersion else { throw .invalid("purge claim version") }
         scope = try reader.scope()
         guard !scope.isBuiltIn else { throw .invalid("scope") }
         dots = try DotSet(from: &reader)
@@ -54,7 +55,7 @@ package struct RelistRequest: Sendable {
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
-        writer.u8(1)
+        writer.u8(Self.formatVersion)
         writer.scope(scope)
         dots.encode(to: &writer)
         return writer.bytes
@@ -73,10 +74,10 @@ package struct RelistRequest: Sendable {
     /// - Returns: The records to list again. `isFinal` is false if waiting may confirm more.
     package func validate(_ centre: CentreKnowledge) -> (confirmed: DotSet, isFinal: Bool) {
         let listedBefore: DotSet = dots.intersection(centre.onceListed)
-        // A server that replaced a revoked central server may never have seen its purge lists. It
-        // presumes that a record was purged if peers sent the log without it. But a relay may have
-        // lost the record instead. So an author that is still a member must confirm the purge with
-        // a request of its own.
+        // The replacement of a revoked central server may never have seen the old lists. If peers
+        // sent a log without some record, the record was probably purged. But a relay could also
+        // have lost the record. So if the record's author is still a member, only a request from
+        // the author is trusted.
         let notStored: DotSet = dots.subtracting(listedBefore).subtracting(centre.stored)
         let writtenButNotStored: DotSet = notStored.intersection(centre.written)
         let presumedPurged = DotSet(

@@ -16,8 +16,8 @@ package struct ScopePurgeLists: Sendable {
     private var lists: [RecordKey: PurgeList] = [:]
     /// The records to remove.
     package let dots: DotSet
-    /// Each log's last expired entry that a wrong clock had dated in the future. An erasure selects
-    /// records by timestamp, so it misses surviving copies of these unless it names them.
+    /// The last entry of each log that expired with a future timestamp. An operator's order to
+    /// erase keys selects records by timestamp, so the order must name these entries explicitly.
     package let futureDated: DotSet
     /// The list that arrived last, with its position; nil if there is none.
     package private(set) var newest: (list: PurgeList, position: FeedPosition)?

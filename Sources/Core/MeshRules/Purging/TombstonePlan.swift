@@ -3,9 +3,9 @@
 package import MeshCore
 package import MeshReplication
 
-/// Selects old tombstones, and everything that they can have superseded, for the purge lists: the
-/// replicated lists of records that every server removes. *Old* means that a row arrived here, or
-/// was superseded, at least one retention period ago.
+/// Selects old tombstones and the records that they may have superseded. The centre adds the
+/// selection to the purge lists, which tell every server what to remove. A row is *old* if it
+/// arrived at this server, or was superseded, at least one retention period ago.
 ///
 /// Suppose that tombstone B:7 deleted the value A:3. If only B:7 were purged, a server that was
 /// offline could bring A:3 back. So both are listed, and servers may be offline for any time. See
@@ -26,8 +26,8 @@ package struct TombstonePlan: PurgePlan {
     private let generations: ScopeGenerations
     private let isUpToDate: (Author) -> Bool
     private var logs: [Author: LogScan] = [:]
-    /// For each deleted key: its tombstones, and their merged version vector (`ends`), which gives
-    /// the last record of each log that they may have superseded.
+    /// The tombstones of each deleted key. `ends` is the merged version vector of the tombstones:
+    /// for each log, the last record that the deletion may have superseded.
     private var deletedKeys: [RecordKey: (tombstones: [Dot], ends: [Dot])] = [:]
     /// The store's quota for superseded rows limits the size of this array.
     private var recentlySuperseded: [(key: RecordKey, dot: Dot)] = []
@@ -86,11 +86,12 @@ package struct TombstonePlan: PurgePlan {
     /// The sequence numbers to list. A deleted key is included only if the scan has covered all
     /// that its tombstones may have superseded.
     package var additions: [Author: SequenceSet] {
+        // Each log's obsolete sequence numbers are listed up to this bound.
         var purgeThrough = logs.mapValues(\.lastOldSequence)
         var rowsOfPurgedKeys: [Dot] = []
         var purgedKeys: Set<RecordKey> = []
-        // A node's log can continue its earlier logs, the ancestors. A version vector that names
-        // the log covers those too, so they must be fully scanned as well.
+        // A log can continue earlier logs of the same node, called ancestors. A version vector that
+        // names the log also covers the ancestors, so the scan must have covered the ancestors too.
         var areAncestorsScanned: [Author: Bool] = [:]
         for (key, (tombstones, ends)) in deletedKeys {
             for end in ends where areAncestorsScanned[end.author] == nil {

@@ -33,6 +33,7 @@ enum FenceTable {
         }
         let key: String = entryKey(fence.requestID, fence.fingerprint)
         if work.idempotencyEntry(key) == nil {
+            // An entry has no field for the reason, so store the reason as a receipt's value.
             let reason = Receipt(
                 dot: nil, live: [], isNew: false, value: Int64(fence.reason.rawValue))
             work.storeIdempotencyEntry(

@@ -6,11 +6,11 @@ internal import MeshTrust
 
 /// Tracks the parts of neighbours' logs that have not been checked for duplicate increments.
 ///
-/// A client that fails over to a neighbouring server can have one increment counted by both. One of
-/// them must then cancel its copy by adding the opposite amount. Each server lists its recent
-/// increments in its own record of the counter (its *cell*), so detection needs every version of
-/// the neighbour's cell, even superseded ones. The log's author sends those, but a server that
-/// relays the log may not. That leaves a *gap*, which stays stored until the author resends it.
+/// Neighbours are servers that share clients. If a client fails over from A to B, both may count
+/// the same increment, and one server must then subtract the amount again. A lists recent
+/// increments in A's own record of the counter (a *cell*). To find all duplicates, B must see every
+/// version of A's cell. A sends every version, but a server that relays A's log may omit superseded
+/// versions. B then stores the incomplete range as a *gap* until A resends the range.
 struct GapTracker {
     private(set) var gaps: HistoryGaps
     private let isNewOrRestored: Bool
@@ -35,9 +35,9 @@ struct GapTracker {
         else { return false }
         let log: LogName = received.message.log
         let through: UInt64 = work.head(log).frontier
-        // There is a gap unless every new sequence number has arrived. If a neighbour relays a
-        // non-empty commit, treat its whole range as arrived. Neighbours forward superseded
-        // records, except those replaced within the same commit, which even the author omits.
+        // There is a gap unless every new sequence number has arrived. A non-empty commit from a
+        // neighbour counts as complete. Neighbours omit only the records that were replaced within
+        // the same commit, and the author would omit these records too.
         let accountedFor: [UInt64] = commits.filter { !$0.records.isEmpty }.flatMap {
             received.sender == .neighbour ? Array($0.commit.header.range) : $0.commit.sequences
         }
@@ -74,15 +74,15 @@ struct GapTracker {
                         at: index, of: received, records: commitRecords, certificates: certificates,
                         policyCheck: &policyCheck, in: &work))
             } catch {
-                // If the commit depends on data that has not arrived, keep the gap for the next
-                // anti-entropy round. If no peer could get it accepted, count it as unchecked.
+                // A commit may depend on data that has not arrived. Keep the gap for the next
+                // anti-entropy round. If the commit would be refused from any peer, skip the check.
                 guard case .refused(let refusal) = error else { return true }
                 guard refusal.blocksLog else { throw refusal }
                 unverified += commitRecords.count
             }
         }
-        // No idempotency entries are stored for these increments, since they would evict newer
-        // ones. The author has its own entries, with which it detects a later retry.
+        // Do not store idempotency entries for these old increments, because newer entries would be
+        // evicted. If a client retries here later, the commit's author detects the duplicate.
         var cells: RetryDetection.LastCells = [:]
         let nextLocalDot: Dot = localAuthor.dotAfterHead(of: message.scope, in: work)
         for commit in admitted where commit.merge == .counter {

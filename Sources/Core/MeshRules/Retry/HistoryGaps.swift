@@ -5,10 +5,10 @@ internal import MeshReplication
 
 /// The ranges of neighbours' counter logs in which this node may have missed superseded records.
 ///
-/// A client that fails over to a neighbouring server can have one increment applied by both. Each
-/// version of a counter record lists its author's recent increments, so this node needs all
-/// versions to notice that. A relaying server may lack superseded ones, the centre never sends
-/// them, and anti-entropy covers only live records. So only the author can close a gap.
+/// A client that fails over can have one increment applied by two servers (*neighbours*). Each
+/// version of a counter record lists only recent increments, so finding all duplicates requires all
+/// versions. Only the log's author reliably sends superseded versions. A relay may lack them, the
+/// centre never sends them, and anti-entropy covers only live records.
 package struct HistoryGaps: Equatable, Sendable {
     package static let metadataKey: String = "history-gaps"
     static let logsMax: Int = 256

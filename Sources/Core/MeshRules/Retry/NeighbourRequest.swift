@@ -14,8 +14,8 @@ struct NeighbourRequest {
     private static let unknownContent: Digest = .zero
     /// A request of up to this many writes is stored even if only one of its records has arrived.
     private static let smallWriteCount: Int = 32
-    /// For a larger request, the commit must hold at least 1/16 of the writes, as a request spans
-    /// at most 16 scopes. Otherwise a peer could fill the memory by declaring many and sending few.
+    /// A request spans at most 16 scopes, so a larger request is stored only if the commit has 1/16
+    /// of the writes. Otherwise a peer could exhaust memory by declaring unsent writes.
     private static let scopesMax: Int = 16
 
     private let writeCount: Int

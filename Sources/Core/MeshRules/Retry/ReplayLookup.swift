@@ -7,9 +7,9 @@ internal import MeshTrust
 /// Finds out whether a retried request was applied before, and returns the original result
 /// (receipt) of each write. A `RequestPart` contains a request's writes to one scope.
 ///
-/// The first attempt may have gone to this server, or to a neighbour from which the client failed
-/// over. Either way it normally leaves an idempotency entry here. Increments are also found in
-/// *cells*: each server's own record of a counter, with its total and its recent increments.
+/// The client may have sent the first attempt to this server, or to a *neighbour* (another server
+/// with the same clients). In both cases this server normally has an idempotency entry. An
+/// increment may also be listed in a *cell*, which is one server's own record of a counter.
 ///
 /// A malicious neighbour could put a client's idempotency key on unrelated records to fake a
 /// success. A neighbour's records therefore count only if their content matches the request too.
@@ -50,8 +50,9 @@ struct ReplayLookup {
 
     /// Throws if the request is *fenced*: this server has promised never to apply it.
     ///
-    /// Servers collect such promises before telling a client that its request has definitely
-    /// failed. If one has applied the request, that answer was never given, so the fence is void.
+    /// A client is told that a request has definitely failed only after all its servers have made
+    /// this promise. If any server has applied the request, the client cannot have been told so,
+    /// and the promise no longer matters.
     func checkFence(of parts: [RequestPart], in work: Workspace) throws(WriteRefusal) {
         guard let identity = parts.first?.identity,
             let reason = FenceTable.reason(against: identity, in: work),
@@ -60,11 +61,11 @@ struct ReplayLookup {
         throw .fenced(reason)
     }
 
-    /// Reports an unknown outcome instead of a refusal that records in transit could disprove.
+    /// Replaces a refusal with `.outcomeUnknown` if records in transit could prove it wrong.
     ///
-    /// `.floor` means that a decrement could take a counter below zero, but the value may only seem
-    /// too low while this server lacks records. A condition such as "the key must not exist" may
-    /// fail only because another server applied this same request, and part of it has arrived.
+    /// `.floor` refuses a decrement that could take a counter below zero. While this server lacks
+    /// records, the counter may be higher than it appears. Likewise, a condition such as "the key
+    /// must not exist" may fail on a record that this same request wrote at another server.
     func downgradeIfUncertain(
         _ refusal: WriteRefusal, of parts: [RequestPart], rights: RightsDirectory,
         in work: Workspace
@@ -157,9 +158,10 @@ struct ReplayLookup {
 
     /// Infers the receipts for a part's increments when a neighbour has applied another part.
     ///
-    /// The neighbour applied the request atomically, so its later cells include the increments even
-    /// if they no longer list them. That holds only within one writer generation: a server begins a
-    /// new generation when it may have lost writes, perhaps these very increments.
+    /// Suppose that a request stores an order and decrements the stock, and the order has arrived
+    /// from server A. Requests are atomic, so any cell that A wrote from then on includes the
+    /// decrement. The cell and the order must have the same `Author`, however. A changes its
+    /// `Author` when it may have lost writes, and the decrement could be among the lost writes.
     ///
     /// - Returns: Nil unless every write of the part is certain to be counted.
     private func inferredReceipts(

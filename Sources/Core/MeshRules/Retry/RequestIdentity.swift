@@ -94,8 +94,9 @@ enum IncrementEntries {
             requestHash: hash(increment), receipts: [receipt], attempts: attempts)
     }
 
-    /// Whether a live cell includes an entry's increment. A database rebuild can recover the entry
-    /// but lose the cell. Without an ordinal, any increment of the entry's generation suffices.
+    /// Whether the counter still includes the increment of `entry`. A database rebuild can recover
+    /// the entry but lose the cell. The cell's count must have reached the stored ordinal. If the
+    /// entry has no ordinal, a count of 1 is enough.
     static func isCounted(_ entry: IdempotencyEntry, among versions: [RecordVersion]) -> Bool {
         guard let receipt = entry.receipts.first, let author = receipt.dot?.author else {
             return false

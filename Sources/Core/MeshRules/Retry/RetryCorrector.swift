@@ -28,7 +28,7 @@ struct RetryCorrector {
     ) {
         let unverified: Int = repair.unverifiedCount(work)
         work.counts.retriesUnverified += unverified
-        // Store the attempts of each duplicated request, to compare later versions with them. These
+        // Save when and where each duplicated request was applied, for future repairs. These
         // entries are never replayed to a client, so they have no content hash or receipts.
         for key in repair.attempts.keys.sorted() {
             let attempts: RequestAttempts? = repair.mergedAttempts(key, work)
@@ -69,18 +69,19 @@ struct RetryCorrector {
     ) {
         let (record, merge) = (correction.record, correction.merge)
         writer.avoidSupersedingLostRecords(of: scope, in: &work)
+        // A commit stores a 4-byte length with each record.
         writer.reserve(
             records: 1, bytes: record.encoded.count + 4, of: scope, under: policy, in: &work)
         let dot: Dot = writer.nextDot(
             of: scope, under: policy, merge: merge, in: &work, followUps: &followUps)
-        // The record's version vector (`context`) may name a future position of this log, planted
-        // by a hostile peer. Peers would refuse such a record, and so every later one in this log.
+        // A hostile peer may have planted a future position of this log in the version vector
+        // (`context`). Peers would refuse the correction, and then all later records of this log.
         guard !record.context.dots.contains(where: { $0.author == dot.author && $0 >= dot }) else {
             return
         }
-        // A record also supersedes the key's earlier versions in its own log. Write nothing if that
-        // would remove a concurrent value by accident. It is safe to supersede this node's values
-        // of other fields (`part` is the field name), because later corrections write them again.
+        // The correction will implicitly supersede the key's earlier versions in this node's log.
+        // Skip the correction if it would remove a concurrent value. This node's values of other
+        // fields (`part` is the field name) are safe, because later corrections rewrite them.
         let version = Version(
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge)
         let generations: ScopeGenerations = writer.generations(of: scope, in: work)
@@ -107,8 +108,8 @@ struct RetryCorrector {
             among: work.liveVersions(counter).cellsWithAuthors,
             hasAllCells: !missingRecords.mayAffect(scope))
         for cell in plan.cellsToWrite {
-            // A cell is this node's subtotal of the counter. Each gets its own commit, because a
-            // commit may omit a record that a later record of the same commit supersedes.
+            // A cell is this node's subtotal of the counter. Write each cell in a separate commit,
+            // because peers may not receive a record that is superseded within its own commit.
             writer.signDrafts(in: &work)
             let dot: Dot = writer.nextDot(
                 of: scope, under: policy, merge: .counter, in: &work, followUps: &followUps)

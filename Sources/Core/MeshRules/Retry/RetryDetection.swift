@@ -10,15 +10,17 @@ internal import MeshReplication
 /// *attempts* are applied. When A's commit reaches B, its records carry a request ID for which B
 /// already has an idempotency entry.
 ///
-/// For a counter, each node overwrites its own record, a *cell*, which has the node's total and
-/// lists the IDs of its recent increments. Readers count an ID once, even if two cells list it. But
-/// the lists are bounded, so one node must *cancel* a duplicate by subtracting its amount.
+/// Counters work differently. Each node keeps its own record of a counter, called a *cell*. The
+/// cell has the node's total and lists the IDs of recent increments. While A and B both list an ID,
+/// readers count the increment once. Old IDs drop out of the lists, so A or B must eventually
+/// *cancel* the duplicate by subtracting the amount.
 struct RetryDetection {
     /// For each counter, the latest examined cells of the commit's author.
     typealias LastCells = [RecordKey: [RecordVersion]]
 
     let admitted: AdmittedCommit
     let work: Workspace
+    /// The log position (author and sequence number) after this node's last signed record.
     let nextLocalDot: Dot
 
     private var header: CommitHeader { admitted.commit.header }
@@ -34,10 +36,10 @@ struct RetryDetection {
             let firstDot =
                 Reassertion(record.extensions)?.original.dot
                 ?? Dot(author: header.author, sequence: sequence)
-            // The repair must keep writes made after the request. It recognises them by their
-            // version vectors, which cover one of `startDots`. Each field has its own vector, so a
-            // write to another field would not cover `firstDot`. Adding this node's next log
-            // position makes its future writes to any field count as later.
+            // A write counts as later than the request if the write's version vector covers any of
+            // `startDots`. The repair preserves these later writes. Each field has a separate
+            // version vector, so a write to another field would not cover `firstDot`. Add
+            // `nextLocalDot`, so that all future writes of this node count as later.
             let startDots =
                 switch admitted.merge {
                 case .register: [firstDot]
@@ -117,8 +119,8 @@ struct RetryDetection {
             let localVersions = live.filter { $0.dot.author.node == nextLocalDot.author.node }
             guard commitNode != nextLocalDot.author.node, !localVersions.isEmpty else { continue }
             if isTooOldToCheck(version.record.stamp) { unverified += added.count }
-            // Find the increments that have left the neighbour's list but are still in this node's.
-            // Readers can no longer match their IDs, and may count them twice.
+            // Find the IDs that this node still lists but the neighbour has dropped. Readers no
+            // longer see these IDs in both cells, and may count the increments twice.
             let listedNow = Set(cell.entries.flatMap(\.listed))
             let dropped = previousCells.filter(cell.includes).flatMap { old in
                 RetryRepair.RemoteIncrement.all(of: old, by: commitNode) { increment in
@@ -145,9 +147,10 @@ struct RetryDetection {
 
     /// The increments that this node may have cancelled as duplicates after its backup was made.
     ///
-    /// After a restore, peers send back this node's newer cells. If a cell's `cancellations` have
-    /// changed, any increment that left its list may have been cancelled. The idempotency entry
-    /// from the backup does not show that, and would make this node subtract the amount again.
+    /// Suppose that this node is backed up, cancels an increment, and is then restored. The
+    /// restored idempotency entry would make the node subtract the amount again. But peers send
+    /// back the node's newer cell. If `cancellations` differs in the newer cell, every increment
+    /// that the cell no longer lists is treated as cancelled.
     var possiblyCancelledIncrements: [(key: RecordKey, increment: Increment, dot: Dot)] {
         let node = nextLocalDot.author.node
         guard header.author.node == node else { return [] }

@@ -28,8 +28,8 @@ struct RetryInspector {
         retries: inout RetryRepair
     ) {
         let scope: Scope = admitted.commit.header.scope
-        // A server whose value was overwritten by a late retry writes it again, as a `Reassertion`.
-        // That may in turn overwrite a newer value of this node, so check the key.
+        // When a late retry overwrites a value, the value's author writes the value again as a
+        // `Reassertion`. The reassertion may overwrite a newer local value, so check the key.
         for record in admitted.records where record.extensions[Reassertion.tag] != nil {
             retries.keys.insert(KeyName(scope: scope, key: record.key))
         }
@@ -61,8 +61,8 @@ struct RetryInspector {
     ) {
         var previousCells: RetryDetection.LastCells = [:]
         let increments = detection(work).findIncrements(after: &previousCells, for: &retries)
-        // After a restore, the commit may be this node's own, and show that it has already undone
-        // some duplicates. Mark those as cancelled, so that they are not undone twice.
+        // After a restore, peers send back this node's own commits. These commits may already have
+        // subtracted some duplicates. Mark the duplicates, to avoid subtracting them twice.
         for (key, increment, dot) in detection(work).possiblyCancelledIncrements {
             work.storeIdempotencyEntry(
                 IncrementEntries.localKey(increment.id, of: key, in: scope),

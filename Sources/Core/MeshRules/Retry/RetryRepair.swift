@@ -10,8 +10,8 @@ internal import MeshReplication
 /// counter, `DuplicateIncrements` decides which node cancels its copy. Each node lists its recent
 /// increments in its own record of the counter, called its *cell*.
 ///
-/// This type does no I/O. The caller loads what `nextQuery` asks for into the workspace, and
-/// repeats that until it returns nil.
+/// This type does no I/O. The caller calls `nextQuery` and loads the requested data into the
+/// workspace, until `nextQuery` returns nil.
 struct RetryRepair {
     /// An increment that another node has counted, according to a version of its cell.
     struct RemoteIncrement {
@@ -31,9 +31,9 @@ struct RetryRepair {
         }
     }
 
-    /// A neighbour's increments whose IDs are unknown, as no received cell lists them.
+    /// Increments of another server whose IDs are unknown, because no received cell lists them.
     struct MissedIncrements {
-        /// The timestamp of the neighbour's last cell before them.
+        /// The timestamp of the last cell that was received before the missed increments.
         let since: HybridTime
         let count: Int
     }
@@ -73,7 +73,7 @@ struct RetryRepair {
             let entryKeys = increments.map {
                 IncrementEntries.localKey($0.increment.id, of: name.key, in: name.scope)
             }
-            // This node never applied most of these increments, and those need no more reads.
+            // Load the counter only if this node has applied one of the increments too.
             if entryKeys.contains(where: { work.idempotencyEntry($0) != nil }) {
                 counters.insert(name)
             }
@@ -107,8 +107,8 @@ struct RetryRepair {
             + reads.supersededByRange.values.flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
     }
 
-    /// Extends the query with the attempts of the request that wrote each loaded version. For a
-    /// write that was applied twice, it also reads what that write superseded.
+    /// For each loaded version, requests the entry that says whether the write was applied twice.
+    /// For a known duplicate, also requests the versions that the duplicate superseded.
     private mutating func addVersionReads(_ name: KeyName, _ work: Workspace) {
         for version in versions(of: name, work) {
             let (dot, record) = (version.stored.dot, version.stored.record)
@@ -127,6 +127,7 @@ struct RetryRepair {
         }
     }
 
+    /// Combines a request's stored attempts with the attempts found in this transaction.
     func mergedAttempts(_ entryKey: String, _ work: Workspace) -> RequestAttempts? {
         guard let stored = work.idempotencyEntry(entryKey)?.attempts else {
             return attempts[entryKey]
@@ -156,7 +157,8 @@ struct RetryRepair {
         return all.filter { $0.stored.merge == .register || $0.stored.merge == .fields }
     }
 
-    /// The increments listed both by this node and by one with a lower ID, which keeps its copy.
+    /// Returns the increments that both this node and a node with a lower ID list. The node with
+    /// the lower ID keeps the increment, so this node has to cancel it.
     private func duplicatesAtLowerNodes(of name: KeyName, _ work: Workspace, _ node: NodeID)
         -> [RemoteIncrement]
     {
@@ -187,7 +189,7 @@ struct RetryRepair {
         }
     }
 
-    /// This node's generation that counts an increment; nil if none does, or it is cancelled.
+    /// Which of this node's logs applied an increment. Nil if never applied, lost or cancelled.
     private func generation(
         counting increment: Increment, of name: KeyName, _ work: Workspace, _ node: NodeID
     ) -> WriterGeneration? {
@@ -205,17 +207,17 @@ struct RetryRepair {
         return stored.receipts.first?.dot?.author.generation
     }
 
-    /// Counts the missed increments that neither side can check for duplicates. The neighbour
-    /// normally checks them against this node's superseded cells. But the space for superseded
-    /// records is limited, and once it is 90% full, older cells may have been evicted.
+    /// Counts the missed increments that neither server can check for duplicates. Normally the
+    /// other server does the check, using old versions of this node's cell. This node has limited
+    /// space for old versions. Once the space is 90% full, assume that some were evicted.
     func unverifiedCount(_ work: Workspace) -> Int {
         guard let oldest = work.oldestSuperseded.first, let usage = work.undoClassUsage[.own] else {
             return 0
         }
         let capacity = UndoClass.own.capacity
-        guard usage.rows >= capacity.rows * 9 / 10 || usage.bytes >= capacity.bytes * 9 / 10 else {
-            return 0
-        }
+        let isNearlyFull: Bool =
+            usage.rows >= capacity.rows * 9 / 10 || usage.bytes >= capacity.bytes * 9 / 10
+        guard isNearlyFull else { return 0 }
         return missedIncrements.filter { $0.since < oldest.stamp }.reduce(0) { $0 + $1.count }
     }
 }

@@ -24,6 +24,7 @@ struct VersionWithAttempts {
         }
     }
 
+    /// False if the record is for a single field of an object.
     var isWholeKey: Bool { stored.record.part.isEmpty }
 
     /// Whether the same write also exists under another dot (author and sequence number).
@@ -57,7 +58,7 @@ struct VersionWithAttempts {
 /// A server reasserts only its own writes. A record's `part` is its field name, or empty for the
 /// whole object. See the design in `Documentation/Internals/Retries.md`.
 struct VersionRepair {
-    /// The time limit of `arrivedLate`. After it, clients may rely on the value that they read.
+    /// How long `arrivedLate` can undo a retry. Later, clients may rely on the retry's value.
     static let restoreWindowMilliseconds: UInt64 = 600_000
 
     /// A record to write, and the versions that it is meant to supersede.
@@ -83,7 +84,7 @@ struct VersionRepair {
                     version.isLive ? staleSiblings(of: version) : staleOverwriters(of: version)
                 return stale.isEmpty ? nil : (version, stale)
             }
-        // Rewriting a whole object supersedes its author's fields, so those are rewritten after it.
+        // Rewriting a whole object supersedes this node's fields, so rewrite the fields afterwards.
         if plans.contains(where: { $0.version.isWholeKey }) {
             let planned = Set(plans.flatMap { $0.stale + [$0.version] }.map(\.stored.dot))
             plans += localVersions.filter {
@@ -96,8 +97,8 @@ struct VersionRepair {
             + localVersions.filter { $0.isLive && $0.isWholeKey }.flatMap(fieldDeletions)
     }
 
-    /// Whether `version` is later than the request behind `duplicate`. It normally is if its author
-    /// had seen any attempt of that request.
+    /// Whether `version` is newer than the request that wrote `duplicate`. Normally the test is
+    /// whether the author of `version` had seen any attempt of the request.
     private func isLater(_ version: VersionWithAttempts, than duplicate: VersionWithAttempts)
         -> Bool
     {
@@ -112,8 +113,8 @@ struct VersionRepair {
             generations.precedes($0, version.write.dot) || seen.covers($0, generations: generations)
         }
         guard hasSeenRequest else { return false }
-        // If `version` is itself a late attempt, or another repair found it stale, each write may
-        // have seen an attempt of the other. The times of their first attempts then decide.
+        // `version` may be a late attempt too, or an earlier repair may have marked it stale. Each
+        // write may then have seen the other, so compare the timestamps of the first attempts.
         let markedStale = duplicate.reassertion?.staleWrites.first { $0.dot == version.write.dot }
         guard version.isLateAttempt || markedStale != nil else { return true }
         let firstStamp = min(
@@ -121,8 +122,9 @@ struct VersionRepair {
         return (firstStamp, version.write.dot) > (duplicate.write.firstStamp, duplicate.write.dot)
     }
 
-    /// Whether `version` was written between a request's first attempt and this recent `attempt`.
-    /// Timestamps decide here, because the version's author may have known nothing of the request.
+    /// Whether the order of events was: a request's first attempt, then `version`, then the recent
+    /// retry `attempt`. The author of `version` may not have seen the request at all, so this test
+    /// uses timestamps instead of version vectors.
     private func arrivedLate(_ attempt: VersionWithAttempts, after version: VersionWithAttempts)
         -> Bool
     {
@@ -138,6 +140,7 @@ struct VersionRepair {
         return versions.first { $0.stored.dot == dot }?.stored
     }
 
+    /// The late retries that are live alongside `version`, although `version` is the newer write.
     private func staleSiblings(of version: VersionWithAttempts) -> [VersionWithAttempts] {
         let record = version.stored.record
         return versions.filter { other in
@@ -162,8 +165,8 @@ struct VersionRepair {
                 stale.append(other)
                 continue
             }
-            // A reassertion inherits the version vectors of the stale retries that it replaces, so
-            // it can cover `version` by accident. That does not count as a legitimate overwrite.
+            // A reassertion takes over the version vectors of the stale retries that it replaces,
+            // and so can cover `version` by accident. Ignore `other` if this is what happened.
             guard let reassertion = other.reassertion, original(of: other) != nil,
                 !reassertion.staleWrites.contains(where: { $0.dot == version.write.dot })
             else { return [] }
@@ -171,8 +174,9 @@ struct VersionRepair {
         return stale
     }
 
-    /// Deletes the stale fields of an object that was deleted or created again, one by one.
-    /// Reasserting the whole object would also supersede other fields by the same author.
+    /// A late retry can add fields to an object that was since deleted or recreated. Returns a
+    /// tombstone for each stale field. Reasserting the whole object instead would also supersede
+    /// valid fields by the same author.
     private func fieldDeletions(for object: VersionWithAttempts) -> [Correction] {
         let fields = versions.filter { $0.isLive && !$0.isWholeKey }
         return Dictionary(grouping: fields, by: \.stored.record.part)
@@ -187,11 +191,12 @@ struct VersionRepair {
             }
     }
 
+    /// Builds the record that supersedes `stale`: a copy of `version`, or a tombstone for `field`.
     private func correction(
         of version: VersionWithAttempts, deletingField field: [UInt8]? = nil,
         over stale: [VersionWithAttempts]
     ) -> Correction? {
-        // A reassertion can provoke another. `depth` counts that chain, so that it always ends.
+        // Two servers could answer each other's reassertions forever. `depth` limits the exchange.
         let depth = stale.compactMap(\.reassertion?.depth).max() ?? 0
         guard depth < Reassertion.depthMax else { return nil }
         let reassertion = Reassertion(

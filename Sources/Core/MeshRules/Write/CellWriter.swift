@@ -5,8 +5,8 @@ internal import MeshReplication
 
 /// Writes this node's *cell* of a counter: the record with its own total and recent increments.
 ///
-/// A counter's value is the sum of all cells. A node never changes the cell of another. A decrement
-/// *with a floor* must keep it at or above zero, so may use only the node's share (its *rights*).
+/// A counter's value is the sum of all cells. A decrement *with a floor* must not take the value
+/// below zero, so a node may subtract only its own share of the value (its *rights*).
 struct CellWriter {
     let missingRecords: MissingRecords
     let erasures: [Scope: ErasureSet]
@@ -20,7 +20,7 @@ struct CellWriter {
         var cell: CounterCell = .incremented(
             by: increment, of: author, liveCells: view.active.cellsWithAuthors,
             hasAllCells: !missingRecords.mayAffect(counter.scope))
-        // `succession` says who inherits absent servers' rights. Record the takeover when spending.
+        // Before spending or giving rights, record the rights inherited from absent servers.
         if increment.amount <= 0, succession.count > 0 {
             let rights = CounterRights(view.cells, succession: succession)
             cell.claim(rights.inherited(by: author.node), in: author.generation)
@@ -37,8 +37,8 @@ struct CellWriter {
         with writer: inout LogWriter,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
-        // If a retry made two nodes apply one increment, its ID is kept (*pinned*) after it leaves
-        // the recent list. A new pin schedules a check of whether one node must undo its copy.
+        // If two nodes applied the same increment, the cell keeps (*pins*) the increment's ID. When
+        // an ID is newly pinned, schedule a check of whether this node must undo the increment.
         if pinsNewIncrements(cell, of: dot.author.node, comparedTo: work.liveVersions(counter)) {
             followUps.retries.counters.insert(counter)
         }

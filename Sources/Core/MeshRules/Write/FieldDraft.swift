@@ -5,9 +5,9 @@ internal import MeshReplication
 
 /// Turns a request's puts and patches of one JSON object into records, one for each changed field.
 ///
-/// It tracks the object from write to write. A record's `part` is the name of its field, and the
-/// empty part `[]` means the whole object. A put of the empty part, `RecordContent(.put)`, is the
-/// *object marker*: it supersedes all earlier fields, and lets the object exist without any.
+/// Each write sees the result of the previous writes. A record's `part` is a field name, or `[]`
+/// for the whole object. A put of the whole object, `RecordContent(.put)`, is the *object marker*.
+/// The marker supersedes all earlier fields, and lets an object without fields exist.
 struct FieldDraft {
     /// The JSON value of each field, by name.
     private(set) var values: [[UInt8]: [UInt8]] = [:]
@@ -37,8 +37,8 @@ struct FieldDraft {
             hasExpiringValues =
                 lifetime != nil
                 || fieldVersions.contains { !$0.record.part.isEmpty && $0.record.lifetime != nil }
-            // The stored marker may have an outdated time to live. Ignore it, so that a write that
-            // removes the last field creates a new one.
+            // The stored marker may have an outdated time to live. Treat the marker as absent, so
+            // that removing the last field writes a fresh marker.
             if !values.isEmpty { hasObjectMarker = false }
         }
         for version in fieldVersions {
@@ -48,7 +48,7 @@ struct FieldDraft {
 
     var hasValue: Bool { hasObjectMarker || !values.isEmpty }
 
-    /// A record for the whole object supersedes all parts, so its bound is their sum.
+    /// An upper bound of the entries in the next version vector of a field or of the whole object.
     func contextSize(of part: [UInt8]) -> Int {
         part.isEmpty ? contextSizes.values.reduce(0, +) : contextSizes[part] ?? 0
     }
@@ -110,7 +110,7 @@ struct FieldDraft {
         try checkLimits(key, next, adding: changed.filter { next[$0] != nil })
         if next.isEmpty, !hasObjectMarker {
             // A new marker supersedes every field, so they need no tombstones.
-            (values, conflicting, contextSizes, hasObjectMarker) = ([:], [], [[]: 0], true)
+            removeAllFields(leavingMarker: true)
             return [RecordContent(.put)]
         }
         var writes: [RecordContent] = hasValue ? [] : [RecordContent(.put)]
@@ -127,8 +127,15 @@ struct FieldDraft {
     }
 
     mutating func delete() {
-        (values, conflicting, contextSizes, hasObjectMarker) = ([:], [], [[]: 0], false)
+        removeAllFields(leavingMarker: false)
         (lifetime, hasExpiringValues) = (nil, false)
+    }
+
+    private mutating func removeAllFields(leavingMarker: Bool) {
+        let wholeObject: [UInt8] = []
+        (values, conflicting) = ([:], [])
+        contextSizes = [wholeObject: 0]
+        hasObjectMarker = leavingMarker
     }
 
     private static func members(

@@ -4,18 +4,19 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// This node as the author of records: its writer generation, its hybrid clock and its feed epoch.
+/// Tracks the identity (`Author`) and the timestamps with which this node writes.
 ///
-/// Each generation has its own logs, so beginning one rules out the reuse of a sequence number. A
-/// generation normally *inherits* the node's earlier logs: its writes supersede their records.
-/// While commits may be open, change the generation through `LogWriter`, which signs them first.
+/// An author is a node in one *writer generation*. A new generation starts new logs, so sequence
+/// numbers are never reused. A generation normally *inherits* the node's earlier logs, which means
+/// that new writes supersede the versions in the earlier logs. If unsigned commits may exist,
+/// change the generation through `LogWriter`, which signs the commits first.
 struct LocalAuthor {
     /// The node in the generation in which the transaction began.
     let initial: Author
     private(set) var current: Author
     /// The last timestamp that was issued.
     private(set) var stamp: HybridTime
-    /// The feed epoch that began in this transaction, if any.
+    /// The change feed's new ID, if this transaction has invalidated the consumers' cursors.
     private(set) var newEpoch: [UInt8]?
     /// Whether the generation exists to rewrite records that a fork discarded. It inherits nothing.
     private(set) var isInRescueGeneration: Bool = false
@@ -56,9 +57,9 @@ struct LocalAuthor {
 
     /// Begins a new generation, unless this transaction has begun one already.
     ///
-    /// Either another machine has written in the initial generation, or this one was restored from
-    /// a snapshot. Feed consumers may then have seen changes that this database never had, at
-    /// positions that now belong to other changes, so by default the feed begins a new epoch.
+    /// This is needed when a clone has written as the same author, or this machine was restored
+    /// from a snapshot. Feed consumers may then have seen changes that this database lacks, at
+    /// positions that are now reused. So cursors are invalidated too, unless `keepingEpoch` is set.
     mutating func ensureNewGeneration(keepingEpoch: Bool = false, in work: inout Workspace) {
         guard isInInitialGeneration else { return }
         advanceGeneration(in: &work)

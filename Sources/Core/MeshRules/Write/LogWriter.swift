@@ -10,9 +10,9 @@ internal import MeshTrust
 /// Each scope has at most one draft (unsigned commit), which all jobs of a transaction share. A
 /// caller reserves capacity, takes the next dot (author and sequence number), and appends a record.
 ///
-/// A node begins a new writer generation, with new logs, whenever it may have lost writes. A log's
-/// first commit lists earlier generations in `inherits`, its *lineage*. A write implicitly
-/// supersedes the key's earlier versions in its own log and in that lineage.
+/// Whenever a node may have lost writes, the node starts a new set of logs, called a *generation*.
+/// The first commit of a new log lists the earlier logs that it continues (the *lineage*). A write
+/// implicitly supersedes the key's earlier versions in the same log and in the lineage.
 struct LogWriter {
     var author: LocalAuthor
     /// The commits that were signed, in the form in which peers receive them.
@@ -41,9 +41,9 @@ struct LogWriter {
 
     // MARK: Generations
 
-    /// Begins a new generation if the current log or its lineage has a record that this node cannot
-    /// read. Peers may still have that record, and a new write to its key would supersede it there
-    /// by accident. Does nothing if this transaction has already begun a generation.
+    /// The current log or its lineage may have a record that this node cannot read but peers can. A
+    /// new write to the same key would supersede the record at the peers by accident. To prevent
+    /// the loss, this begins a new generation, unless the transaction has already begun one.
     mutating func avoidSupersedingLostRecords(of scope: Scope, in work: inout Workspace) {
         guard author.isInInitialGeneration,
             OwnLogs(of: author.current, in: scope).coversLostRecord(in: work)
@@ -52,8 +52,8 @@ struct LogWriter {
         author.ensureNewGeneration(in: &work)
     }
 
-    /// Begins a generation in which to write the records of forked or corrupt commits again. It has
-    /// no lineage, so these copies of old records do not implicitly supersede newer ones.
+    /// Begins a generation for rewriting the records of forked or corrupt commits. The generation
+    /// has no lineage, so the rewritten records do not implicitly supersede newer records.
     mutating func beginRescueGeneration(in work: inout Workspace) {
         signDrafts(in: &work)
         author.beginRescueGeneration(in: &work)
@@ -151,8 +151,8 @@ struct LogWriter {
         followUps.handleSystemRecord(record, of: scope, root: root, in: &work)
     }
 
-    /// A version that is overwritten within its own commit is normally not sent to peers. Returns
-    /// true if they need it anyway, to recognise a client's retry of the request that wrote it.
+    /// Whether peers need `version` to recognise a client's retry. Otherwise a version that is
+    /// overwritten within its own commit is not sent to peers.
     private static func isNeededForRetries(
         _ version: RecordVersion, supersededBy record: Record
     ) -> Bool {
@@ -187,11 +187,12 @@ struct LogWriter {
         committed.append(draft.message(of: commit))
     }
 
-    /// Signs a commit that only repeats old logs' lineage, which lets the empty ones be deleted.
+    /// Signs a commit without records that lists old logs, so that emptied logs can be deleted.
     private mutating func sign(
         summary header: CommitHeader, in work: inout Workspace, followUps: inout FollowUps
     ) {
         let signature: Signature = key.sign(header.encoded, for: .commit, in: mesh)
+        // A summary is a separate log that occupies only sequence number 1.
         let proof = CommitProof(noneOf: header)
         work.storeCommit(
             header, signature, proof: proof, parity: LeafParity(of: [], count: 1), rows: [:])

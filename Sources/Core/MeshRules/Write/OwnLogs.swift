@@ -5,13 +5,13 @@ internal import MeshReplication
 
 /// Decides which of this node's earlier logs in a scope a new log continues.
 ///
-/// The node begins a writer generation, with a new log, whenever it may have lost writes. To keep
-/// version vectors short, the log's first commit lists a *lineage* of earlier generations. If c
-/// inherits `[a: 12, b: 7]`, its writes supersede versions among a's first 12 and b's first 7
-/// records without naming them. That is safe only if this node has seen all those records.
+/// Whenever the node may have lost writes, the node starts a new log (a *generation*). To keep
+/// version vectors short, the first commit lists earlier logs, the *lineage*. Suppose that log C
+/// has the lineage `[A: 12, B: 7]`. A write in C then implicitly supersedes the key's versions
+/// among A's first 12 and B's first 7 records. So this node must have seen all 19 records.
 ///
-/// A lineage has a maximum length. A finished one is recorded in a *summary* commit, so that its
-/// logs can be deleted once they have no live record. See the article `Lineages`.
+/// A lineage has a maximum length. A finished lineage is recorded in a *summary* commit, after
+/// which its logs can be deleted once they have no live record. See the article `Lineages`.
 struct OwnLogs {
     struct LineageChoice {
         let inherited: [LineageEntry]
@@ -26,12 +26,13 @@ struct OwnLogs {
         self.scope = scope
     }
 
-    /// Chooses the longest lineage that is stored intact, has room, and is open (neither continued
-    /// nor summarised). Inheriting nothing is always correct, because each write's version vector
-    /// then names what it supersedes.
+    /// Chooses the longest open lineage that is intact and shorter than `lengthMax`. A lineage is
+    /// *open* until a log continues it or a summary records it. An empty lineage is always safe,
+    /// because each write then lists the superseded versions explicitly.
     ///
-    /// A generation that brings its lineage to `lengthMax` also summarises the other open lineages.
-    /// It cannot summarise its own, because its log is still growing.
+    /// If the new log brings the chosen lineage to `lengthMax`, the other open lineages get
+    /// summaries. The chosen lineage cannot get a summary yet, because the new log is still
+    /// growing.
     func chooseLineage(lengthMax: Int, in work: Workspace) -> LineageChoice {
         let open: [[LineageEntry]] = nodeLogs(in: work).openLineages(except: author.generation)
         let chosen: [LineageEntry] =

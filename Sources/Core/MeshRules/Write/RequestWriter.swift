@@ -74,7 +74,7 @@ struct RequestWriter {
         else {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWritesMax) writes")
         }
-        // A fence is this server's promise never to apply a request, which makes a refusal final.
+        // Refuse the request if this server has promised a peer never to apply the request.
         try replays.checkFence(of: parts, in: work)
         var plans: [PartPlan]
         do throws(WriteRefusal) {
@@ -118,15 +118,15 @@ struct RequestWriter {
             let policy = try admission.admit(part.writes, to: part.scope, in: &work)
             if let invalid = part.validationError { throw invalid }
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
-            // A counter is a sum of records. Cache a subtotal, to avoid adding all up each time.
+            // A counter is a sum of many records. Cache the subtotal of the records that are final.
             for index in part.writes.indices {
                 guard let counter = part.increment(at: index)?.counter else { continue }
                 let live: [RecordVersion] = work.liveVersions(counter)
                 work.cache.cacheSubtotal(
                     counter, live: live, writer: writer.author.current.generation)
             }
-            // Rights are the amount that a server may subtract from a counter. `succession` says
-            // who inherits those of former servers, and `spread` who receives newly added ones.
+            // *Rights* are the amount that a server may subtract from a counter. `succession` says
+            // who inherits a former server's rights. `spread` says who receives new rights.
             var planner = WritePlanner(
                 author: writer.author.current, merge: policy.policy.merge, replays: replays,
                 succession: policy.policy.merge == .counter
@@ -164,8 +164,8 @@ struct RequestWriter {
         writer.reserve(
             records: plan.recordCount, bytes: plan.byteCountWithFingerprints, of: part.scope,
             under: policy.id, in: &work)
-        // Remember when and where this attempt begins. If another server applies the request too,
-        // that tells which writes came after it.
+        // Save the timestamp and log position at which the request begins. If another server
+        // applies the request too, `VersionRepair` uses both to recognise newer writes.
         let attempts: RequestAttempts? = part.identity.map {
             RequestAttempts(
                 fingerprint: $0.fingerprint, firstStamp: writer.author.upcomingStamp,
@@ -229,9 +229,9 @@ struct RequestWriter {
             var cell: CounterCell = cellWriter.nextCell(
                 of: name, adding: increment, succession: plan.succession, by: dot.author, in: work
             )
-            // The cell is this server's subtotal of the counter. It also lists the rights to
-            // subtract that are given to other servers. If those transfers do not fit in the cell,
-            // this server keeps the rights until a peer requests them.
+            // `cell` is this server's subtotal of the counter. An addition creates rights to
+            // subtract, and the cell records any transfer of these rights to other servers. If the
+            // transfers do not fit in the cell, this server keeps the rights until a peer asks.
             let transfers = plan.spread(for: key).transfers(of: increment.amount, key: key)
             if !transfers.isEmpty { cell = cell.giving(transfers) ?? cell }
             let hasFloor: Bool? =
@@ -277,7 +277,7 @@ struct RequestWriter {
         return dot
     }
 
-    /// The context with which a new record supersedes the live versions of its key or field.
+    /// Returns the version vector that makes a new record supersede the key's or field's versions.
     private func causalContext(
         of field: [UInt8], at dot: Dot, target: Target, by writer: LogWriter,
         in work: inout Workspace
@@ -297,8 +297,8 @@ struct RequestWriter {
         return context
     }
 
-    /// Stores the idempotency entries: one for the part, unless another server applied some of it,
-    /// and one for each increment that this server applied.
+    /// Stores the idempotency entries that answer a retry. Each newly applied increment gets an
+    /// entry. The whole part gets an entry too, unless any increment had been counted before.
     private func store(
         _ receipts: [Receipt], of part: RequestPart, plan: WritePlan, attempts: RequestAttempts?,
         in work: inout Workspace

@@ -56,8 +56,8 @@ struct RightsTransfer {
             directory.spread(in: scope, under: policy.policy).isOutsideSite(request.receiver)
             ? min(wanted, spendable)
             : CounterRights.transferAmount(requested: wanted, of: spendable)
-        // One server's negative balance is deducted from the others' rights. If part of this
-        // transfer would go to cover such a debt, add that part, so the receiver gains `granted`.
+        // If a server has overspent, the debt is deducted from other servers' rights, and can
+        // absorb part of a transfer. Send extra, so that the receiver still gains `granted`.
         // Bounded: each term is below 2^53, so the sum fits in an Int64.
         let amount: Int64 = granted + rights.debtCompensation(from: ownNode, to: request.receiver)
         let transfer = CounterCell.Transfer(
@@ -82,9 +82,9 @@ struct RightsTransfer {
             followUps: &followUps)
     }
 
-    /// Whether the policy lets both the receiver and the sender (the peer that delivered the
-    /// request) write the counter. The certificate of a receiver at another site may be unknown. It
-    /// then gets rights only if the scope spans sites and all its servers may write.
+    /// Whether the policy lets both the receiver and the peer that delivered the request write the
+    /// counter. This server may lack the certificate of a receiver at another site. An unknown
+    /// receiver gets rights only if the scope spans sites and every server in the scope may write.
     private func isAllowed(
         _ request: RightsRequest, under policy: NamespacePolicy, in work: Workspace
     ) -> Bool {
@@ -127,7 +127,9 @@ struct RightsTransfer {
         guard let cell = next.giving(transfers), cell.isValid else {
             return work.counts.transfersRefused += 1
         }
-        let bytes: Int = cell.record(counter.key, stamp: writer.author.stamp).encoded.count + 64
+        let spareBytes: Int = 64
+        let bytes: Int =
+            cell.record(counter.key, stamp: writer.author.stamp).encoded.count + spareBytes
         writer.reserve(records: 1, bytes: bytes, of: scope, under: policy, in: &work)
         let dot: Dot = writer.nextDot(
             of: scope, under: policy, merge: .counter, in: &work, followUps: &followUps)

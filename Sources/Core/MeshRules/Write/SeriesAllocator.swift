@@ -12,8 +12,8 @@ internal import MeshTrust
 /// the database is restored or copied, that entry may be outdated and would repeat numbers. The
 /// series then restarts at 1 under a new random ID, which is part of every serial number.
 ///
-/// To restart all series at once, each entry refers to the ID of one shared *header* entry, and is
-/// valid only while that ID is unchanged.
+/// One shared *header* entry makes it possible to restart all series at once. Each series stores
+/// the header's ID as `parentID`, and restarts when the header's ID changes.
 package struct SeriesAllocator {
     /// A restore or a rebuild removes this entry, which ends every series.
     package static let headerKey: String = "series"
@@ -121,7 +121,7 @@ package struct SeriesAllocator {
         "\(headerKey)/\(scope)/\(series)"
     }
 
-    /// An entry that is missing, corrupt or of another parent restarts at zero with a new id.
+    /// Loads an entry. If it is unusable or `parentID` has changed, starts at zero with a new ID.
     private func current(_ metadataKey: String, parentID: UInt64, in work: Workspace) -> StoredCount
     {
         if let unsaved = changed[metadataKey] { return unsaved }

@@ -6,8 +6,8 @@ internal import MeshReplication
 /// Plans a request's writes to one scope (a `RequestPart`), and checks their conditions and limits
 /// without changing anything.
 ///
-/// A counter is the sum of *cells*, the records with each node's subtotal. To keep a counter above
-/// its floor of zero, its value is divided into *rights*, and a node subtracts only its own.
+/// A counter is the sum of *cells*, the records with each node's subtotal. To keep a counter from
+/// going below zero, each node may subtract only its own share of the value (its *rights*).
 struct WritePlanner {
     private let author: Author
     private let merge: MergeKind
@@ -34,6 +34,7 @@ struct WritePlanner {
     /// Plans the writes in order, each against the state that the earlier ones will leave.
     func plan(_ part: RequestPart, in work: Workspace) throws(WriteRefusal) -> WritePlan {
         var keys: [RecordKey: PlannedKey] = [:]
+        // Skip the dictionary if no later write or patch validator will need a key's state.
         let tracksKeys: Bool = merge == .fields || Self.repeatsKey(part.writes)
         if tracksKeys { keys.reserveCapacity(part.writes.count) }
         var plan = WritePlan(succession: succession, spread: spread)
@@ -91,7 +92,8 @@ struct WritePlanner {
         return Set(writes.lazy.map(\.key)).count < writes.count
     }
 
-    /// If a write lacks rights, adds what later writes lack, so that all are requested together.
+    /// If a decrement was refused for lack of rights, adds the rights that the later writes lack.
+    /// The server can then ask its peers for all missing rights at once.
     private func addingLaterShortages(
         _ refusal: WriteRefusal, after index: Int, of part: RequestPart, in work: Workspace
     ) -> WriteRefusal {
@@ -126,8 +128,8 @@ struct WritePlanner {
             contextCount: min(entries, Context.entriesMax))
         switch merge {
         case .counter:
-            // Estimate the next cell's size, with an allowance of 64 bytes. It merges this node's
-            // cells, except those that already have the maximum number of writer generations.
+            // Estimate the size of the next cell, plus 64 spare bytes. The next cell combines this
+            // node's existing cells, except full cells, which have `generationsMax` entries.
             let cellsToMerge: [RecordVersion] = live.filter { version in
                 let generations: Int =
                     version.cell?.entries.count {
@@ -180,7 +182,7 @@ struct WritePlanner {
             let name: KeyName = increment.counter
             let view: CounterView = work.counter(
                 name, writer: author.generation, adding: increment.value)
-            // An increment that was counted succeeds again, whatever became of the key since.
+            // The retry of a counted increment must succeed, even if the condition now fails.
             if try replays.isCounted(increment, by: view, in: work) {
                 return .replayedIncrement(increment)
             }
