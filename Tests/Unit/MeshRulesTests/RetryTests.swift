@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Foundation
 import MeshCore
 import MeshCrypto
 import MeshReplication
@@ -233,6 +234,34 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         shop.servers[1].writer.waitUntilIdle()
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-193}"#)
         try await shop.expect([#"{"value":-193}"#], in: stock)
+    }
+
+    /// A cell lists its last 64 increments, so 70 further ones make it forget the retry.
+    @Test(arguments: [0, 70])
+    func `counts once if a server loses its first attempt and applies the retry`(further: Int)
+        async throws
+    {
+        var shop = try await Shop()
+        let identity = shop.servers[1].reader.identity
+        let path = shop.mesh.path(identity)
+        try await shop.sell(["saved"], at: 1)
+        shop.servers[1].close()
+        try FileManager.default.copyItem(atPath: path, toPath: path + ".backup")
+        shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
+        try await shop.sell(["retried", "not-retried"], at: 1)
+        try await shop.heal()
+        shop.servers[1].close()
+        try SQLiteRestore.endWriterGeneration(path + ".backup")
+        shop.servers[1] = try Store(
+            path: path + ".backup", identity: identity, lock: nil,
+            wallMilliseconds: { 1_700_000_002_000 })
+        shop.servers[1].reader.accessScopes.start(isNewOrRestored: true, isEmpty: false)
+        try await shop.sell(["retried"] + keys("further", further), at: 1)
+        try await shop.expect(["{\"value\":\(-3 - further)}"], in: stock)
+        // The server now merges its two cells, and the retry leaves both recent lists.
+        shop.servers[1].reader.accessScopes.finish()
+        try await shop.sell(keys("later", 70), at: 1)
+        try await shop.expect(["{\"value\":\(-73 - further)}"], in: stock)
     }
 
     @Test(.enabled(if: runsSlowTests))
