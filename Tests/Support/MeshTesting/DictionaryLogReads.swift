@@ -14,7 +14,7 @@ extension DictionarySnapshot {
 
     func liveRecords(
         of log: LogName, after sequence: UInt64, limit: Int
-    ) -> [(held: RecordVersion, position: FeedPosition)] {
+    ) -> [(version: RecordVersion, position: FeedPosition)] {
         rows { $0 == log && $1 > sequence && $2.superseded == nil }
             .sorted { $0.sequence < $1.sequence }.prefix(limit)
             .map {

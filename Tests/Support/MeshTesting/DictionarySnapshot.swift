@@ -43,7 +43,7 @@ final class DictionarySnapshot: RecordSnapshot {
         for revocation in state.revocations { facts.revokedLogs.add(revocation) }
         for node in retiredNodes() { facts.revokedLogs.retire(node) }
         for name in needs.keys {
-            facts.keys[name] = versions(of: name).map(\.held)
+            facts.keys[name] = versions(of: name).map(\.version)
             for version in facts.keys[name] ?? [] {
                 for node in [version.dot.author.node]
                     + version.record.context.dots.map(\.author.node)
@@ -178,7 +178,7 @@ final class DictionarySnapshot: RecordSnapshot {
             }
     }
 
-    func versions(of key: KeyName) -> [(held: RecordVersion, position: FeedPosition)] {
+    func versions(of key: KeyName) -> [(version: RecordVersion, position: FeedPosition)] {
         keyReads += 1
         return rows { $0.scope == key.scope && $2.superseded == nil && $2.record.key == key.key }
             .map {
