@@ -13,7 +13,7 @@ package struct StreamChunk: Sendable {
     /// Nil at the end of the stream.
     package var rest: StreamRequest?
 
-    package init() {}
+    package init(messages: [CommitsMessage] = []) { self.messages = messages }
 }
 
 /// Reads the commits that a peer has requested, one chunk at a time.
@@ -66,7 +66,8 @@ package struct CommitStreams: Sendable {
                         LogName(scope: scope, author: author), sequences,
                         onlyRecords: withRecords ? nil : []))
             case .evidence(let scope, let author):
-                return try reader.evidence(LogName(scope: scope, author: author))
+                let log = LogName(scope: scope, author: author)
+                return StreamChunk(messages: try reader.evidence(log))
             case .losers(let node, let number):
                 return try reader.addingDependencyHeaders(
                     try reader.losingCommits(of: node, after: number))
@@ -124,7 +125,7 @@ struct StreamReader {
         } else if through < end.frontier, commits.isEmpty || end.header.first > through {
             // No live record follows, so send the last header to prove where the log ends. If the
             // peer has a different commit there, this reveals the fork.
-            commits += headerOnly(log, end.header, signature: end.signature).commits
+            commits += [emptyCommit(end.header, signature: end.signature)]
             through = end.frontier
         }
         // A peer cannot accept a log without its first commit.
@@ -212,9 +213,9 @@ struct StreamReader {
             let first = try snapshot.commit(of: log, containing: 1),
             let end = try snapshot.end(of: log)
         else { return [] }
-        var ends = headerOnly(log, first.header, signature: first.signature).commits
+        var ends = [emptyCommit(first.header, signature: first.signature)]
         if end.header.first > first.header.last {
-            ends += headerOnly(log, end.header, signature: end.signature).commits
+            ends += [emptyCommit(end.header, signature: end.signature)]
         }
         guard ends.last?.header.last == end.frontier else { return [] }
         let wholeLog = CommitsMessage(
@@ -225,28 +226,25 @@ struct StreamReader {
         return [wholeLog] + winners.map { headerOnly(log, $0.header, signature: $0.signature) }
     }
 
-    func evidence(_ log: LogName) throws -> StreamChunk {
-        var chunk = StreamChunk()
-        chunk.messages = try snapshot.evidence(of: log).map {
-            headerOnly(log, $0.header, signature: $0.signature)
-        }
-        return chunk
+    func evidence(_ log: LogName) throws -> [CommitsMessage] {
+        try snapshot.evidence(of: log).map { headerOnly(log, $0.header, signature: $0.signature) }
     }
 
     private func headerOnly(
         _ log: LogName, _ header: CommitHeader, signature: Signature
     ) -> CommitsMessage {
-        standaloneMessage(
-            log,
-            Commit(
-                header: header, signature: signature, proof: CommitProof(noneOf: header),
-                records: []))
+        standaloneMessage(log, emptyCommit(header, signature: signature))
+    }
+
+    private func emptyCommit(_ header: CommitHeader, signature: Signature) -> Commit {
+        Commit(
+            header: header, signature: signature, proof: CommitProof(noneOf: header), records: [])
     }
 
     func addingForkEvidence(_ chunk: StreamChunk, of log: LogName) throws -> StreamChunk {
         if chunk.messages.isEmpty { return chunk }
         var chunk = try addingDependencyHeaders(chunk)
-        chunk.messages += try evidence(log).messages
+        chunk.messages += try evidence(log)
         return chunk
     }
 
@@ -276,7 +274,7 @@ struct StreamReader {
                 let log = LogName(scope: scope, author: summary)
                 guard headers.count < StoreLimits.evidencePerRead, addedLogs.insert(log).inserted
                 else { continue }
-                headers += try evidence(log).messages
+                headers += try evidence(log)
             }
             for dot in referenced where authors.contains(dot.author) {
                 let log = LogName(scope: scope, author: dot.author)
@@ -331,9 +329,7 @@ struct StreamReader {
             for offset in missingOffsets {
                 missingRows.insert(.record(header.log, header.sequence(at: offset)))
             }
-            return Commit(
-                header: header, signature: stored.signature, proof: CommitProof(noneOf: header),
-                records: [])
+            return emptyCommit(header, signature: stored.signature)
         }
         return Commit(
             header: header, signature: stored.signature, proof: stored.proof.dropping(dropped),

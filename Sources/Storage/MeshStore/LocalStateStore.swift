@@ -32,36 +32,33 @@ package enum LocalStateKind: String, CaseIterable, Sendable {
     case copy
 }
 
+package typealias LocalStateRow = (name: [UInt8], value: [UInt8])
+
 /// Unreplicated key-value rows, such as peer addresses. An unreadable row counts as absent.
 package protocol LocalStateStore: Sendable {
     /// Stores a row; nil deletes it.
     func put(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]?) throws
 
     /// Stores several rows in one transaction.
-    func put(_ kind: LocalStateKind, _ entries: [(name: [UInt8], value: [UInt8])]) throws
+    func put(_ kind: LocalStateKind, _ entries: [LocalStateRow]) throws
 
     func putIfAbsent(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]) throws
 
     /// Every row of a kind, ordered by name. There are a few for each known server or log.
-    func all(_ kind: LocalStateKind) throws -> [(name: [UInt8], value: [UInt8])]
+    func all(_ kind: LocalStateKind) throws -> [LocalStateRow]
 
     /// The rows of a kind whose names start with `prefix`.
-    func all(_ kind: LocalStateKind, of prefix: [UInt8]) throws -> [(name: [UInt8], value: [UInt8])]
+    func all(_ kind: LocalStateKind, of prefix: [UInt8]) throws -> [LocalStateRow]
 
     /// Those of the named rows that exist, in any order.
-    func all(_ kind: LocalStateKind, named names: [[UInt8]]) throws -> [(
-        name: [UInt8], value: [UInt8]
-    )]
+    func all(_ kind: LocalStateKind, named names: [[UInt8]]) throws -> [LocalStateRow]
 
     /// The rows of a kind from a name on, ordered by name.
-    func page(_ kind: LocalStateKind, from first: [UInt8], limit: Int) throws -> [(
-        name: [UInt8], value: [UInt8]
-    )]
+    func page(_ kind: LocalStateKind, from first: [UInt8], limit: Int) throws -> [LocalStateRow]
 
     /// Deletes some rows and stores others, in one transaction.
-    func update(
-        _ kind: LocalStateKind, removing names: [[UInt8]],
-        putting entries: [(name: [UInt8], value: [UInt8])]) throws
+    func update(_ kind: LocalStateKind, removing names: [[UInt8]], putting entries: [LocalStateRow])
+        throws
 
     /// Later calls throw `StoreError.closed`.
     func close()

@@ -57,8 +57,7 @@ final class ProcessState: Sendable {
         values = Mutex(
             Values(
                 generation: start.generation, recordsWritten: start.recordsWritten,
-                epoch: start.epoch,
-                wasRolledBack: wasRolledBack))
+                epoch: start.epoch, wasRolledBack: wasRolledBack))
     }
 
     func read<Value: Sendable>(_ select: (Values) -> Value) -> Value {
@@ -97,8 +96,7 @@ final class ProcessState: Sendable {
                 hasClockJumped: values.jumpDetector.beginTransaction(at: wall()),
                 isFeedAhead: feedEnd >= FeedPosition(at: now), spareGeneration: nextGeneration,
                 spareEpoch: Array(bits.suffix(8)), lastTimestamp: values.lastTimestamp,
-                wallMilliseconds: now,
-                rightsDirectory: rights.directory)
+                wallMilliseconds: now, rightsDirectory: rights.directory)
             input.deferredDuplicates = values.deferredDuplicates
             input.historyGaps = values.historyGaps
             input.copyID = values.copyID

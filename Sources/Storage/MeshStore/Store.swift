@@ -61,12 +61,10 @@ package final class Store: Sendable {
                 watermarkStore: watermarkStore, random: random, wall: wallMilliseconds)
             reader = try StoreReader(
                 records: records, localState: localState, identity: identity, lock: lock,
-                cipher: cipher,
-                lease: lease, process: process, queue: queue, statistics: statistics)
-        } catch { throw StoreError(error) }
-        writer = StoreWriter(
-            reader: reader, queue: queue, lease: lease, lineageLengthMax: lineageLengthMax)
-        do {
+                cipher: cipher, lease: lease, process: process, queue: queue, statistics: statistics
+            )
+            writer = StoreWriter(
+                reader: reader, queue: queue, lease: lease, lineageLengthMax: lineageLengthMax)
             try reader.fleetConfig.load()
             try reader.permanentRecords.loadFromLogs()
             try writer.retries.loadHistoryGaps()

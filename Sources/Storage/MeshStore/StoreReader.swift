@@ -45,8 +45,7 @@ package final class StoreReader: Sendable {
     init(
         records: any RecordStore, localState: any LocalStateStore, identity: DataDirectory.Identity,
         lock: DataDirectory.Lock?, cipher: StorageCipher?, lease: WriterLease,
-        process: ProcessState,
-        queue: WriterQueue, statistics: StoreStatistics
+        process: ProcessState, queue: WriterQueue, statistics: StoreStatistics
     ) throws {
         revoked = try records.read {
             RevokedSet(try $0.revocations(), retired: try $0.retiredNodes())

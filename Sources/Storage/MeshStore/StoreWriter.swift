@@ -51,9 +51,7 @@ package final class StoreWriter: Sendable {
     /// Verifies and stores what a peer sent.
     package func ingest(_ messages: [CommitsMessage]) async throws(StoreError) -> [IngestOutcome] {
         let result = await withCheckedContinuation { continuation in
-            submit(
-                .ingest(messages.map { ReceivedCommits($0) }) { continuation.resume(returning: $0) }
-            )
+            ingest(messages.map { ReceivedCommits($0) }) { continuation.resume(returning: $0) }
         }
         return try result.get()
     }
@@ -218,5 +216,4 @@ package final class StoreWriter: Sendable {
         queue.close(after: failure)
         return reader.observers
     }
-
 }

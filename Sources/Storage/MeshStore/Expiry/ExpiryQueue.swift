@@ -146,11 +146,8 @@ struct ExpiryQueue {
     }
 
     private func firstPage(of index: Index) throws -> [(time: UInt64, id: ID)] {
-        let names: [[UInt8]] = try localState.page(
-            .expiry, from: [index.rawValue], limit: Self.pageSize
-        )
-        .map(\.name)
-        return names.filter { $0.first == index.rawValue }.map { name in
+        let rows = try localState.page(.expiry, from: [index.rawValue], limit: Self.pageSize)
+        return rows.map(\.name).filter { $0.first == index.rawValue }.map { name in
             let time = UInt64(littleEndianBytes: name.dropFirst().prefix(8).reversed())
             return (time, Array(name.dropFirst(9)))
         }

@@ -201,9 +201,7 @@ package struct PagedFeed: Sendable {
     }
 
     private mutating func countExpired(in scope: Scope, from snapshot: any RecordSnapshot) throws {
-        guard let gaps = followers[scope]?.progress.takeGaps(), !gaps.isEmpty else {
-            return
-        }
+        guard let gaps = followers[scope]?.progress.takeGaps(), !gaps.isEmpty else { return }
         let count: UInt64 = try snapshot.expiredCount(
             among: gaps, in: scope, root: store.identity.root)
         if count > 0 { expiredCounts[scope, default: 0] &+= count }
@@ -302,10 +300,7 @@ package struct PagedFeed: Sendable {
                 scopesToPlan = followers.keys.filter(filter.includesScope).sorted(by: >)
             }
             if filter.includesScope(scope) {
-                if cursorOnlyStart == nil, followers[scope] == nil {
-                    followers[scope] = ScopeFollower(
-                        newScope: scope, filterHash: filter.fingerprint(scope))
-                }
+                if cursorOnlyStart == nil { addFollowerIfNeeded(for: scope) }
                 if followers[scope]?.needsPlan(before: version?.dot) == true,
                     !page.plannedScopes.contains(scope)
                 {
@@ -391,10 +386,7 @@ package struct PagedFeed: Sendable {
         }
         for scope in scopesWithErasures.sorted() {
             guard let set = try completedErasures(in: scope, snapshot) else { continue }
-            if followers[scope] == nil {
-                followers[scope] = ScopeFollower(
-                    newScope: scope, filterHash: filter.fingerprint(scope))
-            }
+            addFollowerIfNeeded(for: scope)
             scopesToReport.insert(scope)
             for erasure in followers[scope]?.progress.erasures.reconcile(with: set) ?? [] {
                 if page.isFull { return false }
@@ -404,6 +396,11 @@ package struct PagedFeed: Sendable {
             scopesWithErasures.remove(scope)
         }
         return true
+    }
+
+    private mutating func addFollowerIfNeeded(for scope: Scope) {
+        guard followers[scope] == nil else { return }
+        followers[scope] = ScopeFollower(newScope: scope, filterHash: filter.fingerprint(scope))
     }
 
     private mutating func markProgressed(_ scope: Scope) {

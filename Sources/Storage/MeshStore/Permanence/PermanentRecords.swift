@@ -203,11 +203,8 @@ package struct PermanentRecords: Sendable {
     private func enforce(_ entries: [Entry]) {
         // An entry without an original came as a copy in another scope, so its commit has not
         // invalidated the cached tokens and policies.
-        defer {
-            if entries.contains(where: { $0.originalPosition == nil }) {
-                store.caches.invalidateAll()
-            }
-        }
+        let hasCopies: Bool = entries.contains { $0.originalPosition == nil }
+        defer { if hasCopies { store.caches.invalidateAll() } }
         let added: [PermanentRecord] = entries.map(\.record)
         for scope in Set(added.filter { $0.kind == .erasure }.map(\.name.scope)) {
             store.purging.enforce(erasures(in: scope))

@@ -15,12 +15,14 @@ internal import Synchronization
 /// other sites' scopes. A server may thus know a record from a copy alone (`originalPosition` is
 /// nil). A copy that revokes an access token must be signed (*endorsed*) by a central server.
 package final class Republisher: Sendable {
-    /// The writes of one pass, each with the scope of its permanent record.
+    /// `source` is the scope of the permanent record that `request` rewrites or copies.
+    private typealias PlannedWrite = (source: Scope, request: WriteRequest)
+
     private struct Pass {
         /// Decides which sites get copies, and where a lost record is written.
         let placement: RecordPlacement
         let now: Instant
-        var writes: [(source: Scope, request: WriteRequest)] = []
+        var writes: [PlannedWrite] = []
         /// How many more records or copies the pass may handle.
         var budget: Int = 256
     }
@@ -65,9 +67,9 @@ package final class Republisher: Sendable {
 
     private func run(_ scopes: [Scope], now: Instant) {
         let saved: Void? = store.attempt("store the permanent records", store.permanentRecords.save)
-        let writes: [(source: Scope, request: WriteRequest)]? = store.attempt(
-            "find lost permanent records"
-        ) { try missingWrites(for: scopes, now: now) }
+        let writes: [PlannedWrite]? = store.attempt("find lost permanent records") {
+            try missingWrites(for: scopes, now: now)
+        }
         if !schedule.withLock({ $0.hasScheduledScopes }) { cachedPlacement.withLock { $0 = nil } }
         let retryTime: Instant = now.advanced(by: Self.failureRetry)
         schedule.withLock {
@@ -89,9 +91,7 @@ package final class Republisher: Sendable {
         }
     }
 
-    private func missingWrites(
-        for scopes: [Scope], now: Instant
-    ) throws -> [(source: Scope, request: WriteRequest)] {
+    private func missingWrites(for scopes: [Scope], now: Instant) throws -> [PlannedWrite] {
         guard let placement = try placement(for: scopes) else { return [] }
         var pass = Pass(placement: placement, now: now)
         for scope in scopes {
@@ -116,8 +116,7 @@ package final class Republisher: Sendable {
         }
         return RecordPlacement(
             ownCertificates: store.certificates.own, fleet: store.fleetConfig.state,
-            allCertificates: [], isGone: { _ in false }
-        )
+            allCertificates: [], isGone: { _ in false })
     }
 
     private func placementAmongSites() throws -> RecordPlacement? {
@@ -229,11 +228,9 @@ package final class Republisher: Sendable {
             guard let copy = verifiableCopy(of: record) else { return false }
             write = try CopyCodec.write(of: copy)
             let name = KeyName(scope: scope, key: write.key)
-            let stored: [RecordVersion] = try store.read {
-                try $0.versions(of: name).map(\.version)
-            }
+            let bodies = try store.read { try $0.versions(of: name).map(\.version.record.body) }
             let root: RootDocument = store.identity.root
-            if stored.contains(where: { copy.isMadeRedundant(by: $0.record.body, under: root) }) {
+            if bodies.contains(where: { copy.isMadeRedundant(by: $0, under: root) }) {
                 return false
             }
         }

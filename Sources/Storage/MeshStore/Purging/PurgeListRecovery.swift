@@ -71,14 +71,13 @@ struct PurgeListRecovery {
         if !ledger.requested.isEmpty {
             let requestKey = KeyName(
                 scope: statusScope, key: try RelistRequest.key(of: scope, by: node))
-            let versions: [RecordVersion] = try store.read {
-                try $0.versions(of: requestKey).map(\.version)
+            let authors: [NodeID] = try store.read {
+                try $0.versions(of: requestKey).map(\.version.dot.author.node)
             }
-            // The centre answers by deleting the request. So a version by this node means that it
-            // is still open, and a version by a central server is the answer.
-            if versions.contains(where: { $0.dot.author.node == node }) { return }
-            let isAnswered: Bool = try versions.contains {
-                try store.certificates.latest(of: $0.dot.author.node)?.ticket.isCentral == true
+            // The centre answers by deleting the request.
+            if authors.contains(node) { return }
+            let isAnswered: Bool = try authors.contains {
+                try store.certificates.latest(of: $0)?.ticket.isCentral == true
             }
             // The centre's response may have arrived, with a new list, since the lists were read.
             ledger.reconcile(with: try writer.purges.purgeLists(of: scope), under: rule)

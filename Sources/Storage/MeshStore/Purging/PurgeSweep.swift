@@ -32,26 +32,24 @@ struct PurgeSweep {
         for (log, head) in scan.logs {
             guard let listed = lists.dots.logs[log.author] else { continue }
             try scan.read(log, through: min(listed.last, head.frontier)) { page in
-                let rows = page.rows.filter { listed.contains($0.sequence) }
-                let actions = rows.compactMap { row in rule.action(for: row).map { (row, $0) } }
+                var actions: [Step] = []
                 var live = DotSet()
-                for row in rows {
+                for row in page.rows where listed.contains(row.sequence) {
                     let action: PurgeRule.Action? = rule.action(for: row)
                     removed.add(row, action: action)
+                    if let action { actions.append((row, action)) }
+                    if row.isLive, action == nil { isComplete = false }
                     if row.isLive, action != .remove, row.version.record.kind != .delete {
                         live.append(row.version.dot)
                     }
                 }
                 if !live.isEmpty { try onLiveValues(live) }
-                if rows.contains(where: { $0.isLive && rule.action(for: $0) == nil }) {
-                    isComplete = false
-                }
                 // A hidden tombstone leaves the change feed, so a consumer with an earlier cursor
                 // would miss the deletion. Raising the feed's horizon invalidates such cursors.
                 let tombstones = actions.filter {
-                    $0.0.isLive && $0.0.version.record.kind == .delete
+                    $0.row.isLive && $0.row.version.record.kind == .delete
                 }
-                if let last = tombstones.map(\.0.position).max() {
+                if let last = tombstones.map(\.row.position).max() {
                     try writer.purges.raiseHorizon(to: last)
                 }
                 // Even without rows, the job deletes empty commits and old empty logs.

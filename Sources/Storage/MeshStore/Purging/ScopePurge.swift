@@ -42,11 +42,8 @@ struct ScopePurge {
         policies = PolicyDocument.ordered(
             policyRecords.versions.map(\.record.body), root: writer.reader.identity.root)
         guard policies.contains(where: { $0.retention != .forever }) else { return nil }
-        if let newest = writer.reader.purging.newestPolicy(of: scope.namespace),
-            !policies.contains(newest)
-        {
-            return nil
-        }
+        let newest: PolicyDocument? = writer.reader.purging.newestPolicy(of: scope.namespace)
+        if let newest, !policies.contains(newest) { return nil }
         (self.writer, self.scope, self.policyRecords, self.pause) = (
             writer, scope, policyRecords, pause
         )
@@ -199,8 +196,7 @@ struct ScopePurge {
         }
         ledger.value.recordSweep(
             removedRows, of: lists.dots.intersection(scan.writtenDots),
-            delay: rule.verificationDelay,
-            now: rule.now)
+            delay: rule.verificationDelay, now: rule.now)
         guard isComplete else { return min(rule.interval, Self.retry) }
         progress.sweep = PurgeProgress.Round(at: rule.now, inputHash: inputHash)
         return rule.interval

@@ -114,16 +114,14 @@ package struct FeedBookmarks: Sendable {
         at position: FeedPosition, of cacheKey: String, since corruptReadsBefore: Int,
         _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
-        let bookmark = try bookmark(at: position, of: cacheKey, scopes)
+        let cached: Bookmark? = store.caches.bookmarks.withLock { $0.find(cacheKey, at: position) }
+        let bookmark: Bookmark? = try cached ?? buildAndCache(at: position, of: cacheKey, scopes)
         return store.corruptionEvents == corruptReadsBefore ? bookmark : bookmark?.localOnly
     }
 
-    private func bookmark(
+    private func buildAndCache(
         at position: FeedPosition, of cacheKey: String, _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
-        if let cached = store.caches.bookmarks.withLock({ $0.find(cacheKey, at: position) }) {
-            return cached
-        }
         let bookmark = try store.read { snapshot -> Bookmark? in
             guard try snapshot.feed(after: position, limit: 1).isEmpty else { return nil }
             return Bookmark(

@@ -55,9 +55,7 @@ package struct RepairGate: Sendable {
 
     /// - Parameter site: Whose scope to check; nil for every scope of the namespace.
     package func requireComplete(namespace: String, site: String?) throws {
-        guard let recoveryStatus, recoveryStatus.awaitsRefill || recentCorruptionAge != nil else {
-            return
-        }
+        guard recoveryStatus != nil, !isIdle else { return }
         var scopes = try site == nil ? store.scopes().filter { $0.namespace == namespace } : []
         if let policy = try store.policies.current(of: namespace) {
             scopes.append(policy.scope(of: namespace, site: site ?? store.defaultSite))

@@ -92,8 +92,7 @@ package struct RightsRegistry: Sendable {
         let counters: Set<Scope> = Set(try sites.flatMap(counterScopes).filter(session.mayShare))
         var comparison = CounterComparison(
             counterScopes: counters, prerequisites: prerequisites,
-            caughtUp: equalPrerequisites.union(try equal(among: counters))
-        )
+            caughtUp: equalPrerequisites.union(try equal(among: counters)))
         // Exclude scopes that lost records to corruption: fetching newer ones leaves those missing.
         let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
         comparison.coveredByRound = counters.union([rightsScope]).filter {
@@ -209,10 +208,8 @@ package struct RightsRegistry: Sendable {
                 store.reportTruncation(of: "releases of counter rights", at: Self.releasesMax)
             }
             return try keys.flatMap { key in
-                try snapshot.versions(
-                    of: KeyName(scope: rightsScope, key: RecordKey(validating: key))
-                )
-                .map(\.version)
+                let name = KeyName(scope: rightsScope, key: try RecordKey(validating: key))
+                return try snapshot.versions(of: name).map(\.version)
             }
         }
         let custody = RightsCustody.latest(of: versions.compactMap(Self.decodeCustody))
