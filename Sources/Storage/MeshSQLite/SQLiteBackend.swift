@@ -37,7 +37,7 @@ package struct SQLiteBackend: StorageBackend {
                 records: records, localState: localState, identity: request.identity,
                 lock: request.lock,
                 cipher: request.cipher, wallMilliseconds: request.wallMilliseconds,
-                watermarkStore: request.watermarkStore, suspension: request.writeRefusal)
+                watermarkStore: request.watermarkStore, writeRefusal: request.writeRefusal)
             // A copy of the data directory must not reuse the original's receipt numbers, so a
             // changed fingerprint starts a new number series. Even a `chown` changes the
             // fingerprint.

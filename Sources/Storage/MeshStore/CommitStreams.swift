@@ -64,7 +64,7 @@ package struct CommitStreams: Sendable {
                 return try reader.addingDependencyHeaders(
                     try reader.commits(
                         LogName(scope: scope, author: author), sequences,
-                        onlyRecords: withRecords ? nil : []))
+                        records: withRecords ? .all : .only([])))
             case .evidence(let scope, let author):
                 let log = LogName(scope: scope, author: author)
                 return StreamChunk(messages: try reader.evidence(log))
@@ -83,6 +83,16 @@ package struct CommitStreams: Sendable {
 /// A log *forks* if its author signs two commits for one sequence number, and the higher hash
 /// loses. Signed headers that show a fork, or the length of a log, are stored as *evidence*.
 struct StreamReader {
+    /// Which of a commit's live records to send.
+    enum Selection {
+        case all
+        case only(Set<UInt64>)
+
+        func contains(_ sequence: UInt64) -> Bool {
+            if case .only(let sequences) = self { sequences.contains(sequence) } else { true }
+        }
+    }
+
     let snapshot: any RecordSnapshot
     /// Rows that are absent although their commit's proof includes them.
     private(set) var missingRows: Set<CorruptItem> = []
@@ -106,7 +116,7 @@ struct StreamReader {
         var bytes = 0
         var examined = 0
         for candidate in stored {
-            let commit = try load(candidate, onlyRecords: nil)
+            let commit = try load(candidate, records: .all)
             // Sizes are estimated with 256 bytes of overhead per commit and 4 per record.
             let size = commit.records.reduce(256) { $0 + $1.count + 4 }
             if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
@@ -163,7 +173,7 @@ struct StreamReader {
             }
             let inCommit = Set(wanted.prefix { $0 <= stored.header.last })
             wanted = wanted.dropFirst(inCommit.count)
-            let commit = try load(stored, onlyRecords: inCommit)
+            let commit = try load(stored, records: .only(inCommit))
             if commit.records.isEmpty { continue }
             bytes += commit.records.reduce(256) { $0 + $1.count + 4 }
             chunk.messages.append(standaloneMessage(log, commit))
@@ -172,12 +182,12 @@ struct StreamReader {
     }
 
     mutating func commits(
-        _ log: LogName, _ sequences: [UInt64], onlyRecords wanted: Set<UInt64>?
+        _ log: LogName, _ sequences: [UInt64], records wanted: Selection
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
         for sequence in sequences.prefix(StoreLimits.commitsPerRead) {
             if let stored = try snapshot.commit(of: log, containing: sequence) {
-                chunk.messages.append(standaloneMessage(log, try load(stored, onlyRecords: wanted)))
+                chunk.messages.append(standaloneMessage(log, try load(stored, records: wanted)))
             } else if let end = try snapshot.end(of: log), end.header.range.contains(sequence) {
                 // All its records are superseded, so only the header is stored.
                 chunk.messages.append(headerOnly(log, end.header, signature: end.signature))
@@ -203,9 +213,10 @@ struct StreamReader {
         return chunk
     }
 
-    /// Returns the headers with which an author can see that its commit lost: the log's first and
-    /// last, and the winners. They are needed only if the log has no live records, because the
-    /// author may then have dropped the log, and anti-entropy does not resend it.
+    /// Returns the headers that show an author that its commit lost a fork: the log's first and
+    /// last headers, and the headers of the winning commits. If a log has no live records, the
+    /// author may have dropped the log, and anti-entropy does not resend it. Other logs need no
+    /// such headers.
     private func headersShowingFork(before losingCommit: CommitsMessage) throws -> [CommitsMessage]
     {
         let log = losingCommit.log
@@ -252,7 +263,7 @@ struct StreamReader {
     /// number 7 of another log, but that log is stored only up to 5. A signed header that reaches 7
     /// shows that the record exists, so the peer need not wait for a lost or delayed commit.
     ///
-    /// `evidencePerRead` limits the headers. Earlier records get theirs first, to ensure progress.
+    /// `evidencePerRead` limits the headers. Earlier records are served first, to ensure progress.
     func addingDependencyHeaders(_ chunk: StreamChunk) throws -> StreamChunk {
         var headers: [CommitsMessage] = []
         var addedLogs: Set<LogName> = []
@@ -305,8 +316,8 @@ struct StreamReader {
             scope: log.scope, author: log.author, after: 0, through: 0, commits: [commit])
     }
 
-    /// Loads a commit with its live records, or only those in `wanted` if that is given.
-    mutating func load(_ stored: StoredCommit, onlyRecords wanted: Set<UInt64>?) throws -> Commit {
+    /// Loads a commit with the selected records. The Merkle proof covers the omitted records.
+    mutating func load(_ stored: StoredCommit, records wanted: Selection) throws -> Commit {
         let header = stored.header
         var records: [[UInt8]] = []
         var dropped: [Int: Digest] = [:]
@@ -318,7 +329,7 @@ struct StreamReader {
                 row.isLive
                 || includesSuperseded
                     && (try? Record(decoding: row.bytes))?.carriesIdempotencyKeys == true
-            if isSent, wanted?.contains(row.sequence) ?? true {
+            if isSent, wanted.contains(row.sequence) {
                 records.append(row.bytes)
             } else {
                 dropped[offset] = row.id

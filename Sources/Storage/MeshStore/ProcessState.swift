@@ -11,8 +11,9 @@ internal import Synchronization
 /// restored disk is behind the *watermark*, the write progress that is kept in RAM across restarts.
 /// A virtual machine that is restored with its RAM shows a clock jump, or the hypervisor says so.
 final class ProcessState: Sendable {
-    /// The limit of `earlierGenerations`. A writer generation is a period in which the node appends
-    /// to the same logs. An unknown record in a log of this process reveals a clone of the machine.
+    /// A writer generation is a period in which the node appends to the same logs. The process
+    /// remembers this many of its earlier generations. If a peer sends an unknown record from a
+    /// remembered generation, a clone of this machine must have written the record.
     private static let generationsMax: Int = 64
 
     struct Values {
@@ -85,9 +86,9 @@ final class ProcessState: Sendable {
         // Draw the IDs that the transaction may need: for a new generation, feed epoch, series of
         // receipt numbers or transfer of counter rights. If they were drawn in advance, two clones
         // of a virtual machine would share them.
-        let bits = random(16)
+        let randomBytes = random(16)
         // Mix in the time, because a machine that is restored twice may draw the same bits twice.
-        let nextGeneration = WriterGeneration(random: UInt64(littleEndianBytes: bits) ^ now)
+        let nextGeneration = WriterGeneration(random: UInt64(littleEndianBytes: randomBytes) ^ now)
         return values.withLock { values in
             if values.isVMRestorePending { values.wasRolledBack = true }
             values.isVMRestorePending = false
@@ -95,7 +96,7 @@ final class ProcessState: Sendable {
                 generation: values.generation, earlierGenerations: values.earlierGenerations,
                 hasClockJumped: values.jumpDetector.beginTransaction(at: wall()),
                 isFeedAhead: feedEnd >= FeedPosition(at: now), spareGeneration: nextGeneration,
-                spareEpoch: Array(bits.suffix(8)), lastTimestamp: values.lastTimestamp,
+                spareEpoch: Array(randomBytes.suffix(8)), lastTimestamp: values.lastTimestamp,
                 wallMilliseconds: now, rightsDirectory: rights.directory)
             input.deferredDuplicates = values.deferredDuplicates
             input.historyGaps = values.historyGaps
@@ -110,8 +111,9 @@ final class ProcessState: Sendable {
     func didCommit(_ outcome: TransactionResult) {
         values.withLock { values in
             if outcome.generation != values.generation {
-                // A clock jump suggests a restore, after which unknown records are no sign of a
-                // clone. So in that case, the old generation is not remembered.
+                // After a clock jump, the machine may have been restored and forgotten its own
+                // writes. These writes would look like a clone's, so do not remember the old
+                // generation.
                 if !values.jumpDetector.acknowledgeJump() {
                     values.earlierGenerations = (values.earlierGenerations + [values.generation])
                         .suffix(Self.generationsMax)

@@ -10,14 +10,18 @@ internal import Synchronization
 
 /// A node's replica of the records. It opens the database, and connects a reader and a writer.
 ///
-/// Records are stored in signed logs, one for each author and scope. `StoreWriter` batches local
-/// writes and peers' commits into transactions, `MeshRules` decides their changes, and a
-/// `RecordStore` makes them durable. A write is acknowledged only once it is durable and the caches
-/// are invalidated. `StoreReader` reads snapshots, which never wait for the writer.
+/// Records are grouped into scopes, and each author appends to its own signed log in each scope.
+/// `StoreWriter` batches local writes and peers' commits into transactions. `MeshRules` computes
+/// what a transaction changes, and a `RecordStore` puts the changes on disk. A write is
+/// acknowledged only after it is durable and the caches are invalidated. `StoreReader` reads from
+/// snapshots, so a read never waits for the writer.
 ///
 /// Only the code that assembles a node or an offline tool holds a `Store`. A service is given the
 /// reader, or the writer if it writes records.
 package final class Store: Sendable {
+    /// `StartDecision` needs this many random bytes for the IDs of a new process.
+    private static let startRandomByteCount: Int = 24
+
     package let reader: StoreReader
     package let writer: StoreWriter
     private let queue: WriterQueue
@@ -29,31 +33,32 @@ package final class Store: Sendable {
     /// - Parameters:
     ///   - random: returns the given number of random bytes.
     ///   - wallMilliseconds: the wall clock, for timestamps.
-    ///   - watermarkStore: passes this process's progress to the next one, to detect lost writes.
+    ///   - watermarkStore: remembers, outside the database, how far the previous process had
+    ///     written. A database that is behind this watermark has lost writes.
     ///   - resumedState: taken from an earlier store, to simulate a resumed virtual machine.
-    ///   - lineageLengthMax: limits the chain of this node's earlier logs that a new log continues.
+    ///   - lineageLengthMax: lets tests override `RuleLimits.lineageLengthMax`.
     ///   - cipher: the encryption at rest; nil for none.
-    ///   - suspension: the error for every job, if the records were opened read-only.
+    ///   - writeRefusal: if the database was opened read-only, the error that every write returns.
     package init(
         records: any RecordStore, localState: any LocalStateStore, identity: DataDirectory.Identity,
         lock: DataDirectory.Lock?, cipher: StorageCipher? = nil,
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
         watermarkStore: (any WatermarkStore)? = nil, resumedState: StoredStart? = nil,
-        lineageLengthMax: Int = RuleLimits.lineageLengthMax, suspension: StoreError? = nil
+        lineageLengthMax: Int = RuleLimits.lineageLengthMax, writeRefusal: StoreError? = nil
     ) throws(StoreError) {
         let statistics = StoreStatistics()
         let lease: WriterLease
         self.watermarkStore = watermarkStore
         queue = WriterQueue(leasedStore: records as? any LeasedStore, statistics: statistics)
         do {
-            let bits = random(24)
+            let randomBytes = random(Self.startRandomByteCount)
             let now = wallMilliseconds()
             let node = identity.certificate.node
             let watermark = watermarkStore?.read()
             lease = try records.acquireLease { stored in
                 StartDecision(
-                    stored, watermark: watermark, node: node, random: bits, wall: now,
+                    stored, watermark: watermark, node: node, random: randomBytes, wall: now,
                     resumedState: resumedState)
             }
             let process = ProcessState(
@@ -73,26 +78,26 @@ package final class Store: Sendable {
         records.notifier.listen { [weak reader, ownLease = lease.number] notice in
             if notice.lease != ownLease { reader?.reload(after: notice) }
         }
-        queue.suspend(with: suspension)
-        statistics.isDiskFull.store(suspension == .diskFull, ordering: .relaxed)
+        queue.suspend(with: writeRefusal)
+        statistics.isDiskFull.store(writeRefusal == .diskFull, ordering: .relaxed)
         do {
-            if suspension == nil { try records.save(identity.certificate) }
+            if writeRefusal == nil { try records.save(identity.certificate) }
             try reader.certificates.reloadOwn()
         } catch {
-            // A full disk must not prevent the start: only peers need the database's copy of the
-            // certificate, because this node reads its own from a file.
+            // The node must start even if the disk is too full to save the certificate. The node
+            // reads its certificate from a file, and the row in the database only serves peers.
             guard StoreError(error) == .diskFull else { throw StoreError(error) }
             statistics.isDiskFull.store(true, ordering: .relaxed)
         }
     }
 
-    /// Call this before the first job.
+    /// Registers callbacks for the store's events. Call this before the first write.
     package func observe(_ observers: StoreObservers) { reader.observers = observers }
 
-    /// Sets a fingerprint that differs between the database and any copy of it, so that a copy does
-    /// not issue the same serial numbers for sales receipts. Call this before the first write.
-    package func identifyCopy(as description: String) {
-        reader.process.setCopyID(SeriesAllocator.hash(description))
+    /// Sets the ID of this copy of the database. Two copies with the same ID could issue the same
+    /// serial numbers for sales receipts. Call this before the first write.
+    package func identifyCopy(as copyID: String) {
+        reader.process.setCopyID(SeriesAllocator.hash(copyID))
     }
 
     /// Makes the store switch to new logs whenever the hypervisor reports a restore.
@@ -102,7 +107,8 @@ package final class Store: Sendable {
     ///
     /// - Parameter wall: milliseconds since 1970 by the host's clock.
     package func heartbeat(at wall: UInt64) {
-        // A restored machine has forgotten decrements of bounded counters, so it must pause them.
+        // A machine that was restored from a snapshot has forgotten its latest counter decrements.
+        // It could subtract the same units twice, so block further decrements until it catches up.
         reader.rights.blockIfVMRestored()
         reader.process.heartbeat(at: wall)
     }
@@ -116,7 +122,7 @@ package final class Store: Sendable {
             recordsWritten: reader.process.read { $0.recordsWritten })
     }
 
-    /// Finishes the waiting jobs, and checkpoints.
+    /// Waits for the queued writes to finish, then checkpoints and closes the database.
     package func close() {
         if isClosed.exchange(true, ordering: .relaxed) { return }
         queue.close()

@@ -63,8 +63,8 @@ package final class StoreWriter: Sendable {
         submit(.ingest(messages, done))
     }
 
-    /// Gives a neighbour some of this server's rights, if any are left. Rights are the part of a
-    /// bounded counter's value that a server may subtract without asking the others.
+    /// Gives the requesting server some of this server's rights, if any are left. Rights are the
+    /// part of a bounded counter's value that a server may subtract without asking the others.
     package func transfer(_ request: RightsRequest, done: @escaping @Sendable () -> Void) {
         submit(.transfer(request, done))
     }
@@ -83,8 +83,8 @@ package final class StoreWriter: Sendable {
         submit(.rebalanceRights(counters, done))
     }
 
-    /// Lets an absent server use its counter rights again after its return, if they had been
-    /// released to the others. The engine retries on failure.
+    /// An operator may let other servers use the counter rights of an absent server. This gives the
+    /// rights back when that server returns. The engine retries on failure.
     package func restoreRights(of node: NodeID) {
         let operation: String = "end a release of counter rights"
         reader.attempt(operation) {

@@ -98,9 +98,9 @@ package struct Expirer {
         }
     }
 
-    /// Saves the feed position and the total uptime. A crash loses the unsaved uptime, which delays
-    /// the timers. So this saves after a tenth of the wait for the next one, within
-    /// `saveIntervals`.
+    /// Saves the feed position and the total uptime. A crash loses the uptime since the last save,
+    /// and delays every timer by that much. The time between saves is therefore a tenth of the wait
+    /// for the next timer, clamped to `saveIntervals`.
     package mutating func saveProgress(isStopping: Bool) throws {
         guard opened != nil, store.writeRefusal == nil else { return }
         // If no lifetime has changed, skip to the feed's end. Read that end first: the store raises

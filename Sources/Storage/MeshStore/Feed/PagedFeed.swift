@@ -342,8 +342,8 @@ package struct PagedFeed: Sendable {
         if cause != .expired {
             page.add(followers[scope]?.streamRemoval(of: key, leaving: versions))
         }
-        // After a restore, the consumer may have entries of this key that are newer than the
-        // erasure and missing here. It would delete those too, so it is not told the key.
+        // After a restore, the consumer may have entries that were written after the erasure and
+        // that this server lacks. Sending the key would make the consumer delete those entries too.
         let sendsKey = wantsErasedKeys && followers[scope]?.progress.isAheadOfServer == false
         if cause != .erased || !wantsErasures || sendsKey {
             let name = KeyName(scope: scope, key: key)

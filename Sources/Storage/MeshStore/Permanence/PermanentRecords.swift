@@ -9,10 +9,13 @@ internal import Synchronization
 /// Collects and enforces permanent records: policies, erasures, fleet changes and token
 /// revocations, which stay in force even if their log is revoked, forked or rolled back.
 ///
-/// Each server therefore keeps them in a `PermanentSet`, which it saves outside the logs. The
-/// centre also writes *copies* of them to a few sites, which send them back if the centre loses the
-/// originals. Most kinds are signed by an operator. A token revocation is not, so a central server
-/// signs (*endorses*) its copy. A stolen server could endorse any number, so these are limited.
+/// Each server keeps these records in a `PermanentSet`, which is saved outside the logs. The centre
+/// also writes *copies* to a few sites. If the centre loses an original, a site sends the copy
+/// back.
+///
+/// Most permanent records carry an operator's signature, so any server can verify a copy. A token
+/// revocation has no such signature, so a central server signs (*endorses*) the copy. A stolen
+/// central server could endorse without end, so the set limits the number of endorsed entries.
 package struct PermanentRecords: Sendable {
     private typealias Entry = PermanentSet.Entry
 
@@ -160,10 +163,10 @@ package struct PermanentRecords: Sendable {
         {
             return nil
         }
-        // A central server that trusts the endorser removes the signature, as it can sign copies
-        // itself. A revoked endorser may be a thief who invents revocations, so its signature stays
-        // as a mark. Marked entries count towards the limit on endorsements, and are written back
-        // to a log only once the token that they revoke has arrived.
+        // A central server can endorse copies itself, so it drops a trusted server's endorsement. A
+        // revoked endorser may have invented the revocation, so that endorsement stays. An entry
+        // with an endorsement counts towards the set's limit, and the `Republisher` does not write
+        // the entry to a log until the revoked token has arrived.
         if isCentral, let endorser, !store.revoked.contains(endorser) { entry.endorsement = nil }
         return entry
     }
@@ -201,8 +204,8 @@ package struct PermanentRecords: Sendable {
     }
 
     private func enforce(_ entries: [Entry]) {
-        // An entry without an original came as a copy in another scope, so its commit has not
-        // invalidated the cached tokens and policies.
+        // A commit invalidates the caches only for the scopes that it writes. A copy arrives in a
+        // different scope than its original, so cached tokens and policies may now be stale.
         let hasCopies: Bool = entries.contains { $0.originalPosition == nil }
         defer { if hasCopies { store.caches.invalidateAll() } }
         let added: [PermanentRecord] = entries.map(\.record)

@@ -8,12 +8,13 @@ internal import Synchronization
 
 /// Rewrites the permanent records that the logs have lost, and copies them to other sites.
 ///
-/// Such records, like erasures and policies, must stay in force even if their log is revoked or
-/// rolled back, so each server remembers them in its `PermanentSet`.
+/// A permanent record, such as an erasure or a policy, must stay in force even if its log is
+/// revoked or rolled back. Each server therefore also keeps these records in a `PermanentSet`.
 ///
-/// A record for one site or group is on few servers, so the centre also stores *copies* of it in
-/// other sites' scopes. A server may thus know a record from a copy alone (`originalPosition` is
-/// nil). A copy that revokes an access token must be signed (*endorsed*) by a central server.
+/// A record that concerns only site A is stored on few servers. As a backup, the centre writes a
+/// *copy* of the record into a scope of site B. B's servers never see the original, so their entry
+/// has no `originalPosition`. If the record revokes an access token, a central server must sign
+/// (*endorse*) the copy.
 package final class Republisher: Sendable {
     /// `source` is the scope of the permanent record that `request` rewrites or copies.
     private typealias PlannedWrite = (source: Scope, request: WriteRequest)
@@ -137,9 +138,9 @@ package final class Republisher: Sendable {
     }
 
     private func check(_ scope: Scope, _ pass: inout Pass) throws {
-        // Changes to the fleet's configuration need no copies, so only a loss matters. The set
-        // includes every stored change, so equal counts mean that none is lost. Corrupt rows are
-        // left to the scrubber.
+        // Every server stores the changes to the fleet's configuration, so no copies are needed. If
+        // the database has as many changes as `permanentSet`, no change was lost either. Corrupt
+        // rows are left to the `Scrubber`.
         if scope == FleetChange.scope,
             store.permanentSet.withLock({ $0.count(in: scope) }) == store.fleetConfig.storedCount
         {
@@ -148,13 +149,14 @@ package final class Republisher: Sendable {
         let now: Instant = pass.now
         let isCatchingUp: Bool = store.accessScopes.missingRecords.mayAffect(scope)
         let isPostponed: Bool = isCatchingUp && schedule.withLock { $0.postpone(scope, now: now) }
-        // During catch-up, peers may yet resend originals, so check only those known from copies.
+        // While the database catches up, peers may still resend a missing original. Until then,
+        // check only the entries for which this server has never had an original.
         let entries: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
             .filter { !isPostponed || $0.originalPosition == nil }
         let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) =
             try findMissingAndOrphans(entries)
-        // 1. Rewrite lost records in their own scope. A site that may not write there sends the
-        // centre a copy instead, after giving it time to rewrite them itself.
+        // 1. Write each lost record into its scope again. If this site may not write to that scope,
+        // wait for the centre to rewrite the record, and then send the centre a copy.
         let toRewrite: [PermanentRecord] = missing.filter { !orphans.contains($0) }
         if let target = pass.placement.targetIfLost(in: scope),
             target == .original
@@ -191,9 +193,11 @@ package final class Republisher: Sendable {
 
     /// Finds the records that are in no log, and the *orphans*: revocations of unknown tokens.
     ///
-    /// A stolen server may invent tokens and revoke them. Orphans are not republished, so they
-    /// vanish with that server's logs. A revocation known only from a copy is not an orphan, since
-    /// its token may be at an offline site, unless the centre finds that its endorser is revoked.
+    /// A thief can use a stolen server to create and revoke any number of tokens. Revoking that
+    /// server removes the tokens. Orphans are not republished, so the revocations disappear too.
+    ///
+    /// If this server has only a copy of a revocation, the token may exist at an offline site. Such
+    /// a revocation is an orphan only on a central server, and only if the endorser was revoked.
     private func findMissingAndOrphans(
         _ entries: [PermanentSet.Entry]
     ) throws -> (missing: [PermanentRecord], orphans: Set<PermanentRecord>) {
@@ -204,7 +208,8 @@ package final class Republisher: Sendable {
                 if !record.isAmong(try snapshot.versions(of: record.name).map(\.version)) {
                     missing.append(record)
                 }
-                // The centre strips trusted endorsements on arrival, so only revoked ones remain.
+                // A central server keeps `endorsement` only if the endorser was already revoked
+                // when the copy arrived. See `PermanentRecords.entry(for:)`.
                 let hasRevokedEndorser: Bool =
                     entry.endorsement != nil && store.identity.certificate.ticket.isCentral
                 if entry.originalPosition != nil || hasRevokedEndorser,

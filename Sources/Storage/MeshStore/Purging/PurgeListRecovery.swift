@@ -7,11 +7,14 @@ internal import MeshTrust
 
 /// Repairs a scope's purge lists, in which central servers name the records that everyone removes.
 ///
-/// Revoking a central server can void its lists, and a stale peer could then bring deleted values
-/// back. So each server keeps a `PurgeLedger` of what was listed. Its `unlistedVerified` are the
-/// records that are known to be obsolete, but are no longer on any list. A central server lists
-/// them again (*relists* them), and a site server asks the centre to do so. Until then, a local
-/// blocklist makes this server reject them.
+/// When a central server is revoked, the purge lists that it wrote may be discarded. A stale peer
+/// could then bring deleted values back. To notice the loss, each server remembers in a
+/// `PurgeLedger` which records were listed. `ledger.unlistedVerified` holds the records that are
+/// known to be obsolete but are no longer on any list.
+///
+/// A central server puts these records back on a list (*relists* them). A site server cannot write
+/// lists, so it sends the centre a `RelistRequest`. In the meantime, the records are on a local
+/// blocklist, and this server does not accept them from peers.
 struct PurgeListRecovery {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -21,13 +24,14 @@ struct PurgeListRecovery {
 
     /// - Returns: the time until it has to run again.
     func run(_ ledger: inout PurgeLedger, revokedCentres: Int) throws -> Duration {
-        // `blocklists.set` does nothing if this count changes because more lists are voided.
+        // Another revocation may discard more lists while this method runs. `lossCount` then
+        // changes, and `blocklists.set` ignores the outdated blocklist that is computed below.
         let lossCount: Int = blocklists.lossCount
         let lists: ScopePurgeLists = try writer.purges.purgeLists(of: scope)
         ledger.reconcile(with: lists, under: rule)
         defer { blocklists.set(ledger.blocklist(under: rule), for: scope, lossCount: lossCount) }
         if writer.purges.mayWriteLists(scope) {
-            // After a failure, the next run must still see the revocation as new.
+            // `relist` marks the revocation as handled. Use a copy, so that a failure is retried.
             var updated: PurgeLedger = ledger
             try relist(&updated, in: lists, revokedCentres: revokedCentres)
             ledger = updated
@@ -47,20 +51,21 @@ struct PurgeListRecovery {
         throws
     {
         let mayBeForged: Bool = ledger.detectPossibleForgery(revokedCentres: revokedCentres)
-        // The lists of expired entries whose timestamps were in the future may be void too.
+        // The lists also mark the expired log entries that a wrong clock had dated in the future.
+        // If these marks were lost, they must be written again too.
         let hasLostFutureDated: Bool = !ledger.futureDated.subtracting(lists.futureDated).isEmpty
         guard mayBeForged || hasLostFutureDated || !ledger.unlistedVerified.isEmpty else { return }
         let scan = try ScopeScan(scope, in: store, pause: pause)
-        // A revoked central server may have listed records that are not obsolete, and this server
-        // may have copied them into its own lists. Remove those, then add back what was lost.
+        // A revoked central server may have listed records that are still in use, and this server
+        // may have copied the false entries into its own lists. Keep only the trusted entries.
         if mayBeForged, let trusted = ledger.dotsToKeepListed(among: scan.writtenDots) {
             blocklists.set(ledger.allDots, for: scope, lossCount: blocklists.lossCount)
-            try writer.purges.write(lists.writes(keeping: trusted, frontierSum: scan.frontierSum))
+            try writer.purges.write(lists.writes(keeping: trusted, frontierSum: scan.writtenCount))
         }
         try writer.purges.write(
             writer.purges.purgeLists(of: scope).writes(
                 adding: ledger.unlistedVerified.logs, futureDated: ledger.futureDated,
-                frontierSum: scan.frontierSum))
+                frontierSum: scan.writtenCount))
         ledger.reconcile(with: try writer.purges.purgeLists(of: scope), under: rule)
     }
 
@@ -74,7 +79,8 @@ struct PurgeListRecovery {
             let authors: [NodeID] = try store.read {
                 try $0.versions(of: requestKey).map(\.version.dot.author.node)
             }
-            // The centre answers by deleting the request.
+            // The centre answers by deleting the request. While this node's version of the key
+            // exists, the request is open. A version by a central server is the deletion.
             if authors.contains(node) { return }
             let isAnswered: Bool = try authors.contains {
                 try store.certificates.latest(of: $0)?.ticket.isCentral == true
@@ -93,8 +99,9 @@ struct PurgeListRecovery {
         else { return }
         ledger.forgetUnlisted(outside: try ScopeScan(scope, in: store, pause: pause).writtenDots)
         guard !ledger.unlistedVerified.isEmpty else { return }
-        // Ask for the records that this server wrote first. A centre that never saw the lists takes
-        // only a member's own word for its records, so other servers may be waiting for this.
+        // A central server that never saw the lost lists relists a member's records only when that
+        // member asks. Other servers' requests may thus be waiting, so ask for our own records
+        // first.
         let ownDots = DotSet(ledger.unlistedVerified.logs.filter { $0.key.node == node })
         let request = RelistRequest(
             firstOf: ownDots.isEmpty ? ledger.unlistedVerified : ownDots, in: scope)

@@ -41,11 +41,11 @@ package final class PurgeState: Sendable {
 
     let pending = Mutex(PendingChanges())
     let obstacles = Mutex<[Scope: Obstacle]>([:])
-    /// Revoking an author restores the records that it had superseded. Some of those may be on a
-    /// purge list, so the lists of these scopes must be applied again.
+    /// Revoking a server brings back the records that the server had overwritten. A restored record
+    /// may be on a purge list, so the lists of these scopes must be applied again.
     let scopesToResweep: Mutex<Set<Scope>> = Mutex([])
-    /// Revoking a central server can void its purge lists. These blocklists then take their place,
-    /// so that purged records are not accepted from peers again.
+    /// Revoking a central server may discard the purge lists that it wrote. The blocklists then
+    /// name the purged records, so that this server does not accept the records from peers again.
     let blocklists: PurgeBlocklists
     /// This grows whenever `erasures` changes.
     let erasuresVersion: Atomic<Int> = Atomic(0)

@@ -5,11 +5,15 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-/// Restores lost entries of the purge lists at a central server, when a site asks for that.
+/// Runs on a central server, and answers the sites' requests to put records back on a purge list.
 ///
-/// Purge lists name the obsolete records that all replicas remove. Revoking their author can void
-/// them, and the records could then return. So a site writes a `RelistRequest` ("purge claim") into
-/// its `_status` scope. The centre adds the records that it can verify, and deletes the request.
+/// A purge list names obsolete records that every replica must remove. Suppose that central server
+/// A writes a list and is later revoked. The list may be discarded along with A's other writes, and
+/// a stale replica could then bring the obsolete records back.
+///
+/// A site server that notices the loss writes a `RelistRequest` into its site's `_status` scope.
+/// Central server B checks each requested record, and adds the confirmed records to B's own purge
+/// list. B then deletes the request, which tells the site server that the review is over.
 struct RelistReview {
     /// Limits one run, so that a flood of requests from a stolen server cannot stall retention.
     private static let requestsPerRun: Int = 256
@@ -50,13 +54,15 @@ struct RelistReview {
         try writer.purges.write([WriteRequest(scope: statusScope, writes: [tombstone])])
     }
 
-    /// Adds the verified records to the lists. Returns false if the rest cannot be decided yet.
+    /// Adds the confirmed records of a request to the purge lists. Returns false if the request
+    /// must stay open, because data that arrives later may confirm more records.
     private func review(_ version: StoredVersion) throws -> Bool {
         let requester: NodeID = version.dot.author.node
         let request: RelistRequest? = store.attempt("read a purge claim") {
             try RelistRequest(decoding: version.record.body)
         }
-        // Refuse a request under another node's key, or for a scope its author could never read.
+        // Close the request without action if it is stored under another node's key, or if the
+        // requester was never allowed to read the scope.
         guard let request, writer.purges.mayWriteLists(request.scope),
             try version.record.key == RelistRequest.key(of: request.scope, by: requester),
             let certificate = try store.certificates.latest(of: requester),
@@ -65,17 +71,20 @@ struct RelistReview {
         let lists: ScopePurgeLists = try writer.purges.purgeLists(of: request.scope)
         if request.dots.subtracting(lists.dots).isEmpty { return true }
 
-        // The requester may be compromised, so a record is accepted in only two cases:
-        // - This server's history of the purge lists (the ledger) has the record.
-        // - A central server was revoked, the record is not stored here, and its author is the
-        //   requester, has left or is revoked.
+        // A compromised requester could name records that are still in use. `validate` therefore
+        // confirms a record in only two cases:
+        // - This server once saw the record on a purge list. `ledger` holds that history.
+        // - A central server was revoked recently, and this server received the record's log
+        //   without the record. The record's author must also be the requester, or have left or
+        //   been revoked.
         let scan = try ScopeScan(request.scope, in: store, pause: pause)
         let ledger: PurgeLedger = try store.read {
             try StoredLedger(of: request.scope, in: $0).value
         }
         var knowledge = RelistRequest.CentreKnowledge()
         knowledge.onceListed = ledger.allDots.union(lists.dots)
-        (knowledge.written, knowledge.wasCentreRevoked) = (scan.writtenDots, wasCentreRevoked)
+        knowledge.written = scan.writtenDots
+        knowledge.wasCentreRevoked = wasCentreRevoked
         knowledge.stored = try scan.stored(among: request.dots.subtracting(knowledge.onceListed))
         let departures: [NodeID: [UInt8]] = try store.peers.departures()
         knowledge.eligibleAuthors = Set(request.dots.logs.keys.map(\.node)).filter {
@@ -83,7 +92,8 @@ struct RelistReview {
         }
         knowledge.requestAge = version.position.age(at: now)
         let (confirmed, isFinal): (DotSet, Bool) = request.validate(knowledge)
-        try writer.purges.write(lists.writes(adding: confirmed.logs, frontierSum: scan.frontierSum))
+        try writer.purges.write(
+            lists.writes(adding: confirmed.logs, frontierSum: scan.writtenCount))
         return isFinal
     }
 }

@@ -8,10 +8,13 @@ internal import Synchronization
 
 /// Runs the steps of retention that are due for one scope.
 ///
-/// The centre names obsolete records in replicated *purge lists*, and every server removes them.
-/// A stolen central server could forge lists, so revoking it can void them: they are *lost*. A
-/// listed value is therefore first only hidden from readers, and can be restored. Each server keeps
-/// a *ledger* of what was listed, and marks as *doubted* what it could not verify to be obsolete.
+/// Central servers name obsolete records in replicated *purge lists*, and every server removes the
+/// listed records. A thief who controls a central server could forge a list. A listed value is
+/// therefore only hidden from readers at first. If revoking the central server discards the list,
+/// the hidden value can be restored.
+///
+/// Each server remembers in `ledger` which records were listed. If the server cannot check for
+/// itself that a listed record is obsolete, it marks the record as *doubted*. The steps are:
 ///
 /// 1. `PurgeListRecovery` uses the ledger to replace lost lists.
 /// 2. On a central server, `PurgeListing` adds expired records to the lists.
@@ -33,8 +36,8 @@ struct ScopePurge {
     private var ledger: StoredLedger
     private var progressKey: String { "purged/\(scope)" }
 
-    /// Returns nil if the namespace has never had a retention, or while its newest policy is lost:
-    /// an older one may have a shorter period.
+    /// Returns nil if the namespace has never limited its retention. Also returns nil while the
+    /// record of the newest policy is missing, because an older policy might expire data too soon.
     init?(_ scope: Scope, in writer: StoreWriter, pause: @escaping () throws -> Void) throws {
         guard let name = SystemNamespaces.policyKey(of: scope.namespace),
             let policyRecords = try writer.reader.get(name.key, in: name.scope)
@@ -111,8 +114,9 @@ struct ScopePurge {
         return rule.interval
     }
 
-    /// Lets the rule tell when records arrived even after the clock was set back. It would
-    /// otherwise use their timestamps, and records from a long-offline site would expire too soon.
+    /// Gives the rule a `FeedTimeline`, which tells when each record arrived even if the clock was
+    /// later set back. Without a timeline, the rule would fall back on the records' timestamps, and
+    /// records from a site that was offline for long would expire too soon.
     private func withTimeline(_ rule: PurgeRule, _ conditions: PurgeConditions) throws -> PurgeRule
     {
         let span = rule.retention.period?.duration ?? PurgeRule.lateWriteRetention
@@ -170,14 +174,16 @@ struct ScopePurge {
         if !store.revoked.isEmpty || ledger.value.timeSinceUnlisting(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.blocklist(under: rule))
         }
-        // A lagging server may lack the values that replace the listed ones, so it waits for them.
+        // A lagging server may receive a list before the new values that replace the listed values.
+        // Hiding the old values now would leave their keys empty, so wait for the new values.
         if let newest = lists.newest, policies.first?.policy.merge != .log {
             if rule.mustWait(
-                for: newest.list, arrived: newest.position, frontierSum: scan.frontierSum)
+                for: newest.list, arrived: newest.position, frontierSum: scan.writtenCount)
             {
                 return min(rule.interval, Self.catchUpRetry)
             }
-            // Invalidate old cursors: their consumers may need tombstones that never arrived here.
+            // A tombstone may have been purged before reaching this server. A change-feed consumer
+            // with an old cursor would miss that deletion, so invalidate old cursors.
             if let period = rule.retention.period {
                 // Pause first, so that the query index can catch up and keep a valid cursor.
                 try pause()
@@ -188,7 +194,8 @@ struct ScopePurge {
             // This server cannot verify that a record is obsolete if it has not received it yet.
             ledger.value.markDoubted(lists.dots.subtracting(scan.writtenDots), at: rule.now)
         }
-        // Apply the lists. Before a value that is current here is hidden, save it as doubted.
+        // Apply the lists. If a listed value is still current on this server, the list may be
+        // forged. Save the value's ID as doubted before the sweep hides the value.
         var removedRows = PurgeLedger.RemovedRows()
         let isComplete: Bool = try sweep.run(collecting: &removedRows) { live in
             ledger.value.markDoubted(live, at: rule.now)

@@ -24,7 +24,7 @@ struct ScopeScan {
     private let pause: () throws -> Void
     /// The stored logs, in order. `head.frontier` is a log's last known sequence number.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
-    /// The last sequence number of each log that a summary lists, even if the log is deleted.
+    /// Where finished logs end, as declared by their authors. This includes logs that are deleted.
     let endsOfOldLogs: [Author: UInt64]
     private(set) var generations = ScopeGenerations()
 
@@ -59,7 +59,7 @@ struct ScopeScan {
     var writtenDots: DotSet { DotSet(through: ends) }
 
     /// The size of `writtenDots`.
-    var frontierSum: UInt64 {
+    var writtenCount: UInt64 {
         UInt64(clamping: ends.values.reduce(UInt128(0)) { $0 + UInt128($1) })
     }
 

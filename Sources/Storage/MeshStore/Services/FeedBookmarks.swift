@@ -45,8 +45,8 @@ struct BookmarkCache {
 
 /// Where a consumer that stores only a cursor resumes, and which later changes it already has.
 package struct ConsumerStart: Sendable {
-    /// A failover resends the values that changed within this time, the longest anti-entropy
-    /// interval. Until that runs, servers with equally long logs can still show different values.
+    /// Two servers with equally long logs can show different values until anti-entropy next runs,
+    /// which takes at most this long. A failover therefore resends the values that are this recent.
     fileprivate static let resendWindow: Duration = .seconds(20)
 
     let position: FeedPosition
@@ -57,8 +57,9 @@ package struct ConsumerStart: Sendable {
 
     /// Returns the event for a feed entry; nil if the consumer needs none.
     ///
-    /// Of a key's concurrent versions, one is skipped only if the winner follows it in the feed.
-    /// Otherwise even a losing one is sent, as a consumer may act on the version in an event.
+    /// Suppose that a key has concurrent versions A and B, and B comes later in the feed. If reads
+    /// return B, the event for A may be skipped. Otherwise A is sent, even if A is not the key's
+    /// value, because a consumer may act on the version that an event carries.
     func change(
         for entry: FeedEntry, among versions: [StoredVersion], _ removal: Removal?
     ) -> StoredChange? {
@@ -97,7 +98,7 @@ package struct ConsumerStart: Sendable {
 package struct FeedBookmarks: Sendable {
     let store: StoreReader
 
-    /// How often reads have found corruption. Take it before reading, and pass it to `make`.
+    /// The number of reads that found corruption. Get this before reading changes; see `make`.
     package var corruptReads: Int { store.corruptionEvents }
 
     /// Creates the bookmark for a feed position; nil if the feed has later entries.

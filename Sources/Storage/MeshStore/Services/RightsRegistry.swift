@@ -9,16 +9,19 @@ internal import Synchronization
 
 /// Tracks which servers may use the rights to decrement bounded counters.
 ///
-/// A server's *rights* are the part of a counter's value that it may subtract. This type keeps the
-/// in-memory `RightsDirectory` in step with two kinds of replicated record:
-/// - A *release*, by which an operator lets the site use the rights of a switched-off server.
-/// - A `RightsCustody`, by which a server lends its rights to a neighbour or returns borrowed ones.
+/// A bounded counter's value is divided among servers, so that each server can subtract without
+/// asking the others. If the value is 10, server A may hold the *rights* to 6 units and server B to
+/// 4. Two kinds of replicated record let B use A's rights while A is switched off:
+/// - A *release* is written at an operator's request when A is unreachable.
+/// - A `RightsCustody` is written when A lends its rights to B, and when B returns them.
+///
+/// This type builds both kinds of record, and loads them into the in-memory `RightsDirectory`.
 package struct RightsRegistry: Sendable {
     private static let commonPrefix: String = "rights-"
     private static let releasePrefix: String = "rights-released/"
-    /// The key of the local state that lists the former servers whose last decrements have arrived.
-    /// Its value is a format byte (1), followed by 32-byte node IDs. Its kind is `.copy`, because
-    /// it describes this copy of the database.
+    /// Names a row of local state. The row lists the servers that have left this site for good and
+    /// whose last decrements have arrived. The value is a format byte (1), followed by 32-byte node
+    /// IDs. The row's kind is `.copy`, because the row describes this copy of the database.
     private static let formerServersKey: [UInt8] = Array("inherited".utf8)
     private static let pageSize: Int = 500
     private static let releasesMax: Int = 1024
@@ -70,7 +73,8 @@ package struct RightsRegistry: Sendable {
 
     // MARK: Waiting for the decrements that a new or restored server has missed
 
-    /// Finds the counter scopes that are equal at a peer, if this anti-entropy session checks them.
+    /// Finds the counter scopes in which this server has the same records as the session's peer.
+    /// Returns nil unless the session was asked to compare counters.
     package func compare(_ agreement: ScopeAgreement?, of session: SyncSession) throws
         -> CounterComparison?
     {
@@ -93,7 +97,8 @@ package struct RightsRegistry: Sendable {
         var comparison = CounterComparison(
             counterScopes: counters, prerequisites: prerequisites,
             caughtUp: equalPrerequisites.union(try equal(among: counters)))
-        // Exclude scopes that lost records to corruption: fetching newer ones leaves those missing.
+        // A round of sync fetches the records after the end of each local log. Records that
+        // corruption has removed from the middle of a log stay missing, so exclude their scopes.
         let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
         comparison.coveredByRound = counters.union([rightsScope]).filter {
             agreement.isCompared($0) && holes?.mayAffect($0) != true
@@ -184,7 +189,7 @@ package struct RightsRegistry: Sendable {
         return WriteRequest(scope: rightsScope, writes: writes)
     }
 
-    /// Calls `load` if a transaction may have changed its records, before the next one begins.
+    /// Reloads the releases and loans if a transaction touched them. Call it between transactions.
     func refresh(after touched: TouchedKeys) {
         guard touched.touchesSystemScopes else { return }
         let scope: Scope = rightsScope
