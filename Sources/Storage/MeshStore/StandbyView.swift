@@ -109,7 +109,7 @@ package final class StandbyView: IndexSource {
         after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
         try read { snapshot in
-            guard try position >= Self.horizon(in: snapshot) else {
+            guard try position >= PurgeState.storedHorizon(in: snapshot) else {
                 throw StoreError.unavailable("the feed has forgotten removals that were not read")
             }
             return try snapshot.changes(after: position, limit: limit, includesState: includesState)
@@ -118,7 +118,7 @@ package final class StandbyView: IndexSource {
 
     package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         try read { (snapshot: any RecordSnapshot) -> FeedPosition? in
-            guard try position >= Self.horizon(in: snapshot) else { return nil }
+            guard try position >= PurgeState.storedHorizon(in: snapshot) else { return nil }
             if epoch == self.epoch { return position <= lastPosition ? position : nil }
             return try snapshot.resume(position, of: epoch)
         }
@@ -130,11 +130,5 @@ package final class StandbyView: IndexSource {
         else { return nil }
         return PolicyDocument.ordered(state.versions.map(\.record.body), root: root)
             .first?.policy.scope(of: namespace, site: store.site)
-    }
-
-    /// The oldest position from which the feed still reports every removal.
-    private static func horizon(in snapshot: any RecordSnapshot) throws -> FeedPosition {
-        let stored: [UInt8]? = try snapshot.metadata(PurgeState.horizonKey)
-        return stored.flatMap { FeedPosition(String(decoding: $0, as: UTF8.self)) } ?? .beginning
     }
 }

@@ -58,10 +58,13 @@ package final class PurgeState: Sendable {
     init(_ snapshot: any RecordSnapshot, root: RootDocument) throws {
         self.root = root
         blocklists = try PurgeBlocklists(snapshot)
-        let text = try snapshot.metadata(Self.horizonKey).map {
-            String(decoding: $0, as: UTF8.self)
-        }
-        horizonPosition = Mutex(text.flatMap(FeedPosition.init) ?? .beginning)
+        horizonPosition = Mutex(try Self.storedHorizon(in: snapshot))
+    }
+
+    /// Reads the oldest position from which the feed still reports every removal.
+    static func storedHorizon(in snapshot: any RecordSnapshot) throws -> FeedPosition {
+        let stored: [UInt8]? = try snapshot.metadata(horizonKey)
+        return stored.flatMap { FeedPosition(String(decoding: $0, as: UTF8.self)) } ?? .beginning
     }
 
     /// Makes retention and erasure take turns. Both write back what they have read, so retention
