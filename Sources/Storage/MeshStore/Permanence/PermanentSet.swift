@@ -17,9 +17,9 @@ struct PermanentSet {
         var copy: RecordCopy { RecordCopy(record, endorsement: endorsement) }
     }
 
-    /// Limits each site's token revocations. No operator signs them, so a stolen central server
-    /// could flood the set. It could invent sites too, so this also limits the total of entries
-    /// with an `endorsement`.
+    /// Limits the token revocations of each site. A token revocation needs no operator's signature,
+    /// so a stolen central server could flood the set with revocations. The thief could invent site
+    /// names too, so the same limit applies to the total of all entries that have an `endorsement`.
     static let tokenRevocationsMax: Int = 65_536
     /// How many entries a site server accepts per endorser, so that none can crowd out the others.
     static let perEndorserMax: Int = 4096

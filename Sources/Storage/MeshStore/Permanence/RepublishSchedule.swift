@@ -72,8 +72,8 @@ struct RepublishSchedule {
 
     /// Postpones a check while the database catches up, because peers may send the lost records.
     ///
-    /// The wait for policies is short. Without them, peers cannot exchange the other records, so
-    /// the database would never catch up.
+    /// The wait for lost policies is short. Peers cannot exchange a namespace's records without its
+    /// policy, so the database cannot catch up until the policy is rewritten.
     ///
     /// - Returns: false once the wait is over.
     mutating func postpone(_ scope: Scope, now: Instant) -> Bool {

@@ -7,10 +7,10 @@ internal import Synchronization
 
 /// Each scope's fallback blocklist of purged records, which must not be accepted from peers again.
 ///
-/// A blocklist is normally empty, because the centre's replicated *purge lists* name those records.
-/// But revoking a central server can remove its lists. Before the next transaction, the blocklist
-/// is then filled from the `PurgeLedger`, this server's local history of the lists. The background
-/// `Purger` later narrows it to the records that still need blocking.
+/// A blocklist is normally empty, because the centre's replicated *purge lists* name the purged
+/// records. Revoking a central server may discard the lists that the server wrote. Before the next
+/// transaction, this type then blocks every record in the `PurgeLedger`, the local history of the
+/// lists. The background `Purger` later unblocks the records that no longer need blocking.
 final class PurgeBlocklists: Sendable {
     /// Names a metadata value that is non-empty while any scope has a blocklist ("barrier").
     private static let metadataKey: String = "barriers"
@@ -29,7 +29,8 @@ final class PurgeBlocklists: Sendable {
     /// How many transactions have lost purge lists to a revocation.
     var lossCount: Int { listRemovals.load(ordering: .sequentiallyConsistent) }
 
-    /// Does nothing if more lists were lost since the caller read `lossCount`: its set is outdated.
+    /// Replaces a scope's blocklist. If more purge lists were lost since the caller read
+    /// `lossCount`, then `blocklist` is outdated and the call does nothing.
     func set(_ blocklist: DotSet, for scope: Scope, lossCount: Int) {
         byScope.withLock {
             if lossCount == self.lossCount { $0[scope] = blocklist.isEmpty ? nil : blocklist }

@@ -45,8 +45,9 @@ struct PurgeListing {
     /// Passes each log's rows to the plan, and writes its selection. Returns whether a list grew.
     @discardableResult
     private func run(_ plan: inout some PurgePlan) throws -> Bool {
-        // Old logs are deleted once they are empty, but a stale peer may still have their records,
-        // so the plan must cover them too. The loop leaves only those logs in this dictionary.
+        // This server deletes an old log once the log is empty. A stale peer may still have the
+        // log's records, so the plan must cover deleted logs too. The loop takes each stored log
+        // out of `removedLogEnds`, which leaves the deleted logs.
         var removedLogEnds = scan.endsOfOldLogs
         for (log, head) in scan.logs {
             removedLogEnds[log.author] = nil

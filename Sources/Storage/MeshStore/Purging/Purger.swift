@@ -9,8 +9,8 @@ internal import Synchronization
 /// Schedules retention for all scopes of a store. `run` blocks, so call it on a reader thread.
 ///
 /// Central servers write purge lists, which name the records to remove, and every server deletes
-/// the listed records. If lists are lost because their author is revoked, site servers write relist
-/// requests into their `_status` scopes, which ask the centre to list those records again.
+/// the listed records. Revoking a central server may discard its lists. Site servers then ask the
+/// centre to list the records again, by writing a `RelistRequest` into their `_status` scope.
 package struct Purger: Sendable {
     /// How long the feed keeps the notice that a record was removed.
     private static let noticeLifetime = Duration.seconds(30 * 86_400)
@@ -118,8 +118,9 @@ package struct Purger: Sendable {
         ).run(in: scope)
     }
 
-    /// Returns the times at which central servers were revoked. An unknown server counts as
-    /// central, because a replacement may lack its predecessor's certificate.
+    /// Returns the times at which central servers were revoked. If this server replaced a revoked
+    /// central server, it may never have received that server's certificate. A revoked server
+    /// without a known certificate therefore counts as central.
     private func readCentreRevocations() throws -> [UInt64] {
         guard store.identity.certificate.ticket.isCentral else { return [] }
         return try store.allRevocations().filter { revocation in

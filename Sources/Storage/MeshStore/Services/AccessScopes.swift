@@ -8,9 +8,9 @@ internal import Synchronization
 
 /// Tracks whether the scopes that decide access are complete: tokens, revocations and policies.
 ///
-/// A database that is new, restored or rebuilt after corruption may lack records of these scopes,
-/// and so accept a revoked token. This type collects anti-entropy's evidence that a scope equals a
-/// peer's, and `CatchUp` decides whether the scope is then confirmed as complete.
+/// A new, restored or rebuilt database may lack records of these scopes, so the server might accept
+/// a revoked token. Anti-entropy reports when a scope has the same records as at a peer. This type
+/// passes those reports to `CatchUp`, which decides when the scope is confirmed as complete.
 package struct AccessScopes {
     struct State {
         fileprivate var catchUp = CatchUp()

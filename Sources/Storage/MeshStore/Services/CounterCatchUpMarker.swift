@@ -7,9 +7,10 @@ internal import Synchronization
 
 /// Remembers across restarts that this database has all decrements of bounded counters.
 ///
-/// A copied or restored database may lack some, and could subtract the same units again, so its
-/// server must first catch up with its peers. It then saves the database's fingerprint
-/// (`CopyIdentity`). After a plain restart that still matches, and the server need not wait.
+/// A copied or restored database may lack some decrements, and the server could then subtract the
+/// same units again. The server must therefore catch up with its peers first. Afterwards it saves
+/// the database's fingerprint (`CopyIdentity`). If the saved fingerprint still matches at the next
+/// start, the server does not need to wait.
 package struct CounterCatchUpMarker {
     private static let rowName: [UInt8] = Array("confirmed".utf8)
 

@@ -163,8 +163,9 @@ package struct FileParts: Sendable {
             fileReplacedBy: Set(versions.map(\.dot.author.node)))
     }
 
-    /// Whether every chunk of a copy is stored. Counting keys also counts deleted chunks, but
-    /// deletion starts with the first chunk, so none is deleted while the first has a value.
+    /// Whether every chunk of a copy is stored. A deleted chunk still has a key, so counting keys
+    /// is not enough. Deletion always starts with chunk 0, so if chunk 0 has a value, no chunk has
+    /// been deleted.
     private func isComplete(
         _ copy: FileCopy, for head: FileHead, _ snapshot: any RecordSnapshot
     ) throws -> Bool {

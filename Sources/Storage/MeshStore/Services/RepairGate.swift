@@ -63,8 +63,8 @@ package struct RepairGate: Sendable {
         for scope in scopes { try requireComplete(scope) }
     }
 
-    /// Submits a write, but refuses one whose condition could be decided by a key that a rebuild
-    /// has lost and peers have not yet resent. Does no I/O.
+    /// Submits a write without doing I/O. After a rebuild, a key may look absent only because peers
+    /// have not resent it yet. A conditional write that would depend on such an absence is refused.
     func submitIfSafe(
         _ request: WriteRequest, to queue: WriterQueue,
         done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void

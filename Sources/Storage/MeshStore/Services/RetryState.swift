@@ -5,14 +5,14 @@ internal import MeshRules
 
 /// Keeps a request that a client has retried at several servers from taking effect twice.
 ///
-/// Servers that share clients (neighbours) check each other's logs for increments that both have
-/// applied. One of them then cancels its duplicate.
+/// Suppose that a client sends an increment to server A, gets no reply, and retries at server B. A
+/// and B search each other's logs for such duplicates, and one of the two cancels its increment.
 package struct RetryState {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
 
-    /// Loads the ranges of neighbours' logs that have not been checked for duplicate increments. If
-    /// the stored ranges are corrupt, a duplicate may go unnoticed, so `retriesUnverified` grows.
+    /// Loads the ranges of peers' logs that have not been checked for duplicate increments. If the
+    /// stored ranges are corrupt, a duplicate may go unnoticed, so `retriesUnverified` grows.
     func loadHistoryGaps() throws {
         guard let bytes = try store.records.read({ try $0.metadata(HistoryGaps.metadataKey) })
         else { return }

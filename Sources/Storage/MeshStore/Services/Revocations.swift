@@ -86,10 +86,12 @@ package struct Revocations: Sendable {
     /// Revalidates the records against the root document, which may have changed since the last
     /// start.
     ///
-    /// It removes the records of nodes whose enrolment keys are retired, and applies the valid
-    /// revocations. Removed content releases and inventories are written again, because they can be
-    /// verified without their author. This node's own records stay even if its key is retired: it
-    /// then accepts no writes, and an operator may still allowlist it.
+    /// This removes the records of nodes whose enrolment keys are retired, and applies the valid
+    /// revocations. Content releases and inventories can be verified without trusting their author,
+    /// so this node writes the removed ones again.
+    ///
+    /// If this node's own key is retired, the node accepts no writes but keeps its records, because
+    /// an operator may still add the node to the allowlist.
     package func applyRootDocument() throws {
         guard store.identity.root.version > 1, store.identity.root.hasAllowlist else { return }
         let nodes = try store.read { try $0.retiredNodes() }
