@@ -100,6 +100,7 @@ extension [Effect] {
         #expect(
             effects.acknowledged.first?.reached.holders
                 == [own.certificate.node, neighbour.certificate.node])
+        // A second wait for the same commit succeeds at once, from the acknowledgement above.
         #expect(
             harness.step(waitFor(.site(2), 2, at: harness)).acknowledged.first?.reached.isMet
                 == true)
@@ -113,8 +114,8 @@ extension [Effect] {
         for _ in 0..<3 {
             #expect(harness.step(.message(id, ack(of: neighbour))).acknowledged.isEmpty)
         }
-        let (other, _) = harness.link(gateway.certificate, dialled: true)
-        #expect(harness.step(.message(other, ack(of: gateway))).acknowledged.count == 1)
+        let (gatewayLink, _) = harness.link(gateway.certificate, dialled: true)
+        #expect(harness.step(.message(gatewayLink, ack(of: gateway))).acknowledged.count == 1)
     }
 
     @Test func `does not count if it names another commit hash`() throws {
@@ -161,13 +162,14 @@ extension [Effect] {
         _ = harness.step(.committed([ownCommit]))
         _ = harness.step(waitFor(.site(3), within: .seconds(2), at: harness))
         _ = harness.step(.message(id, ack(of: neighbour)))
-        let early = harness.wait(1.6)
-        #expect(early.acknowledged.isEmpty)
-        #expect(early.ackRequests.count >= 2, "the request is repeated")
-        let late = harness.wait(0.6)
-        #expect(late.acknowledged.map(\.number) == [1])
-        #expect(late.acknowledged.first?.reached.isMet == false)
-        #expect(late.acknowledged.first?.reached.holders.count == 2)
+        let beforeDeadline = harness.wait(1.6)
+        #expect(beforeDeadline.acknowledged.isEmpty)
+        #expect(beforeDeadline.ackRequests.count >= 2, "the request is repeated")
+        let afterDeadline = harness.wait(0.6)
+        #expect(afterDeadline.acknowledged.map(\.number) == [1])
+        #expect(afterDeadline.acknowledged.first?.reached.isMet == false)
+        // The two holders are this server and the neighbour.
+        #expect(afterDeadline.acknowledged.first?.reached.holders.count == 2)
         #expect(harness.wait(2).ackRequests.isEmpty, "nobody waits any more")
     }
 
@@ -176,6 +178,7 @@ extension [Effect] {
         let (id, _) = harness.link(neighbour.certificate, dialled: true)
         let requested = harness.step(waitFor(.site(2), at: harness))
         #expect(requested.lookups == [ownCommit.log])
+        // The engine does not know the commit's hash yet, so it cannot check this acknowledgement.
         #expect(harness.step(.message(id, ack(of: neighbour))).acknowledged.isEmpty)
         let end = StoredRange(
             after: 0, through: 1, commit: ownCommit.commits[0].header.id(in: EngineHarness.mesh))
@@ -189,8 +192,8 @@ extension [Effect] {
         for number in 1...UInt64(AckTracker.waitingMax) {
             #expect(harness.step(waitFor(.central, number, at: harness)).acknowledged.isEmpty)
         }
-        let more = harness.step(waitFor(.central, 9999, at: harness))
-        #expect(more.acknowledged.map(\.number) == [9999])
+        let overflowEffects = harness.step(waitFor(.central, 9999, at: harness))
+        #expect(overflowEffects.acknowledged.map(\.number) == [9999])
         #expect(harness.engine.counters[.ackOverLimit] == 1)
         #expect(harness.wait(2).acknowledged.count == AckTracker.waitingMax)
     }
@@ -207,8 +210,8 @@ extension [Effect] {
         #expect(harness.wait(0.4).timers == [.milliseconds(250)])
         harness.now = harness.now.advanced(by: .milliseconds(50))
         #expect(harness.step(.writeTimerFired).acknowledged.map(\.number) == [1, 2, 3])
-        let hurried = waitFor(.site(2), 4, within: .milliseconds(5), at: harness)
-        #expect(harness.step(hurried).timers == [.milliseconds(5)])
+        let shortWait = waitFor(.site(2), 4, within: .milliseconds(5), at: harness)
+        #expect(harness.step(shortWait).timers == [.milliseconds(5)])
     }
 
     /// A later commit in the log of `ownCommit`.
@@ -219,8 +222,8 @@ extension [Effect] {
 
     @Test func `is requested from the quickest neighbour, and then from the others`() throws {
         var harness = harness()
-        let (one, _) = harness.link(neighbour.certificate, dialled: true)
-        let (two, _) = harness.link(gateway.certificate, dialled: true)
+        let (neighbourLink, _) = harness.link(neighbour.certificate, dialled: true)
+        let (gatewayLink, _) = harness.link(gateway.certificate, dialled: true)
         func write(_ sequence: UInt64, wait: Duration = .seconds(1)) throws -> [Effect] {
             _ = harness.step(.committed([try commit(sequence)]))
             let pending = AckTracker.PendingWrite(
@@ -230,27 +233,35 @@ extension [Effect] {
         }
         func acknowledge(_ sequence: UInt64, on id: LinkID) throws {
             let hash: Digest = try commit(sequence).commits[0].header.id(in: EngineHarness.mesh)
-            let bytes = ack(of: id == one ? neighbour : gateway, commit: hash, through: sequence)
+            let bytes = ack(
+                of: id == neighbourLink ? neighbour : gateway, commit: hash, through: sequence)
             #expect(harness.step(.message(id, bytes)).acknowledged.map(\.number) == [sequence])
         }
         func fireTimer() -> [LinkID] {
             harness.now = harness.now.advanced(by: RequestHedging.delay)
             return harness.step(.writeTimerFired).ackRequests.map(\.id)
         }
-        #expect(try write(1).ackRequests.map(\.id) == [one, two])
-        try acknowledge(1, on: two)
-        #expect(try write(2).ackRequests.map(\.id) == [two])
-        try acknowledge(2, on: two)
+        // The first write asks both peers. The gateway responds first, so the second write asks
+        // only the gateway.
+        #expect(try write(1).ackRequests.map(\.id) == [neighbourLink, gatewayLink])
+        try acknowledge(1, on: gatewayLink)
+        #expect(try write(2).ackRequests.map(\.id) == [gatewayLink])
+        try acknowledge(2, on: gatewayLink)
         #expect(fireTimer().isEmpty)
-        // The quickest neighbour hangs, and the other takes its place.
+        // The gateway does not respond to the third write. When the timer fires, the engine asks
+        // the neighbour, and prefers the neighbour from then on.
         #expect(try write(3).timers == [RequestHedging.delay])
-        #expect(fireTimer() == [one])
-        try acknowledge(3, on: one)
-        #expect(try write(4).ackRequests.map(\.id) == [one])
-        try acknowledge(4, on: one)
-        #expect(try write(5, wait: .milliseconds(50)).ackRequests.map(\.id) == [one, two])
-        _ = harness.step(.linkDown(one, reason: .transport("closed")))
-        #expect(try write(6).ackRequests.map(\.id) == [two])
+        #expect(fireTimer() == [neighbourLink])
+        try acknowledge(3, on: neighbourLink)
+        #expect(try write(4).ackRequests.map(\.id) == [neighbourLink])
+        try acknowledge(4, on: neighbourLink)
+        // A write with a short deadline cannot wait for the timer, so it asks both peers at once.
+        #expect(
+            try write(5, wait: .milliseconds(50)).ackRequests.map(\.id) == [
+                neighbourLink, gatewayLink,
+            ])
+        _ = harness.step(.linkDown(neighbourLink, reason: .transport("closed")))
+        #expect(try write(6).ackRequests.map(\.id) == [gatewayLink])
     }
 
     // MARK: Of others' writes
@@ -262,18 +273,20 @@ extension [Effect] {
         (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
         _ = harness.ingest(id, ownCommit, outcome)
         let bytes: [UInt8] = LinkMessage.commits(try commit(2).encoded).encoded
-        let ticket = try #require(harness.step(.message(id, bytes)).ingested.first)
+        let ingestRequest = try #require(harness.step(.message(id, bytes)).ingested.first)
+        // Commit 2 is being stored when the request arrives, so the engine waits for the result.
         let requested = harness.step(.message(id, ackRequest(ownCommit.log, 2)))
         #expect(requested.acks.isEmpty && requested.lookups.isEmpty)
         (outcome.previousFrontier, outcome.frontier) = (1, 2)
-        let stored = harness.step(.ingested(id, ticket, outcome))
+        let stored = harness.step(.ingested(id, ingestRequest, outcome))
         #expect(stored.acks.map(\.ack.range.through) == [2])
 
         _ = harness.step(.message(id, ackRequest(ownCommit.log, 3)))
+        // Storing commit 3 fails. A repeated request must therefore be looked up in the store.
         var failure = IngestOutcome()
         failure.refusal = .unavailable
-        let third: CommitsMessage = try commit(3)
-        #expect(harness.ingest(id, third, failure).acks.isEmpty)
+        let thirdCommit: CommitsMessage = try commit(3)
+        #expect(harness.ingest(id, thirdCommit, failure).acks.isEmpty)
         let repeated = harness.step(.message(id, ackRequest(ownCommit.log, 3)))
         #expect(repeated.acks.isEmpty && repeated.lookups == [ownCommit.log])
     }
@@ -295,14 +308,14 @@ extension [Effect] {
         // The outcome has no commit hash, as after a fork, so nothing is acknowledged.
         #expect(harness.ingest(id, ownCommit, outcome).acks.isEmpty)
         outcome.commit = TestMesh.bytes(5, 5)
-        let effects = harness.ingest(id, ownCommit, outcome).acks
-        #expect(effects.map(\.ack.range.through) == [1])
-        #expect(effects.first?.ack.isAuthentic(in: EngineHarness.mesh) == true)
-        #expect(effects.first?.ack.holder == neighbour.certificate.node)
+        let sentAcks = harness.ingest(id, ownCommit, outcome).acks
+        #expect(sentAcks.map(\.ack.range.through) == [1])
+        #expect(sentAcks.first?.ack.isAuthentic(in: EngineHarness.mesh) == true)
+        #expect(sentAcks.first?.ack.holder == neighbour.certificate.node)
         #expect(harness.ingest(id, ownCommit, outcome).acks.isEmpty, "nobody asked for more")
         // A commit that arrived complete needs no lookup in the store.
-        let again = harness.step(.message(id, ackRequest(ownCommit.log)))
-        #expect(again.acks.count == 1 && again.lookups.isEmpty)
+        let repeatEffects = harness.step(.message(id, ackRequest(ownCommit.log)))
+        #expect(repeatEffects.acks.count == 1 && repeatEffects.lookups.isEmpty)
     }
 
     @Test func `is sent at each advance to a peer with several open requests`() {
@@ -312,14 +325,14 @@ extension [Effect] {
         }
         // Peer 7 waits for sequence numbers 1 to 9. It is acknowledged when the log reaches 3, not
         // again while the log stays there, and finally when the log reaches 20.
-        let effects = [3, 3, 20].map { requests.take(ownCommit.log, through: $0) }
-        #expect(effects == [[7], [], [7]])
+        let peersToAcknowledge = [3, 3, 20].map { requests.take(ownCommit.log, through: $0) }
+        #expect(peersToAcknowledge == [[7], [], [7]])
         #expect(requests.isEmpty)
     }
 
     @Test func `is not sent if a peer other than the author omitted records`() throws {
         let commit = ownCommit.commits[0]
-        let bare = CommitsMessage(
+        let messageWithoutRecords = CommitsMessage(
             scope: ownCommit.scope, author: ownCommit.author, after: 0, through: 1,
             commits: [
                 Commit(
@@ -336,7 +349,7 @@ extension [Effect] {
                 sender.certificate.node == own.certificate.node
                 ? id : harness.link(sender.certificate, dialled: false).0
             _ = harness.step(.message(id, ackRequest(ownCommit.log)))
-            #expect(harness.ingest(from, bare, outcome).acks.count == count)
+            #expect(harness.ingest(from, messageWithoutRecords, outcome).acks.count == count)
         }
     }
 
@@ -345,13 +358,13 @@ extension [Effect] {
         let (id, _) = harness.link(centre.certificate, dialled: false)
         #expect(harness.step(.message(id, ackRequest(ownCommit.log))).lookups.isEmpty)
         #expect(harness.engine.counters[.ackRequestRefused] == 1)
-        let (other, _) = harness.link(own.certificate, dialled: false)
+        let (authorLink, _) = harness.link(own.certificate, dialled: false)
         // Each generation has its own log, and a peer may ask about 64 logs at once.
         for generation in 1...65 {
             let author = Author(
                 node: own.certificate.node, generation: WriterGeneration(UInt64(generation)))
             _ = harness.step(
-                .message(other, ackRequest(LogName(scope: ownCommit.scope, author: author))))
+                .message(authorLink, ackRequest(LogName(scope: ownCommit.scope, author: author))))
         }
         #expect(harness.engine.counters[.ackRequestsOverLimit] == 1)
     }

@@ -43,11 +43,11 @@ import Testing
         _ = harness.step(.message(id, LinkMessage.ping(1).encoded))
         #expect(harness.engine.counters[.messageLate] == 1)
         _ = harness.step(.linkDown(id, reason: .transport("")))
-        let (_, again) = harness.link(unapproved, dialled: false)
-        let notes = (effects + again).filter {
+        let (_, reconnectEffects) = harness.link(unapproved, dialled: false)
+        let logEntries = (effects + reconnectEffects).filter {
             if case .log(.waitsForApproval, _) = $0 { true } else { false }
         }
-        #expect(notes.count == 1)
+        #expect(logEntries.count == 1)
     }
 
     @Test func `receives its approved certificate from a peer, and then becomes a member`() {
@@ -56,8 +56,8 @@ import Testing
         let effects = harness.step(.certificatesFound(id, [approved.encoded]))
         #expect(effects.sent.map(\.message) == [.certificate(approved.encoded)])
         #expect(effects.closed == [id])
-        let (_, up) = harness.link(approved, dialled: false)
-        #expect(up.closed.isEmpty)
+        let (_, approvedLinkEffects) = harness.link(approved, dialled: false)
+        #expect(approvedLinkEffects.closed.isEmpty)
         #expect(harness.engine.membership.member(unapproved.node)?.state == .alive)
         #expect(harness.engine.approvals.waiting(harness.now).isEmpty)
     }
@@ -88,8 +88,8 @@ import Testing
         var harness = EngineHarness(unapproved)
         let (id, _) = harness.link(own, dialled: true)
         let other = mesh.identity("kiosk", needsApproval: true).certificate
-        let (rival, effects) = harness.link(other, dialled: false)
-        #expect(effects.closed == [rival])
+        let (unapprovedLink, effects) = harness.link(other, dialled: false)
+        #expect(effects.closed == [unapprovedLink])
         #expect(harness.wait(12).closed.contains(id))
     }
 
@@ -139,6 +139,7 @@ import Testing
         let mesh = try TestMesh()
         let fingerprint = mesh.identity("till", needsApproval: true).certificate.fingerprint
         let text = "\(fingerprint)"
+        // The text has four hyphens.
         #expect(text.count == Fingerprint.characterCount + 4)
         #expect(fingerprint.matches(text))
         #expect(fingerprint.matches(" " + text.uppercased().replacing("-", with: " ")))

@@ -52,9 +52,11 @@ private struct ClientHarness {
     @Test func `refused writes are reported despite many good reads, until they stop`() {
         var harness = ClientHarness()
         let traffic = [Traffic(served: 1, failed: 1), Traffic(isWrite: false, served: 500)]
+        // Five intervals with failures are too few. The sixth interval raises the issue.
         #expect(harness.run(25, traffic) == [])
         #expect(harness.run(5, traffic) == [.requestsRefused])
         #expect(harness.issues.first?.number(.percent) == 50)
+        // The issue ends when the failures stop, and one more bad interval does not bring it back.
         #expect(harness.run(25) == [])
         #expect(harness.run(5, traffic) == [])
     }
@@ -92,11 +94,12 @@ private struct ClientHarness {
     @Test(arguments: ["unauthorised", "token_revoked"])
     func `unauthenticated hosts count only as a majority of at least two`(cause: String) {
         var harness = ClientHarness()
-        let two: [Traffic] = [.unauthenticated(1, cause), .unauthenticated(2, cause)]
+        let strangers: [Traffic] = [.unauthenticated(1, cause), .unauthenticated(2, cause)]
         let tills = [Traffic(served: 1), Traffic(host: "10.0.0.2", served: 1)]
-        #expect(harness.run(600, [two[0]]) == [])
-        #expect(harness.run(600, two + tills) == [])
-        #expect(harness.run(30, two) == [.requestsRefused])
+        // The unauthenticated hosts are one of one, then two of four, and then two of two.
+        #expect(harness.run(600, [strangers[0]]) == [])
+        #expect(harness.run(600, strangers + tills) == [])
+        #expect(harness.run(30, strangers) == [.requestsRefused])
     }
 
     @Test func `one unauthenticated host counts if the last token was revoked`() {

@@ -51,7 +51,8 @@ import Testing
             _ = harness.step(.message(id, message.encoded))
         }
         try compare(on: id, equal: [stock, cards])
-        // It now has the centre's `stock`. Only a round after this report proves that we do too.
+        // The neighbour reports that it now has the centre's records of `stock`. Only a round that
+        // begins after this report proves that this server has those records too.
         _ = harness.step(.message(id, LinkMessage.centreConfirmed([stock]).encoded))
         #expect(confirmations() == [], "that round preceded the report")
         try compare(on: id, equal: [stock, cards])
@@ -61,14 +62,14 @@ import Testing
     @Test mutating func `two fully stored rounds confirm a scope whose digests differ`() throws {
         let centre: Certificate = mesh.identity("c", site: "hq", central: true).certificate
         let (id, _) = harness.link(centre, dialled: false)
-        var gap = IngestOutcome()
-        gap.hasGap = true
+        var gapOutcome = IngestOutcome()
+        gapOutcome.hasGap = true
         // The centre sends nothing in two rounds, which proves nothing. In the next two, its
         // commits to `stock` are stored, but those to `cards` leave a gap.
         for isStreaming in [false, false, true, true] {
             try compare(on: id, equal: [])
             if isStreaming {
-                _ = harness.ingest(id, try mesh.message(centre, in: cards), gap)
+                _ = harness.ingest(id, try mesh.message(centre, in: cards), gapOutcome)
                 _ = harness.ingest(id, try mesh.message(centre, in: stock), IngestOutcome())
             }
             #expect(confirmations() == [])

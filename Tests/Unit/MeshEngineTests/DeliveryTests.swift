@@ -75,10 +75,12 @@ import Testing
             return tracker.takeUnsaved(now: at(second + 4), isStopping: isStopping)[write.log]
         }
         // Saves are 300 s apart, unless a record stays unconfirmed for 4 s or the server stops.
-        let flowing: [UInt64] = stride(from: 5, through: 400, by: 5).compactMap { saved(after: $0) }
-        let stalled: UInt64? = saved(after: 405, isConfirmed: false)
-        let stopping: UInt64? = saved(after: 410, isStopping: true)
-        #expect(flowing == [5, 305] && stalled == 400 && stopping == 410)
+        let periodicSaves: [UInt64] = stride(from: 5, through: 400, by: 5).compactMap {
+            saved(after: $0)
+        }
+        let saveOnStall: UInt64? = saved(after: 405, isConfirmed: false)
+        let saveOnStop: UInt64? = saved(after: 410, isStopping: true)
+        #expect(periodicSaves == [5, 305] && saveOnStall == 400 && saveOnStop == 410)
     }
 
     @Test func `are counted exactly and never seem younger after a long outage`() throws {
@@ -96,9 +98,12 @@ import Testing
         // A record of a built-in namespace, such as `_ask`, does not count as backlog.
         _ = harness.step(.committed([write, try mesh.message(own, in: Scope("_ask@site/s1")!)]))
         #expect(unconfirmedCount(harness) == 1)
+        // This server polls the centre with position 0. The centre confirms position 1, and this
+        // server passes the confirmation on to the neighbour.
         #expect(sentPositions(harness.wait(0.2), to: wanLink) == [0])
         #expect(sentPositions(harness.step(.message(wanLink, delivered(1))), to: lanLink) == [1])
         #expect(unconfirmedCount(harness) == 0)
+        // The neighbour's own poll gets the same position, and the centre is not polled again.
         #expect(sentPositions(harness.step(.message(lanLink, delivered(0))), to: lanLink) == [1])
         #expect(sentPositions(harness.wait(2), to: wanLink).isEmpty)
     }
@@ -134,6 +139,7 @@ import Testing
         _ = harness.step(
             .restoredConfirmations([.init(shared, confirmed: 2, frontier: 5, age: .zero)]))
         _ = harness.step(.message(id, LinkMessage.delivered([shared: 5]).encoded))
+        // Records 3 to 5 remain unconfirmed.
         #expect(unconfirmedCount(harness) == 3)
     }
 
@@ -156,10 +162,10 @@ import Testing
     func `are confirmed by a later anti-entropy round if the centre is too old to poll`() throws {
         var harness = EngineHarness(own)
         let (id, _) = harness.link(centre, dialled: false)
-        let earlier = try harness.beginRound(on: id)
+        let roundBeforeWrite = try harness.beginRound(on: id)
         _ = harness.step(.committed([write]))
         #expect(sentPositions(harness.wait(1), to: id).isEmpty)
-        harness.finish(earlier, on: id, peerLacks: 0)
+        harness.finish(roundBeforeWrite, on: id, peerLacks: 0)
         #expect(unconfirmedCount(harness) == 1)
         harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 0)
         #expect(unconfirmedCount(harness) == 0)

@@ -35,8 +35,8 @@ import Testing
 
     private static let summary = SyncMessage([.summary([UInt8](repeating: 1, count: 16), .all)])
 
-    /// Begins an anti-entropy round. This end initiates it from `effects`, or the peer if that is
-    /// nil.
+    /// Begins an anti-entropy round. If the engine initiates the round, pass the `effects` in which
+    /// the engine started it. Pass nil to make the peer initiate the round.
     private func begin(
         _ harness: inout EngineHarness, _ id: LinkID, _ effects: [Effect]?
     ) throws -> SyncSession {
@@ -44,10 +44,10 @@ import Testing
             let turn = LinkMessage.syncTurn(Self.summary.encoded).encoded
             return try #require(harness.step(.message(id, turn)).session)
         }
-        let begun = try #require(effects.session)
+        let initialSession = try #require(effects.session)
         var firstTurn = SyncSession.Outcome()
         firstTurn.reply = Self.summary
-        _ = harness.step(.syncComputed(id, begun, .outcome(firstTurn)))
+        _ = harness.step(.syncComputed(id, initialSession, .outcome(firstTurn)))
         let response = LinkMessage.syncAnswer(SyncMessage().encoded).encoded
         var session = try #require(harness.step(.message(id, response)).session)
         _ = try session.receive(SyncMessage(), EmptyIndex())
@@ -64,12 +64,12 @@ import Testing
 
     @Test func `hands over to a peer that is proven to hold all its records`() throws {
         var harness = EngineHarness(own)
-        let (id, linked) = harness.link(peer, dialled: true)
-        _ = try completeRound(&harness, id, linked + harness.wait(1))
-        let requested =
+        let (id, linkEffects) = harness.link(peer, dialled: true)
+        _ = try completeRound(&harness, id, linkEffects + harness.wait(1))
+        let handoverEffects =
             harness.step(.handOver(scopes: ownScopes, isForced: false)) + harness.wait(1)
-        #expect(requested.handedOver.isEmpty)
-        #expect(try completeRound(&harness, id, requested).handedOver == [.to(peer.node)])
+        #expect(handoverEffects.handedOver.isEmpty)
+        #expect(try completeRound(&harness, id, handoverEffects).handedOver == [.to(peer.node)])
         #expect(harness.wait(20).handedOver.isEmpty)
     }
 
@@ -78,23 +78,26 @@ import Testing
         dialled: Bool
     ) throws {
         var harness = EngineHarness(own)
-        let (id, linked) = harness.link(peer, dialled: dialled)
-        let early = try begin(&harness, id, dialled ? linked : nil)
+        let (id, linkEffects) = harness.link(peer, dialled: dialled)
+        let earlyRound = try begin(&harness, id, dialled ? linkEffects : nil)
         _ = harness.step(.handOver(scopes: ownScopes, isForced: false))
-        let ended = harness.step(.syncComputed(id, early, Self.inSync()))
-        #expect(ended.handedOver.isEmpty)
-        let later = ended + harness.wait(1)
+        let roundEndEffects = harness.step(.syncComputed(id, earlyRound, Self.inSync()))
+        #expect(roundEndEffects.handedOver.isEmpty)
+        let laterEffects = roundEndEffects + harness.wait(1)
         #expect(
-            try completeRound(&harness, id, dialled ? later : nil).handedOver == [.to(peer.node)])
+            try completeRound(&harness, id, dialled ? laterEffects : nil).handedOver == [
+                .to(peer.node)
+            ])
     }
 
     @Test func `does not hand over to a peer that may not read all its scopes`() throws {
         var harness = EngineHarness(own)
-        let (id, linked) = harness.link(peer, dialled: true)
-        _ = try completeRound(&harness, id, linked)
-        let more = ownScopes + [Scope("prices@site/s2")!]
-        let requested = harness.step(.handOver(scopes: more, isForced: false)) + harness.wait(1)
-        #expect(try completeRound(&harness, id, requested).handedOver.isEmpty)
+        let (id, linkEffects) = harness.link(peer, dialled: true)
+        _ = try completeRound(&harness, id, linkEffects)
+        let scopesOfBothSites = ownScopes + [Scope("prices@site/s2")!]
+        let handoverEffects =
+            harness.step(.handOver(scopes: scopesOfBothSites, isForced: false)) + harness.wait(1)
+        #expect(try completeRound(&harness, id, handoverEffects).handedOver.isEmpty)
     }
 
     @Test(arguments: [false, true])
@@ -117,8 +120,8 @@ import Testing
         _ = harness.step(.message(id, LinkMessage.leaving(false).encoded))
         #expect(try completeRound(&harness, id, nil).handedOver == [.to(peer.node)])
         // A new peer learns of the departure before its first round.
-        let other = harness.link(newPeer, dialled: true).1
-        #expect(other.sent.contains { $0.message == .leaving(true) })
+        let newLinkEffects = harness.link(newPeer, dialled: true).1
+        #expect(newLinkEffects.sent.contains { $0.message == .leaving(true) })
         #expect(harness.step(.cancelDeparture).sent.contains { $0.message == .leaving(false) })
     }
 
@@ -127,15 +130,17 @@ import Testing
         dialled: Bool
     ) throws {
         var harness = EngineHarness(own)
-        let (id, linked) = harness.link(peer, dialled: dialled)
+        let (id, linkEffects) = harness.link(peer, dialled: dialled)
         func next(_ effects: [Effect]) -> [Effect]? { dialled ? effects : nil }
         // One window is compared before the handover starts, and the second is in progress.
-        let first = try completeRound(&harness, id, next(linked), windows: 2)
-        let old = try begin(&harness, id, next(first))
+        let first = try completeRound(&harness, id, next(linkEffects), windows: 2)
+        let earlyRound = try begin(&harness, id, next(first))
         _ = harness.step(.handOver(scopes: ownScopes, isForced: false))
-        let ended = harness.step(.syncComputed(id, old, Self.inSync(windows: 2)))
-        #expect(ended.handedOver.isEmpty)
-        let second = try completeRound(&harness, id, next(ended + harness.wait(1)), windows: 2)
+        let roundEndEffects = harness.step(.syncComputed(id, earlyRound, Self.inSync(windows: 2)))
+        #expect(roundEndEffects.handedOver.isEmpty)
+        // Neither of those rounds counts, so both windows must be compared again.
+        let second = try completeRound(
+            &harness, id, next(roundEndEffects + harness.wait(1)), windows: 2)
         #expect(second.handedOver.isEmpty)
         let third = try completeRound(&harness, id, next(second + harness.wait(1)), windows: 2)
         #expect(third.handedOver == [.to(peer.node)])

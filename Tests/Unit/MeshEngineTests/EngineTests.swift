@@ -13,14 +13,14 @@ import Testing
 
 /// Tests how the engine, a server's protocol state machine, manages links and replicates over them.
 /// `EngineHarness` plays the network and the store for the server `own`. `peer` is in the same
-/// site, and `third` is the central server. A site's *gateway* is the server that keeps the WAN
+/// site, and `centre` is the central server. A site's *gateway* is the server that keeps the WAN
 /// link to the centre, and a *round* is one anti-entropy exchange with a peer.
 @Suite struct `An engine` {
     private let mesh: TestMesh
     private let peerKey: SigningKey
     private let own: Certificate
     private let peer: Certificate
-    private let third: Certificate
+    private let centre: Certificate
 
     init() throws {
         mesh = try TestMesh()
@@ -28,13 +28,13 @@ import Testing
         let identity = mesh.identity("peer")
         peer = identity.certificate
         peerKey = identity.nodeKey
-        third = mesh.identity("centre", site: "hq", central: true).certificate
+        centre = mesh.identity("centre", site: "hq", central: true).certificate
     }
 
     @Test func `starts anti-entropy at once only on a link that it dialled`() {
         var harness = EngineHarness(own)
         #expect(harness.link(peer, dialled: true).1.syncStepCount == 1)
-        #expect(harness.link(third, dialled: false).1.syncStepCount == 0)
+        #expect(harness.link(centre, dialled: false).1.syncStepCount == 0)
     }
 
     @Test func `resolves duplicate links in favour of the one that the lower node dialled`() {
@@ -58,20 +58,20 @@ import Testing
 
     @Test func `closes a link that falls silent and not one that answers`() {
         var harness = EngineHarness(own)
-        let (quiet, _) = harness.link(peer, dialled: true)
-        let (alive, _) = harness.link(third, dialled: false)
+        let (silentLink, _) = harness.link(peer, dialled: true)
+        let (responsiveLink, _) = harness.link(centre, dialled: false)
         var closed: [LinkID] = []
         for _ in 0..<100 {
             let effects = harness.wait(1)
             closed += effects.closed
-            for (id, message) in effects.sent where id == alive {
+            for (id, message) in effects.sent where id == responsiveLink {
                 if case .ping(let number) = message {
-                    _ = harness.step(.message(alive, LinkMessage.pong(number).encoded))
+                    _ = harness.step(.message(responsiveLink, LinkMessage.pong(number).encoded))
                 }
             }
         }
-        #expect(Set(closed) == [quiet])
-        #expect(harness.engine.peers.first { $0.certificate == third }?.roundTrip != nil)
+        #expect(Set(closed) == [silentLink])
+        #expect(harness.engine.peers.first { $0.certificate == centre }?.roundTrip != nil)
     }
 
     @Test func `closes a dead link despite repeated network changes, and dials the new address`() {
@@ -81,9 +81,9 @@ import Testing
         var effects: [Effect] = []
         for _ in 0..<35 {
             effects += harness.step(.networkChanged)
-            let soon = harness.wait(0.2)
-            effects += soon
-            for id in soon.closed {
+            let tickEffects = harness.wait(0.2)
+            effects += tickEffects
+            for id in tickEffects.closed {
                 effects += harness.step(.linkDown(id, reason: .transport("closed here")))
             }
         }
@@ -97,9 +97,9 @@ import Testing
         for index in 0..<10 {
             _ = harness.step(.beaconReceived(peer.node, Incarnation(1), address: "h\(index):7374"))
         }
-        let ended = harness.step(.linkDown(id, reason: .transport("closed"))) + harness.wait(2)
+        let effects = harness.step(.linkDown(id, reason: .transport("closed"))) + harness.wait(2)
         let limit = EngineLimits().beaconAddresses
-        #expect(Set(ended.dialled) == Set((10 - limit..<10).map { "h\($0):7374" }))
+        #expect(Set(effects.dialled) == Set((10 - limit..<10).map { "h\($0):7374" }))
     }
 
     @Test func `closes a link on a malformed, unsolicited or out-of-order message`() {
@@ -135,12 +135,12 @@ import Testing
         let request = try #require(
             harness.step(.message(id, LinkMessage.commits(try mesh.message(peer).encoded).encoded))
                 .ingested.first)
-        var bad = IngestOutcome()
-        bad.refusal = .badSignature
-        #expect(harness.step(.ingested(id, request, bad)).closed.isEmpty)
-        let more = try mesh.message(peer)
-        #expect(harness.ingest(id, more, bad).closed.isEmpty)
-        #expect(harness.ingest(id, more, bad).closed == [id])
+        var badSignatureOutcome = IngestOutcome()
+        badSignatureOutcome.refusal = .badSignature
+        #expect(harness.step(.ingested(id, request, badSignatureOutcome)).closed.isEmpty)
+        let nextMessage = try mesh.message(peer)
+        #expect(harness.ingest(id, nextMessage, badSignatureOutcome).closed.isEmpty)
+        #expect(harness.ingest(id, nextMessage, badSignatureOutcome).closed == [id])
     }
 
     @Test
@@ -148,24 +148,31 @@ import Testing
         throws
     {
         var harness = EngineHarness(own)
-        let (neighbour, _) = harness.link(peer, dialled: false)
-        let (centre, _) = harness.link(third, dialled: false)
+        let (neighbourLink, _) = harness.link(peer, dialled: false)
+        let (centreLink, _) = harness.link(centre, dialled: false)
         let notified = harness.step(.committed([try mesh.message(own)])).sent.map(\.id)
-        #expect(Set(notified) == [neighbour, centre])
+        #expect(Set(notified) == [neighbourLink, centreLink])
         // This node is the gateway, so it relays a neighbour's commit to the centre.
-        var stored = IngestOutcome()
-        stored.stored = 1
-        stored.authorSite = "s1"
-        stored.frontier = 1
-        let own = try mesh.message(peer)
-        #expect(harness.ingest(neighbour, own, stored).sent.contains { $0.id == centre })
+        var storedOutcome = IngestOutcome()
+        storedOutcome.stored = 1
+        storedOutcome.authorSite = "s1"
+        storedOutcome.frontier = 1
+        let neighbourCommit = try mesh.message(peer)
+        #expect(
+            harness.ingest(neighbourLink, neighbourCommit, storedOutcome).sent.contains {
+                $0.id == centreLink
+            })
         // The same commit from the centre is not echoed back.
-        let echo = harness.ingest(centre, own, stored).sent
-        #expect(!echo.contains { if case .commits = $0.message { $0.id == centre } else { false } })
+        let echo = harness.ingest(centreLink, neighbourCommit, storedOutcome).sent
+        #expect(
+            !echo.contains { if case .commits = $0.message { $0.id == centreLink } else { false } })
         // The centre's own commit is relayed to the neighbour.
-        stored.authorSite = "hq"
-        let centreCommit = try mesh.message(third)
-        #expect(harness.ingest(centre, centreCommit, stored).sent.contains { $0.id == neighbour })
+        storedOutcome.authorSite = "hq"
+        let centreCommit = try mesh.message(centre)
+        #expect(
+            harness.ingest(centreLink, centreCommit, storedOutcome).sent.contains {
+                $0.id == neighbourLink
+            })
     }
 
     @Test func `stops pushing commits when the flow-control window is full`() throws {
@@ -174,25 +181,25 @@ import Testing
         var harness = EngineHarness(own, limits: limits)
         let (id, _) = harness.link(peer, dialled: false)
         harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 0)
-        let big = try mesh.message(own, bytes: 60_000)
-        var sent = 0
-        for _ in 0..<10 { sent += harness.step(.committed([big])).sent.count }
+        let largeCommit = try mesh.message(own, bytes: 60_000)
+        var sentCount = 0
+        for _ in 0..<10 { sentCount += harness.step(.committed([largeCommit])).sent.count }
         // The second 60 kB commit fills the 100 kB window, so the other eight are not pushed.
-        #expect(sent == 2)
+        #expect(sentCount == 2)
         #expect(harness.engine.counters[.pushOverLimit] == 8)
         #expect(harness.engine.peers.first?.recordsInFlight == 2)
         #expect(
             harness.engine.syncStates[peer.node]?.behind == 8, "the next round delivers them")
         _ = harness.step(.message(id, LinkMessage.credit(200_000).encoded))
         #expect(harness.engine.peers.first?.recordsInFlight == 0)
-        #expect(harness.step(.committed([big])).sent.count == 1)
+        #expect(harness.step(.committed([largeCommit])).sent.count == 1)
     }
 
     @Test func `backs off anti-entropy with a peer that never gets in sync`() {
         var harness = EngineHarness(own)
-        let (id, first) = harness.link(peer, dialled: true)
+        let (id, linkEffects) = harness.link(peer, dialled: true)
         var syncTurns = 0
-        var effects = first
+        var effects = linkEffects
         for _ in 0..<3600 {
             for effect in effects + harness.wait(1) {
                 switch effect {
@@ -213,8 +220,8 @@ import Testing
 
     @Test func `abandons a round to which the peer never responds, and begins another`() {
         var harness = EngineHarness(own)
-        let (id, first) = harness.link(peer, dialled: true)
-        guard let session = first.session else {
+        let (id, linkEffects) = harness.link(peer, dialled: true)
+        guard let session = linkEffects.session else {
             Issue.record("no round began")
             return
         }
@@ -236,8 +243,8 @@ import Testing
 
     @Test func `tolerates one late response to an abandoned round`() {
         var harness = EngineHarness(own)
-        let (id, first) = harness.link(peer, dialled: true)
-        guard let session = first.session else {
+        let (id, linkEffects) = harness.link(peer, dialled: true)
+        guard let session = linkEffects.session else {
             Issue.record("no round began")
             return
         }
@@ -251,12 +258,13 @@ import Testing
             }
         }
         #expect(harness.engine.counters[.syncUnanswered] == 1)
-        let late = LinkMessage.syncAnswer(
+        let lateResponse = LinkMessage.syncAnswer(
             SyncMessage([.inSync([UInt8](repeating: 0, count: 16))]).encoded
         ).encoded
-        #expect(harness.step(.message(id, late)).closed.isEmpty)
+        #expect(harness.step(.message(id, lateResponse)).closed.isEmpty)
         #expect(harness.engine.counters[.syncLate] == 1)
-        #expect(harness.step(.message(id, late)).closed == [id])
+        // Only one response was outstanding, so a second response is a protocol violation.
+        #expect(harness.step(.message(id, lateResponse)).closed == [id])
     }
 
     @Test func `closes the link of a peer that sends more than it has credit for`() throws {
@@ -273,8 +281,8 @@ import Testing
 
     @Test func `closes its WAN link only once the gateway has one`() {
         var harness = EngineHarness(own)
-        let (uplink, _) = harness.link(third, dialled: true)
-        let (local, _) = harness.link(peer, dialled: false)
+        let (uplink, _) = harness.link(centre, dialled: true)
+        let (neighbourLink, _) = harness.link(peer, dialled: false)
         #expect(harness.wait(1).closed.isEmpty)
         for (wan, expected) in [(Presence.WAN.untried, []), (.linked, [uplink])]
             as [(Presence.WAN, [LinkID])]
@@ -286,21 +294,21 @@ import Testing
                 wan: wan, priority: 9, port: 7374)
             var writer = WireWriter()
             Rumour.encode([.presence(presence, address: nil)], to: &writer)
-            _ = harness.step(.message(local, LinkMessage.rumours(writer.bytes).encoded))
+            _ = harness.step(.message(neighbourLink, LinkMessage.rumours(writer.bytes).encoded))
             #expect(Array(Set(harness.wait(1).closed)) == expected)
         }
     }
 
     @Test func `starts no round on a WAN link if the gateway has its own`() {
         var harness = EngineHarness(own)
-        let (local, _) = harness.link(peer, dialled: false)
+        let (neighbourLink, _) = harness.link(peer, dialled: false)
         let presence = Presence(
             key: peerKey, mesh: EngineHarness.mesh, version: .init(incarnation: 1, counter: 1),
             status: .alive, wan: .linked, priority: 9, port: 7374)
         var writer = WireWriter()
         Rumour.encode([.presence(presence, address: nil)], to: &writer)
-        _ = harness.step(.message(local, LinkMessage.rumours(writer.bytes).encoded))
-        let (uplink, effects) = harness.link(third, dialled: true)
+        _ = harness.step(.message(neighbourLink, LinkMessage.rumours(writer.bytes).encoded))
+        let (uplink, effects) = harness.link(centre, dialled: true)
         #expect(effects.syncStepCount == 0)
         let later = harness.wait(0.2)
         #expect(later.closed == [uplink])
@@ -309,10 +317,10 @@ import Testing
 
     @Test func `tells its neighbours at once that it has a link with another site`() {
         var harness = EngineHarness(own)
-        let (local, _) = harness.link(peer, dialled: false)
-        let (_, effects) = harness.link(third, dialled: true)
+        let (neighbourLink, _) = harness.link(peer, dialled: false)
+        let (_, effects) = harness.link(centre, dialled: true)
         let notified = effects.sent.contains { id, message in
-            guard id == local, case .rumours(let bytes) = message else { return false }
+            guard id == neighbourLink, case .rumours(let bytes) = message else { return false }
             var reader = WireReader(bytes)
             return (try? Rumour.decode(from: &reader))?.contains { rumour in
                 if case .presence(let presence, _) = rumour {
@@ -364,16 +372,17 @@ import Testing
 
     @Test func `accepts only one unsolicited certificate from a peer`() {
         var harness = EngineHarness(own)
-        let (id, first) = harness.link(peer, dialled: false)
+        let (id, linkEffects) = harness.link(peer, dialled: false)
         func saves(_ effects: [Effect]) -> Int {
             effects.count { if case .store(.saveCertificate) = $0 { true } else { false } }
         }
-        #expect(saves(first) == 1)
+        // The engine saves the peer's own certificate when the link comes up.
+        #expect(saves(linkEffects) == 1)
         _ = harness.step(.certificateVerified(id, peer))
-        let unsolicited = LinkMessage.certificate(third.encoded).encoded
+        let unsolicited = LinkMessage.certificate(centre.encoded).encoded
         // The extra certificate may prove that another server has used this server's ticket.
         #expect(saves(harness.step(.message(id, unsolicited))) == 1)
-        _ = harness.step(.certificateVerified(id, third))
+        _ = harness.step(.certificateVerified(id, centre))
         #expect(saves(harness.step(.message(id, unsolicited))) == 0)
         #expect(harness.engine.counters[.certificateUnasked] == 1)
     }
@@ -392,8 +401,8 @@ import Testing
     @Test func `gives the same effects for the same seed and inputs`() throws {
         func trace() throws -> [String] {
             var harness = EngineHarness(own)
-            let (id, first) = harness.link(peer, dialled: true)
-            var effects = first
+            let (id, linkEffects) = harness.link(peer, dialled: true)
+            var effects = linkEffects
             for _ in 0..<50 {
                 effects += harness.wait(1)
                 effects += harness.step(.message(id, LinkMessage.ping(3).encoded))

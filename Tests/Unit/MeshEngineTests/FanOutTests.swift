@@ -43,6 +43,8 @@ import Testing
         (limits.bytesInFlight, limits.bytesInFlightTotal) = (400_000, 1_000_000)
         var harness = EngineHarness(
             mesh.identity("centre", central: true).certificate, limits: limits)
+        // Two windows of 400 kB fit the budget of 1 MB. The third link halves every window, and
+        // five windows of 200 kB still fit.
         let peers = makePeers(5)
         var ids: [LinkID] = []
         for (index, peer) in peers.enumerated() {
@@ -65,17 +67,17 @@ import Testing
         var harness = EngineHarness(own)
         let (id, _) = harness.link(makePeers(1)[0], dialled: false)
         _ = harness.step(.message(id, LinkMessage.window(50_000).encoded))
-        let big = try mesh.message(own, in: Scope("menu@all")!, bytes: 40_000)
-        var sent = 0
+        let largeCommit = try mesh.message(own, in: Scope("menu@all")!, bytes: 40_000)
+        var sentCount = 0
         for _ in 0..<5 {
-            sent += harness.step(.committed([big])).sent.count {
+            sentCount += harness.step(.committed([largeCommit])).sent.count {
                 if case .commits = $0.message { true } else { false }
             }
         }
         // Sending continues while any credit is left, so two 40 kB commits fill a 50 kB window.
-        #expect(sent == 2)
+        #expect(sentCount == 2)
         _ = harness.step(.message(id, LinkMessage.window(.max).encoded))
-        #expect(harness.step(.committed([big])).sent.count == 1)
+        #expect(harness.step(.committed([largeCommit])).sent.count == 1)
     }
 }
 
@@ -101,6 +103,7 @@ import Testing
                 if case .commits = $0.message { $0.id } else { nil }
             }
         }
+        // The commit belongs to the site s1. Only "b", an ordinary server of s2, may not read it.
         #expect(receivers() == [ids[0], ids[2], ids[3], ids[4]])
         _ = harness.step(.linkDown(ids[2], reason: .transport("closed")))
         ids[0] = harness.link(peers[0], dialled: false).0

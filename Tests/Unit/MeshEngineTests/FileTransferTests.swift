@@ -83,9 +83,9 @@ extension [Effect] {
         queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
         queue.add(LinkMessage.commits(order.encoded).encoded)
         let turns: [TrafficClass?] = (0..<40).map { _ in queue.selectNext { _, _ in true }?.kind }
-        let ofFile: [Int] = turns.indices.filter { turns[$0] == .records(scope) }
+        let fileTurns: [Int] = turns.indices.filter { turns[$0] == .records(scope) }
         // The file gets one turn after it has yielded 32.
-        #expect(ofFile == [32])
+        #expect(fileTurns == [32])
     }
 
     @Test func `alternates with a content download that fills the send window`() throws {
@@ -144,6 +144,7 @@ extension [Effect] {
         _ = credit()
         let session = try harness.beginRound(on: id)
         find(peerAt: 3, in: session)
+        // The read of chunk 9 began before the rewind, so its result is discarded.
         let stale = harness.step(.streamRead(id, [try chunk(9)], rest: nil))
         #expect(stale.commits.isEmpty)
         #expect(stale.reads == [tail(after: 3)])

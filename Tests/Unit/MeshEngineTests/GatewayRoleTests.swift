@@ -77,57 +77,61 @@ import Testing
 
     @Test func `is taken from a neighbour that forwards only its own records`() throws {
         var harness = EngineHarness(own)
-        let local = linkGateway(&harness)
-        let theirs = try mesh.message(neighbour)
+        let gatewayLink = linkGateway(&harness)
+        let neighbourCommit = try mesh.message(neighbour)
         _ = harness.step(.committed([try mesh.message(own)]))
         var dialled: [Address] = []
         for frontier in 1...17 as ClosedRange<UInt64> {
             var outcome = IngestOutcome()
             (outcome.frontier, outcome.hasAdvanced, outcome.authorSite) = (frontier, true, "s1")
-            _ = harness.ingest(local, theirs, outcome)
+            _ = harness.ingest(gatewayLink, neighbourCommit, outcome)
             dialled +=
-                wait(&harness, 1, on: local, receiving: .delivered([theirs.log: frontier])).dialled
+                wait(
+                    &harness, 1, on: gatewayLink,
+                    receiving: .delivered([neighbourCommit.log: frontier])
+                ).dialled
         }
         #expect(dialled == ["centre:7374"])
     }
 
     @Test func `is taken from a neighbour that does not forward a release's announcement`() {
         var harness = EngineHarness(own)
-        let local = linkGateway(&harness)
+        let gatewayLink = linkGateway(&harness)
         let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)
         let report = centreReport {
             $0.recordCounts = [Scope(namespace: "_content", audience: .all): 1]
         }
-        _ = harness.step(.message(local, LinkMessage.report(age: 0, report).encoded))
+        _ = harness.step(.message(gatewayLink, LinkMessage.report(age: 0, report).encoded))
         _ = harness.step(.storeCounted(StoreCounts()))
         _ = harness.step(.linkDown(uplink, reason: .otherGateway))
         #expect(harness.engine.missing.isEmpty)
-        #expect(wait(&harness, 16, on: local).dialled.contains("centre:7374"))
+        #expect(wait(&harness, 16, on: gatewayLink).dialled.contains("centre:7374"))
     }
 
     @Test func `stays with a neighbour while the centre reports a stalled disk`() throws {
         var harness = EngineHarness(own)
-        let local = linkGateway(&harness)
+        let gatewayLink = linkGateway(&harness)
         let report = centreReport { $0.healthCodes = [.diskStalled] }
         _ = harness.step(.committed([try mesh.message(own)]))
-        #expect(wait(&harness, 60, on: local, receiving: .report(age: 0, report)).dialled.isEmpty)
+        #expect(
+            wait(&harness, 60, on: gatewayLink, receiving: .report(age: 0, report)).dialled.isEmpty)
     }
 
     /// The neighbour pays for WAN traffic, so it rarely gets a new health report from the centre.
     @Test func `stays with a metered neighbour that repeats a known report`() {
         var harness = EngineHarness(own)
-        let local = linkGateway(&harness)
-        _ = harness.step(.message(local, LinkMessage.report(age: 0, centreReport()).encoded))
+        let gatewayLink = linkGateway(&harness)
+        _ = harness.step(.message(gatewayLink, LinkMessage.report(age: 0, centreReport()).encoded))
         let repeated = LinkMessage.meteredReport(age: 0, centreReport())
-        #expect(wait(&harness, 120, on: local, receiving: repeated).dialled.isEmpty)
+        #expect(wait(&harness, 120, on: gatewayLink, receiving: repeated).dialled.isEmpty)
     }
 
     @Test func `stays with a neighbour that forwards one download while a second one waits`() {
         var harness = EngineHarness(own)
-        let local = linkGateway(&harness)
+        let gatewayLink = linkGateway(&harness)
         for bytes in 0..<6 as Range<UInt64> {
             _ = harness.step(.downloading([TestMesh.bytes(3, 3): bytes, TestMesh.bytes(4, 4): 0]))
-            #expect(wait(&harness, 10, on: local).dialled.isEmpty)
+            #expect(wait(&harness, 10, on: gatewayLink).dialled.isEmpty)
         }
     }
 
@@ -143,49 +147,51 @@ import Testing
 
     @Test func `is left to a neighbour until the centre stops confirming records`() throws {
         var harness = EngineHarness(own, key: EngineHarness.key)
-        let local = linkGateway(&harness)
-        #expect(wait(&harness, 60, on: local).dialled.isEmpty)
+        let gatewayLink = linkGateway(&harness)
+        #expect(wait(&harness, 60, on: gatewayLink).dialled.isEmpty)
         let write = try mesh.message(own)
         _ = harness.step(.committed([write]))
         // A record counts as in transit for 2 s, so the 12 s of stalling end after about 14 s.
-        #expect(wait(&harness, 13, on: local).dialled.isEmpty)
-        #expect(wait(&harness, 4, on: local).dialled == ["centre:7374"])
+        #expect(wait(&harness, 13, on: gatewayLink).dialled.isEmpty)
+        #expect(wait(&harness, 4, on: gatewayLink).dialled == ["centre:7374"])
 
         let (uplink, effects) = harness.link(centre, dialled: true, host: "centre", wireVersion: 3)
         // Anti-entropy starts on the new link, and the centre confirms the write there.
         #expect(effects.syncStepCount == 1)
         _ = harness.step(.message(uplink, LinkMessage.delivered([write.log: 1]).encoded))
-        #expect(wait(&harness, 5, on: local).closed.isEmpty)
+        #expect(wait(&harness, 5, on: gatewayLink).closed.isEmpty)
         #expect(harness.engine.membership.gateway == own.node)
     }
 
     @Test func `stays with a neighbour whose WAN link is saturated`() throws {
         var harness = EngineHarness(own)
-        let local = linkGateway(&harness)
+        let gatewayLink = linkGateway(&harness)
         _ = harness.step(.committed([try mesh.message(own)]))
         // An empty confirmation is the gateway's notice that its WAN link is busy.
-        #expect(wait(&harness, 120, on: local, receiving: .delivered([:])).dialled.isEmpty)
+        #expect(wait(&harness, 120, on: gatewayLink, receiving: .delivered([:])).dialled.isEmpty)
     }
 
     @Test func `is taken from a neighbour that stops forwarding a download`() {
         var harness = EngineHarness(own)
-        let local = linkGateway(&harness)
+        let gatewayLink = linkGateway(&harness)
         let manifest: Digest = TestMesh.bytes(3, 3)
         for bytes in 0..<6 as Range<UInt64> {
             _ = harness.step(.downloading([manifest: bytes]))
-            #expect(wait(&harness, 10, on: local).dialled.isEmpty)
+            #expect(wait(&harness, 10, on: gatewayLink).dialled.isEmpty)
         }
         // With the last 10 s above, the download has now stalled for more than 20 s.
-        #expect(wait(&harness, 13, on: local).dialled == ["centre:7374"])
+        #expect(wait(&harness, 13, on: gatewayLink).dialled == ["centre:7374"])
     }
 
     @Test func `makes its holder report a busy WAN link only while a backlog moves`() throws {
         var harness = EngineHarness(own)
-        let (local, _) = harness.link(neighbour, dialled: false, wireVersion: 3)
+        let (neighbourLink, _) = harness.link(neighbour, dialled: false, wireVersion: 3)
         let (uplink, _) = harness.link(centre, dialled: false, wireVersion: 3)
         func notices(_ effects: [Effect]) -> Int {
             effects.sent.count { id, message in
-                guard id == local, case .delivered(let positions) = message else { return false }
+                guard id == neighbourLink, case .delivered(let positions) = message else {
+                    return false
+                }
                 return positions.isEmpty
             }
         }

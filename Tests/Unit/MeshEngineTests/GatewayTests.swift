@@ -183,6 +183,7 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
     @Test mutating func `ends a bypass after a hold-down that each relapse doubles`() {
         for period in [30, 60, 120] {
             stallAndBypass()
+            // The bypass ends in the last step of the period, so that step needs no link.
             #expect(run(period) == period - 1)
             #expect(events.last == .restored(Self.gateway))
         }

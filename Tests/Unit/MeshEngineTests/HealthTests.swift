@@ -271,6 +271,7 @@ private let localCases: [Case] = [
             siteHealth(servers)?.verdict
         }
         var lagging = server("a", lacks: 5000)
+        // A large lag is acceptable while the server's last sync is recent.
         #expect(verdict(lagging) == .well)
         lagging.syncAge = .seconds(20)
         #expect(verdict(server("a"), server("b", lacks: 20)) == .well)
@@ -370,13 +371,17 @@ extension ServerFacts {
     }
 
     @Test func `names unknown codes, and counts what did not fit`() throws {
-        let newer = try server("a").reporting([.init(code: "on_fire", subject: "", details: [9])])
-        #expect(siteHealth([newer])?.issues.map { $0.text(.cause) } == ["on_fire"])
+        let newerServer = try server("a").reporting([
+            .init(code: "on_fire", subject: "", details: [9])
+        ])
+        #expect(siteHealth([newerServer])?.issues.map { $0.text(.cause) } == ["on_fire"])
         // Even with their text truncated, only two of these four issues fit into a report.
         let reason = HealthIssue.Value.text(String(repeating: "x", count: 70_000))
-        let long = HealthIssue(.databaseRebuilt, "s1/a", with: [.reason: reason])
+        let longIssue = HealthIssue(.databaseRebuilt, "s1/a", with: [.reason: reason])
         let site = try #require(
-            siteHealth([try server("a").reporting(own: [long, long, long, long])]))
+            siteHealth([
+                try server("a").reporting(own: [longIssue, longIssue, longIssue, longIssue])
+            ]))
         #expect(site.issues.map(\.code) == [.databaseRebuilt, .databaseRebuilt, .issuesOmitted])
         #expect(site.issues[0].text(.reason)?.last == "…" && site.issues.last?.number(.count) == 2)
     }
@@ -386,10 +391,13 @@ extension ServerFacts {
             siteHealth(servers)?.issues.filter { $0.code == .neighbourUnreachable }.map(\.subject)
         }
         let reporter = try server("a").missing("b")
+        // `split` lists the servers that the centre shows as unreachable within their site.
         #expect(split(reporter, try server("b", since: 1).missing("a")) == ["s1/a", "s1/b"])
         #expect(split(reporter, server("b")) == ["s1/b"])
+        // Server b has only just returned, so the complaint of server a may be outdated.
         #expect(split(reporter, server("b", since: 1)) == [])
         #expect(split(reporter, server("b", .away)) == [])
+        // A complaint also does not count if server a has only just started, or is itself away.
         #expect(split(try server("a").missing("b", uptime: 1), server("b")) == [])
         #expect(split(try server("a", .away).missing("b"), server("b")) == [])
     }

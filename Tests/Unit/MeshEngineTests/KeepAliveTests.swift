@@ -76,6 +76,8 @@ import Testing
     @Test mutating func `follows a NAT that appears and disappears`() {
         run(seconds: Self.day)
         let losses = run(seconds: 3000, natTimeout: 60)
+        // The first loss counts as an outage, because the link had survived until then. The second
+        // loss shortens the interval.
         #expect(losses.count == 2 && interval.current == .seconds(45))
         run(seconds: 30 * Self.day, natTimeout: 60)
         run(seconds: 3 * Self.day)
@@ -119,13 +121,13 @@ import Testing
     @Test func `is closed soon after an unanswered ping, and the next is pinged sooner`() {
         var harness = EngineHarness(own)
         let id = link(1, on: &harness)
-        let first = awaitPing(&harness).seconds
+        let firstInterval = awaitPing(&harness).seconds
         let (early, late) = (harness.wait(18), harness.wait(4))
-        #expect(first == 90 && early.closed.isEmpty && late.closed.contains(id))
+        #expect(firstInterval == 90 && early.closed.isEmpty && late.closed.contains(id))
         _ = harness.step(.linkDown(id, reason: .timedOut))
         _ = link(2, on: &harness)
-        let second = awaitPing(&harness).seconds
-        #expect(second == 45)
+        let secondInterval = awaitPing(&harness).seconds
+        #expect(secondInterval == 45)
     }
 
     @Test(arguments: [false, true])

@@ -52,8 +52,8 @@ private let keyID = StorageCipher.keyID(of: key)
         #expect(harness.engine.keyHolders?.count == 2)
         #expect(harness.engine.counters[.escrowReceiptUnsolicited] == 1)
         // A holder's new address is saved.
-        let (again, _) = harness.link(neighbour, dialled: true, host: "g")
-        #expect(savedHolders(harness.step(.message(again, receipt))) == ["g:7374"])
+        let (newLink, _) = harness.link(neighbour, dialled: true, host: "g")
+        #expect(savedHolders(harness.step(.message(newLink, receipt))) == ["g:7374"])
     }
 
     @Test func `also sends its key over links that were already up`() {
@@ -140,6 +140,7 @@ private let keyID = StorageCipher.keyID(of: key)
         #expect(requestKey(&harness, remote, "thief") == [.noKey(.needsApproval)])
         #expect(harness.engine.lockedServers(harness.now).map(\.host) == ["shop", "thief"])
         _ = harness.step(.unlock(remote.node, host: "shop"))
+        // The unlock applies only to that server at that host, and only to one request.
         #expect(requestKey(&harness, remote, "thief") == [.noKey(.needsApproval)])
         #expect(requestKey(&harness, neighbour, "shop") == [.noKey(.needsApproval)])
         #expect(requestKey(&harness, remote, "shop") == [.key(key)])
@@ -147,6 +148,7 @@ private let keyID = StorageCipher.keyID(of: key)
         #expect(requestKey(&harness, remote, "shop") == [.noKey(.needsApproval)])
         _ = harness.step(.unlock(remote.node, host: "shop"))
         harness.now = harness.now.advanced(by: EscrowState.timeout)
+        // The second unlock has expired unused.
         #expect(requestKey(&harness, remote, "shop") == [.noKey(.needsApproval)])
     }
 
@@ -189,6 +191,7 @@ private let keyID = StorageCipher.keyID(of: key)
         }
         search.addCandidate(at: "e:1", now: now.advanced(by: .seconds(30)))
         let dials = search.tick(now.advanced(by: .seconds(60)))
+        // The two initial addresses are never evicted.
         #expect(dials.count == 2 + KeySearch.candidatesMax)
         #expect(dials.contains(.dial("a:1")) && dials.contains(.dial("e:1")))
         #expect(!dials.contains(.dial("c:1")))
@@ -219,13 +222,13 @@ private let keyID = StorageCipher.keyID(of: key)
     @Test func `continues after a refusal or timeout, and reports a refusal once`() {
         var search = search(.key(keyID))
         let refusal = LinkMessage.noKey(.needsApproval)
-        let end: [KeySearch.Effect] = [.send(id, .goodbye), .close(id)]
+        let closingEffects: [KeySearch.Effect] = [.send(id, .goodbye), .close(id)]
         _ = search.linkUp(id, neighbour, now: now)
         let effects = search.receive(id, refusal.encoded)
-        #expect(effects == [.note(.refused(.needsApproval, by: "s1/near"))] + end)
+        #expect(effects == [.note(.refused(.needsApproval, by: "s1/near"))] + closingEffects)
         search.linkDown(id)
         _ = search.linkUp(id, neighbour, now: now)
-        #expect(search.receive(id, refusal.encoded) == end)
+        #expect(search.receive(id, refusal.encoded) == closingEffects)
         #expect(search.tick(now.advanced(by: .seconds(9))).contains(.close(id)))
     }
 

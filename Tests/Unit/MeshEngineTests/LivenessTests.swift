@@ -17,20 +17,21 @@ private let tuning = EngineTuning()
 @Suite struct `The liveness check of a link` {
     @Test func `allows longer silence within a site, unless a ping is unanswered`() {
         var random = SeededGenerator(seed: 1)
-        var far = Liveness(now: start)
+        var liveness = Liveness(now: start)
         let late = start.advanced(by: tuning.silenceMax + .seconds(1))
-        #expect(far.closeReason(isSameSite: false, tuning, now: late) == .timedOut)
-        #expect(far.closeReason(isSameSite: true, tuning, now: late) == nil)
-        let ping = far.takeDuePing(
+        #expect(liveness.closeReason(isSameSite: false, tuning, now: late) == .timedOut)
+        #expect(liveness.closeReason(isSameSite: true, tuning, now: late) == nil)
+        let ping = liveness.takeDuePing(
             isSameSite: true, tuning, &random, now: start.advanced(by: .seconds(1)))
         #expect(ping != nil)
-        #expect(far.closeReason(isSameSite: true, tuning, now: late) == .halfOpen)
+        #expect(liveness.closeReason(isSameSite: true, tuning, now: late) == .halfOpen)
         #expect(
-            far.takeDuePing(isSameSite: true, tuning, &random, now: late) == nil,
+            liveness.takeDuePing(isSameSite: true, tuning, &random, now: late) == nil,
             "a ping is pending")
-        #expect(!value(far.receivedPong((ping ?? 0) &+ 1, now: late)))
-        #expect(value(far.receivedPong(ping ?? 0, now: late)))
-        #expect(far.roundTrip == late.since(start) - .seconds(1))
+        // A pong counts only if it repeats the ping's number.
+        #expect(!value(liveness.receivedPong((ping ?? 0) &+ 1, now: late)))
+        #expect(value(liveness.receivedPong(ping ?? 0, now: late)))
+        #expect(liveness.roundTrip == late.since(start) - .seconds(1))
     }
 
     @Test func `pings a silent peer often, and an active one only to measure the round trip`() {

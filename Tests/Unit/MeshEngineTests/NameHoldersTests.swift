@@ -13,15 +13,17 @@ import Testing
 @Suite struct `A server name` {
     @Test func `belongs to the newest ticket, in any order of claims`() throws {
         let mesh = try TestMesh()
-        let old = mesh.identity("till").certificate
-        let new = mesh.identity("till").certificate
-        try #require(old.node != new.node)
-        let isOldEarlier =
-            old.ticket.serial == new.ticket.serial
-            ? old.node < new.node
-            : old.ticket.serial.lexicographicallyPrecedes(new.ticket.serial)
-        let (first, last) = isOldEarlier ? (old, new) : (new, old)
+        let one = mesh.identity("till").certificate
+        let other = mesh.identity("till").certificate
+        try #require(one.node != other.node)
+        let isOneEarlier =
+            one.ticket.serial == other.ticket.serial
+            ? one.node < other.node
+            : one.ticket.serial.lexicographicallyPrecedes(other.ticket.serial)
+        let (first, last) = isOneEarlier ? (one, other) : (other, one)
         var holders = NameHolders()
+        // `claim` returns who loses or regains the name, and `.init()` means nobody. The older
+        // ticket loses even if it is presented last.
         #expect(holders.claim(first) == .init())
         #expect(holders.claim(last) == .init(displaced: first.node))
         #expect(holders.claim(first) == .init(displaced: first.node))
@@ -36,6 +38,7 @@ import Testing
         let (first, second, last) = (servers[0], servers[1], servers[2])
         var holders = NameHolders()
         for server in servers { _ = holders.claim(server) }
+        // `freeName` returns the node that regains the name.
         #expect(holders.freeName(last.node) == second.node)
         #expect(holders.freeName(last.node) == nil)
         #expect(holders.claim(second, isCancelled: true) == .init(reinstated: first.node))

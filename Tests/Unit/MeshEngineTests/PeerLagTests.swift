@@ -44,6 +44,7 @@ import Testing
         _ = harness.step(.committed([commit]))
         #expect(behind(harness) == 5)
         _ = harness.step(.committed([try mesh.message(own, in: Scope("prices@site/s2")!)]))
+        // The peer may not read the scope of the site s2, so that commit does not count.
         #expect(behind(harness) == 5)
     }
 
@@ -54,14 +55,14 @@ import Testing
         let (id, _) = harness.link(peer, dialled: true)
         _ = harness.step(.linkDown(id, reason: .transport("closed")))
         #expect(behind(harness) == 1)
-        let (again, _) = harness.link(peer, dialled: true)
+        let (secondLink, _) = harness.link(peer, dialled: true)
         _ = harness.step(.committed([commit]))
         #expect(behind(harness) == 1, "new commits are pushed to a linked peer")
-        _ = harness.step(.linkDown(again, reason: .transport("closed")))
-        let (next, _) = harness.link(peer, dialled: false)
-        harness.finish(try harness.beginRound(on: next), on: next, peerLacks: 0)
+        _ = harness.step(.linkDown(secondLink, reason: .transport("closed")))
+        let (thirdLink, _) = harness.link(peer, dialled: false)
+        harness.finish(try harness.beginRound(on: thirdLink), on: thirdLink, peerLacks: 0)
         #expect(behind(harness) == 0)
-        _ = harness.step(.linkDown(next, reason: .transport("closed")))
+        _ = harness.step(.linkDown(thirdLink, reason: .transport("closed")))
         _ = harness.step(.committed([commit]))
         #expect(behind(harness) == 1)
     }
@@ -72,11 +73,12 @@ import Testing
         harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 300)
         let turn = SyncMessage([.authors(scope: 0, path: .root, isResponse: true, [])])
         let effects = harness.step(.message(id, LinkMessage.syncTurn(turn.encoded).encoded))
-        var last = SyncSession.Outcome()
-        last.theyLack = 20
-        _ = harness.step(.syncComputed(id, try #require(effects.session), .outcome(last)))
+        var lastTurn = SyncSession.Outcome()
+        lastTurn.theyLack = 20
+        _ = harness.step(.syncComputed(id, try #require(effects.session), .outcome(lastTurn)))
         #expect(behind(harness) == 320)
         harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 7)
+        // A new round replaces the sum.
         #expect(behind(harness) == 7)
     }
 
@@ -129,16 +131,18 @@ import Testing
     @Test func `is unknown until a round's last turn, and zero if the peer is only ahead`() throws {
         var harness: EngineHarness = try disconnected(lacking: 3)
         let (id, _) = harness.link(peer, dialled: false)
-        var first = SyncSession.Outcome()
-        first.theyLack = 5
-        first.reply = SyncMessage([.authors(scope: 0, path: .root, isResponse: false, [])])
-        _ = harness.step(.syncComputed(id, try harness.beginRound(on: id), .outcome(first)))
+        var firstTurn = SyncSession.Outcome()
+        firstTurn.theyLack = 5
+        firstTurn.reply = SyncMessage([.authors(scope: 0, path: .root, isResponse: false, [])])
+        _ = harness.step(.syncComputed(id, try harness.beginRound(on: id), .outcome(firstTurn)))
         #expect(behind(harness) == nil)
         _ = harness.step(.message(id, LinkMessage.syncEnd.encoded))
         #expect(behind(harness) == 5)
-        var ahead = SyncSession.Outcome()
-        ahead.reply = SyncMessage([.authors(scope: 0, path: .root, isResponse: true, [])])
-        _ = harness.step(.syncComputed(id, try harness.beginRound(on: id), .outcome(ahead)))
+        var peerAheadOutcome = SyncSession.Outcome()
+        peerAheadOutcome.reply = SyncMessage([.authors(scope: 0, path: .root, isResponse: true, [])]
+        )
+        _ = harness.step(
+            .syncComputed(id, try harness.beginRound(on: id), .outcome(peerAheadOutcome)))
         #expect(behind(harness) == 0)
     }
 }

@@ -68,26 +68,28 @@ import Testing
 
     @Test func `are forwarded once to the centre, and not to other sites`() {
         var harness = EngineHarness(own)
-        let (near, _) = harness.link(neighbour.certificate, dialled: true)
-        let (far, _) = harness.link(centre, dialled: true)
+        let (neighbourLink, _) = harness.link(neighbour.certificate, dialled: true)
+        let (centreLink, _) = harness.link(centre, dialled: true)
         _ = harness.link(mesh.identity("c", site: "s2").certificate, dialled: true, host: "k")
-        let first = reports(harness.step(.message(near, reportMessage(bytes()))))
-        #expect(first.map(\.0) == [far])
-        #expect(reports(harness.step(.message(far, reportMessage(bytes())))).isEmpty)
+        let forwardedReports = reports(
+            harness.step(.message(neighbourLink, reportMessage(bytes()))))
+        #expect(forwardedReports.map(\.0) == [centreLink])
+        #expect(reports(harness.step(.message(centreLink, reportMessage(bytes())))).isEmpty)
     }
 
     @Test func `are rejected if forged, and the third forgery closes the link`() {
         var harness = EngineHarness(own)
-        let (near, _) = harness.link(neighbour.certificate, dialled: true)
+        let (neighbourLink, _) = harness.link(neighbour.certificate, dialled: true)
         var forged = bytes()
         // This byte is part of the signed version counter.
         forged[45] ^= 1
         for _ in 0..<2 {
-            #expect(harness.step(.message(near, reportMessage(forged))).closed.isEmpty)
+            #expect(harness.step(.message(neighbourLink, reportMessage(forged))).closed.isEmpty)
         }
         #expect(harness.engine.reports.all.isEmpty)
         #expect(harness.engine.counters[.reportForged] == 2)
-        #expect(harness.step(.message(near, reportMessage(forged))).closed == [near])
+        #expect(
+            harness.step(.message(neighbourLink, reportMessage(forged))).closed == [neighbourLink])
     }
 
     @Test func `are sent at once on a fault, and rarely while nothing changes`() {
@@ -102,9 +104,9 @@ import Testing
         // 60 seconds have passed, and an unchanged report is repeated every 30.
         #expect(count == 2)
         _ = harness.wait(5)
-        var full = StoreCounts()
-        full.isDiskFull = true
-        let sent = reports(harness.step(.storeCounted(full)))
+        var fullDiskCounts = StoreCounts()
+        fullDiskCounts.isDiskFull = true
+        let sent = reports(harness.step(.storeCounted(fullDiskCounts)))
         #expect(sent.first?.1.content.healthCodes == [.diskFull])
     }
 
@@ -117,12 +119,15 @@ import Testing
         var harness = EngineHarness(own)
         let (_, _) = harness.link(centre, dialled: true)
         _ = harness.step(.maintenance(.issuesPending))
-        let many = (0..<99).map { (Scope(namespace: "n\($0)", audience: .all), UInt64(1)) }
-        #expect(reports(harness.step(counted(Dictionary(uniqueKeysWithValues: many)))).isEmpty)
+        let recordCounts = (0..<99).map { (Scope(namespace: "n\($0)", audience: .all), UInt64(1)) }
+        #expect(
+            reports(harness.step(counted(Dictionary(uniqueKeysWithValues: recordCounts)))).isEmpty)
         #expect(reports(harness.step(issues(1))).map(\.1.content.issues.count) == [1])
+        // The issue ends just after a report was sent, so the next report follows a little later.
         #expect(reports(harness.step(.maintenance(.issues([])))).isEmpty)
         #expect(reports(harness.wait(5)).map(\.1.content.issues.count) == [0])
         #expect(reports(harness.step(issues(1)) + harness.wait(5)).count == 1)
+        // Only the issue's details change, which does not justify an early report.
         #expect(reports(harness.step(issues(2))).isEmpty)
     }
 
@@ -147,14 +152,14 @@ import Testing
     @Test
     func `give a server's lag without the records in transit, and become stale`() {
         var harness = EngineHarness(own)
-        let (near, _) = harness.link(centre, dialled: true)
+        let (centreLink, _) = harness.link(centre, dialled: true)
         _ = harness.step(
-            .certificateVerified(near, neighbour.certificate))
+            .certificateVerified(centreLink, neighbour.certificate))
         _ = harness.step(counted([orders: 14, menu: 3]))
         _ = harness.wait(6)
         _ = harness.step(counted([orders: 500, menu: 3]))
         #expect(status(harness).lag == nil)
-        _ = harness.step(.message(near, reportMessage(bytes(), age: 2000)))
+        _ = harness.step(.message(centreLink, reportMessage(bytes(), age: 2000)))
         // The reported 10 orders are compared with the 14 of six seconds ago, not with the 500.
         #expect(harness.engine.reports.all.values.first?.lag == 4)
         #expect(status(harness).reportAge == .seconds(2))
@@ -189,24 +194,25 @@ import Testing
 
     @Test func `continue from their latest version after a restore from a snapshot`() throws {
         let identity = mesh.identity("a", site: "s1")
-        var old = EngineHarness(identity.certificate, key: identity.nodeKey)
-        let (id, _) = old.link(centre, dialled: true)
-        let first = try #require(reports(old.step(counted([menu: 1]))).first?.1)
-        let later = ServerReport(
+        var harness = EngineHarness(identity.certificate, key: identity.nodeKey)
+        let (id, _) = harness.link(centre, dialled: true)
+        let firstReport = try #require(reports(harness.step(counted([menu: 1]))).first?.1)
+        let reportBeforeRestore = ServerReport(
             key: identity.nodeKey, mesh: EngineHarness.mesh,
-            version: .init(incarnation: first.version.incarnation, counter: 900), first.content)
-        _ = old.step(.message(id, reportMessage(later.encoded)))
-        _ = old.wait(31)
-        let next = try #require(reports(old.step(counted([menu: 1]))).first?.1)
-        #expect(next.version > later.version)
+            version: .init(incarnation: firstReport.version.incarnation, counter: 900),
+            firstReport.content)
+        _ = harness.step(.message(id, reportMessage(reportBeforeRestore.encoded)))
+        _ = harness.wait(31)
+        let nextReport = try #require(reports(harness.step(counted([menu: 1]))).first?.1)
+        #expect(nextReport.version > reportBeforeRestore.version)
     }
 
     @Test func `that are outdated make the receiver send their author the newer one`() {
         var harness = EngineHarness(own)
-        let (near, _) = harness.link(neighbour.certificate, dialled: true)
-        _ = harness.step(.message(near, reportMessage(bytes(7))))
-        let response = reports(harness.step(.message(near, reportMessage(bytes(2)))))
-        #expect(response.map(\.0) == [near])
+        let (neighbourLink, _) = harness.link(neighbour.certificate, dialled: true)
+        _ = harness.step(.message(neighbourLink, reportMessage(bytes(7))))
+        let response = reports(harness.step(.message(neighbourLink, reportMessage(bytes(2)))))
+        #expect(response.map(\.0) == [neighbourLink])
         #expect(response.first?.1.version.counter == 7)
     }
 
@@ -230,6 +236,7 @@ import Testing
         _ = harness.step(.knownNodes([known]))
         #expect(status(harness).inStateFor == .seconds(7200))
         _ = harness.step(counted([orders: 60, menu: 3]))
+        // This server has 60 orders, and the neighbour's restored report lists 10.
         #expect(status(harness).lag == RecordLag(count: 50, age: .seconds(7200)))
     }
 }

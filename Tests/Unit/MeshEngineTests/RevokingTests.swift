@@ -11,18 +11,18 @@ import MeshTrust
 import Testing
 
 /// A revocation is a signed document that expels a server, for example a stolen one. `own` and
-/// `peer` are in one site, and `third` is the central server.
+/// `peer` are in one site, and `centre` is the central server.
 @Suite struct `An engine that learns of a revocation` {
     private let mesh: TestMesh
     private let own: Certificate
     private let peer: Certificate
-    private let third: Certificate
+    private let centre: Certificate
 
     init() throws {
         mesh = try TestMesh()
         own = mesh.identity("own").certificate
         peer = mesh.identity("peer").certificate
-        third = mesh.identity("centre", site: "hq", central: true).certificate
+        centre = mesh.identity("centre", site: "hq", central: true).certificate
     }
 
     private func revocation(of certificate: Certificate) -> Revocation {
@@ -40,9 +40,9 @@ import Testing
         #expect(effects.closed == [id])
         _ = harness.step(.linkDown(id, reason: .transport("closed")))
         #expect(harness.engine.membership.member(peer.node)?.state == .revoked)
-        let (again, more) = harness.link(peer, dialled: false)
-        #expect(more.sent.map(\.message) == [.revocation(document.encoded)])
-        #expect(more.closed == [again])
+        let (newLink, reconnectEffects) = harness.link(peer, dialled: false)
+        #expect(reconnectEffects.sent.map(\.message) == [.revocation(document.encoded)])
+        #expect(reconnectEffects.closed == [newLink])
         #expect(harness.engine.peers.isEmpty)
         let onBeacon = harness.step(.beaconReceived(peer.node, Incarnation(2), address: "h:7374"))
         let dials = (onBeacon + harness.wait(120)).count {
@@ -62,23 +62,23 @@ import Testing
             received.contains {
                 if case .store(.verifyRevocation(id, document.encoded)) = $0 { true } else { false }
             })
-        let last = harness.step(.revoked([document]))
-        #expect(last.sent.map(\.message) == [.revocation(document.encoded)])
-        #expect(last.closed == [id])
+        let revocationEffects = harness.step(.revoked([document]))
+        #expect(revocationEffects.sent.map(\.message) == [.revocation(document.encoded)])
+        #expect(revocationEffects.closed == [id])
         _ = harness.step(.linkDown(id, reason: .transport("closed")))
-        let late = harness.wait(60)
-        #expect(!late.contains { if case .beacon = $0 { true } else { false } })
+        let laterEffects = harness.wait(60)
+        #expect(!laterEffects.contains { if case .beacon = $0 { true } else { false } })
         // It dials occasionally, because a newer root document may withdraw the revocation.
         func dials(_ effects: [Effect]) -> Int {
             effects.count { if case .dial = $0 { true } else { false } }
         }
-        #expect(dials(late) == 1)
+        #expect(dials(laterEffects) == 1)
         _ = harness.step(.dialFailed(address: seed, DialFailure(.unreachable, "nobody answers")))
         #expect(dials(harness.wait(400)) == 0)
         #expect(dials(harness.wait(400)) == 1)
-        let (again, effects) = harness.link(third, dialled: false)
+        let (centreLink, effects) = harness.link(centre, dialled: false)
         #expect(effects.sent.map(\.message) == [.revocation(document.encoded)])
-        #expect(effects.closed == [again])
+        #expect(effects.closed == [centreLink])
     }
 
     @Test func `waits ten minutes between dials of a seed that leads to the revoked node`() {
@@ -89,23 +89,23 @@ import Testing
     }
 
     @Test func `sends it on a new link to a server of the revoked node's site`() {
-        var harness = EngineHarness(third)
-        let known = harness.step(.knownNodes([KnownNode(peer)]))
-        #expect(known.closed.isEmpty)
+        var harness = EngineHarness(centre)
+        let restoreEffects = harness.step(.knownNodes([KnownNode(peer)]))
+        #expect(restoreEffects.closed.isEmpty)
         let document = revocation(of: peer)
         _ = harness.step(.revoked([document]))
         let (_, effects) = harness.link(own, dialled: false)
         #expect(effects.sent.first?.message == .revocation(document.encoded))
         let other = mesh.identity("other", site: "s2").certificate
-        let (_, none) = harness.link(other, dialled: false)
-        #expect(!none.sent.contains { $0.message == .revocation(document.encoded) })
+        let (_, otherSiteEffects) = harness.link(other, dialled: false)
+        #expect(!otherSiteEffects.sent.contains { $0.message == .revocation(document.encoded) })
     }
 
     @Test func `verifies a limited number of revocations per peer`() {
         var limits = EngineLimits()
         limits.revocationsPerLink = 2
         var harness = EngineHarness(own, limits: limits)
-        let (id, _) = harness.link(third, dialled: false)
+        let (id, _) = harness.link(centre, dialled: false)
         let bytes = LinkMessage.revocation([1, 2, 3]).encoded
         let verifications = (0..<5).map { _ in
             harness.step(.message(id, bytes)).count {
@@ -114,6 +114,7 @@ import Testing
         }
         #expect(verifications == [1, 1, 0, 0, 0])
         #expect(harness.engine.counters[.revocationOverLimit] == 3)
+        // Three invalid revocations close the link.
         let closed = (0..<3).flatMap { _ in
             harness.step(.revocationVerified(id, isValid: false)).closed
         }

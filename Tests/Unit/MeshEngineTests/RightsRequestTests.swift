@@ -31,14 +31,14 @@ extension [Effect] {
     private let mesh: TestMesh
     private let own: DataDirectory.Identity
     private let neighbour: DataDirectory.Identity
-    private let elsewhere: DataDirectory.Identity
+    private let otherSiteServer: DataDirectory.Identity
     private let message: RightsMessage
 
     init() throws {
         mesh = try TestMesh()
         own = mesh.identity("a", site: "s1")
         neighbour = mesh.identity("b", site: "s1")
-        elsewhere = mesh.identity("c", site: "s2")
+        otherSiteServer = mesh.identity("c", site: "s2")
         message = RightsMessage(Scope("prices@site/s1")!, try RecordKey("k"), amount: 3)
     }
 
@@ -55,7 +55,7 @@ extension [Effect] {
 
     @Test func `are not given to another site`() {
         var harness = harness()
-        let (id, _) = harness.link(elsewhere.certificate, dialled: true)
+        let (id, _) = harness.link(otherSiteServer.certificate, dialled: true)
         let effects = harness.step(.message(id, requestBytes))
         #expect(effects.transfers.isEmpty)
         #expect(effects.closed.isEmpty)
@@ -82,29 +82,31 @@ extension [Effect] {
     @Test func `are requested from a linked holder, whose next record ends the wait`() throws {
         var harness = harness()
         let (id, _) = harness.link(neighbour.certificate, dialled: true)
-        let holders = [elsewhere, neighbour].map {
+        let holders = [otherSiteServer, neighbour].map {
             CounterRights.Holder(
                 shortID: CounterCell.Transfer.shortID(of: $0.certificate.node), amount: 5)
         }
         let write = RightsSearch.WaitingWrite(number: 7, message, holders: holders)
-        let begun = harness.step(.seekRights(write))
-        #expect(begun.requested == [id])
-        #expect(begun.results.isEmpty)
+        let searchEffects = harness.step(.seekRights(write))
+        // Both holders have rights, but only the neighbour is linked.
+        #expect(searchEffects.requested == [id])
+        #expect(searchEffects.results.isEmpty)
         let record = try mesh.message(neighbour.certificate)
-        var taken = IngestOutcome()
-        taken.stored = 1
-        let ended = harness.ingest(id, record, taken).results
-        #expect(ended.map(\.number) == [7])
-        #expect(ended.first?.holder == holders[1])
+        var storedOutcome = IngestOutcome()
+        storedOutcome.stored = 1
+        let searchResults = harness.ingest(id, record, storedOutcome).results
+        #expect(searchResults.map(\.number) == [7])
+        #expect(searchResults.first?.holder == holders[1])
     }
 
     @Test func `that both servers need are kept for a moment by the one with the lower ID`() {
         for (holder, rival) in [(own, neighbour), (neighbour, own)] {
             var harness = EngineHarness(holder.certificate, key: holder.nodeKey)
             let (id, _) = harness.link(rival.certificate, dialled: true)
-            let name = CounterCell.Transfer.shortID(of: rival.certificate.node)
+            let rivalID = CounterCell.Transfer.shortID(of: rival.certificate.node)
             _ = harness.step(
-                .seekRights(.init(number: 7, message, holders: [.init(shortID: name, amount: 5)])))
+                .seekRights(
+                    .init(number: 7, message, holders: [.init(shortID: rivalID, amount: 5)])))
             // Count the transfers at once and after 200 ms. Only the lower node ID delays.
             let counts: [Int] = [
                 harness.step(.message(id, requestBytes)).transfers.count,
@@ -121,8 +123,8 @@ extension [Effect] {
             message, holder: CounterCell.Transfer.shortID(of: own.certificate.node),
             receiver: TestMesh.bytes(9, 9), number: 1)
         let bytes: [UInt8] = LinkMessage.routedRights(request.encoded).encoded
-        let (foreign, _) = harness.link(elsewhere.certificate, dialled: true)
-        #expect(harness.step(.message(foreign, bytes)).transfers.isEmpty)
+        let (otherSiteLink, _) = harness.link(otherSiteServer.certificate, dialled: true)
+        #expect(harness.step(.message(otherSiteLink, bytes)).transfers.isEmpty)
         let (id, _) = harness.link(neighbour.certificate, dialled: true)
         let expected = RightsRequest(
             message, for: request.receiver, via: neighbour.certificate.node)
@@ -132,11 +134,11 @@ extension [Effect] {
 
     @Test func `are requested by another site only for its own servers`() {
         var harness = harness()
-        let (id, _) = harness.link(elsewhere.certificate, dialled: true)
+        let (id, _) = harness.link(otherSiteServer.certificate, dialled: true)
         _ = harness.link(neighbour.certificate, dialled: true)
         let shared = RightsMessage(Scope("cards@all")!, message.key, amount: 3)
         let receivers: [NodeID] = [
-            elsewhere.certificate.node, neighbour.certificate.node, TestMesh.bytes(9, 9),
+            otherSiteServer.certificate.node, neighbour.certificate.node, TestMesh.bytes(9, 9),
         ]
         let counts: [Int] = receivers.map { receiver in
             let request = RoutedRightsMessage(
@@ -155,7 +157,7 @@ extension [Effect] {
         // site's other servers use them. The release must last until a sync round has finished.
         _ = harness.step(.rightsChanged(.released([neighbour.certificate.node])))
         let (id, _) = harness.link(neighbour.certificate, dialled: false)
-        func ends(within seconds: Int) -> Bool {
+        func releaseEnds(within seconds: Int) -> Bool {
             let effects: [Effect] = (0..<seconds).flatMap { _ in
                 harness.step(.progress(id)) + harness.wait(1)
             }
@@ -163,23 +165,24 @@ extension [Effect] {
                 if case .store(.restoreRights) = $0 { true } else { false }
             }
         }
-        var results: [Bool] = [ends(within: 5)]
+        var results: [Bool] = [releaseEnds(within: 5)]
         let session: SyncSession = try harness.beginRound(on: id)
-        results.append(ends(within: 40))
+        results.append(releaseEnds(within: 40))
         harness.finish(session, on: id, peerLacks: 0)
-        results.append(ends(within: 1))
+        results.append(releaseEnds(within: 1))
+        // The three results are from before, during and after the round.
         #expect(results == [false, false, true])
     }
 
     @Test func `are awaited for 200 ms if no holder responds`() {
         var harness = harness()
         _ = harness.link(neighbour.certificate, dialled: true)
-        let name = CounterCell.Transfer.shortID(of: neighbour.certificate.node)
+        let neighbourID = CounterCell.Transfer.shortID(of: neighbour.certificate.node)
         let write = RightsSearch.WaitingWrite(
-            number: 7, message, holders: [.init(shortID: name, amount: 5)])
+            number: 7, message, holders: [.init(shortID: neighbourID, amount: 5)])
         #expect(harness.step(.seekRights(write)).results.isEmpty)
-        let ended = harness.wait(0.2).results
-        #expect(ended.map(\.number) == [7])
-        #expect(ended.first?.holder == nil)
+        let searchResults = harness.wait(0.2).results
+        #expect(searchResults.map(\.number) == [7])
+        #expect(searchResults.first?.holder == nil)
     }
 }

@@ -36,17 +36,20 @@ import Testing
             mesh.identity("own", key: EngineHarness.key).certificate, seeds: [seed])
         _ = harness.step(.knownNodes([KnownNode(second.certificate)]))
         let (link, _) = harness.link(first.certificate, dialled: true)
-        var times: [Int] = []
+        var dialSeconds: [Int] = []
         for second in 1...120 {
             _ = harness.step(.message(link, presence(first, wan)))
             for case .dial(let address, let avoided) in harness.wait(1) {
                 #expect(address == seed && avoided == [first.certificate.node])
                 _ = harness.step(.dialAvoided(seed, first.certificate.node))
-                times.append(second)
+                dialSeconds.append(second)
             }
         }
         // The first redials come quickly, and later ones back off.
-        #expect(wan == .broken ? times.count { $0 < 28 } >= 4 && times.count < 25 : times.isEmpty)
+        #expect(
+            wan == .broken
+                ? dialSeconds.count { $0 < 28 } >= 4 && dialSeconds.count < 25 : dialSeconds.isEmpty
+        )
     }
 
     @Test(arguments: [false, true])
@@ -57,17 +60,17 @@ import Testing
             mesh.identity("own", site: "hq", central: true, key: EngineHarness.key).certificate)
         // The gateway is the server that keeps a site's links to other sites. This server is not
         // the gateway, so it closes a link to the site at once if it has dialled that link itself.
-        let (near, _) = harness.link(gateway.certificate, dialled: false)
-        _ = harness.step(.message(near, presence(gateway, .linked)))
-        let (far, _) = harness.link(shop, dialled: dialled)
-        #expect(harness.wait(0.2).closed == (dialled ? [far] : []))
+        let (gatewayLink, _) = harness.link(gateway.certificate, dialled: false)
+        _ = harness.step(.message(gatewayLink, presence(gateway, .linked)))
+        let (shopLink, _) = harness.link(shop, dialled: dialled)
+        #expect(harness.wait(0.2).closed == (dialled ? [shopLink] : []))
         // The gateway announces that it reaches the site, which makes the incoming link redundant.
         let vouch = Vouch(
             key: gateway.nodeKey, mesh: EngineHarness.mesh,
             version: .init(incarnation: 1, counter: 1),
             subject: shop.node, .reachable)
-        _ = harness.step(.message(near, LinkMessage.gossip([.vouch(vouch)]).encoded))
-        #expect(harness.wait(0.2).closed == [far])
+        _ = harness.step(.message(gatewayLink, LinkMessage.gossip([.vouch(vouch)]).encoded))
+        #expect(harness.wait(0.2).closed == [shopLink])
     }
 
     @Test func `the centre passes a server's own addresses to its site and to no other`() {
@@ -100,6 +103,7 @@ import Testing
             mesh.identity("b").certificate.node,
             ["10.0.0.1:7374", "10.0.0.2:7374", "192.0.2.1:7374"])
         _ = harness.step(.message(link, message.encoded))
+        // The first address is this server's own, and the third is outside the allowed network.
         #expect(harness.wait(3).dialled == ["10.0.0.2:7374"])
     }
 
@@ -130,9 +134,9 @@ import Testing
     @Test func `two hundred sites behind one address link within 30 s while a host floods`() {
         var slots = HandshakeSlots(capacity: 64, rootTransfersMax: 0)
         var now = Instant(nanoseconds: 0)
-        var waiting: [Int: DialPlan] = [:]
+        var unlinkedSites: [Int: DialPlan] = [:]
         for site in 0..<200 {
-            waiting[site] = DialPlan(
+            unlinkedSites[site] = DialPlan(
                 own: TestMesh.bytes(1, 1), seeds: [seed], tuning: DialPlan.Tuning(),
                 entropy: SeededGenerator(seed: UInt64(site)), now: now)
         }
@@ -141,13 +145,13 @@ import Testing
         for _ in 0..<30 {
             repeat { number += 1 } while slots.admit(number, from: "flood") != .refused
             var admitted: [UInt64] = []
-            for site in 0..<200 where waiting[site]?.takeDue(now: now, linked: []) == [seed] {
+            for site in 0..<200 where unlinkedSites[site]?.takeDue(now: now, linked: []) == [seed] {
                 number += 1
                 if slots.admit(number, from: "balancer") == .refused {
-                    waiting[site]?.failed(seed, DialFailure(.unreachable, "closed"), now: now)
+                    unlinkedSites[site]?.failed(seed, DialFailure(.unreachable, "closed"), now: now)
                 } else {
                     admitted.append(number)
-                    waiting[site] = nil
+                    unlinkedSites[site] = nil
                 }
             }
             // The balancer gets at most half of the 64 handshake slots.
@@ -155,6 +159,6 @@ import Testing
             for connection in admitted { slots.release(connection) }
             now = now.advanced(by: .seconds(1))
         }
-        #expect(waiting.isEmpty)
+        #expect(unlinkedSites.isEmpty)
     }
 }

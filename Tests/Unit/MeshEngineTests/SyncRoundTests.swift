@@ -89,17 +89,17 @@ private func outcome(
     }
 
     @Test mutating func `repeats rounds while records arrive, up to a limit`() {
-        var rounds = 0
+        var repeatCount = 0
         sendAll()
         initiator.receivedNewRecords()
         #expect(value(initiator.receiveEnd()))
         while initiator.ingestedAll(tuning) == .begin {
-            rounds += 1
+            repeatCount += 1
             sendAll()
             initiator.receivedNewRecords()
             #expect(value(initiator.receiveEnd()))
         }
-        #expect(rounds == tuning.roundsMax - 1)
+        #expect(repeatCount == tuning.roundsMax - 1)
     }
 
     @Test
@@ -210,6 +210,7 @@ private func outcome(
             }
         }
         let last = responder.responded(nil, limits: limits)
+        // No turn is queued any more, so the result is nil.
         #expect(last.map { _ in false } ?? true)
         #expect(responder.isIdle)
     }
@@ -226,6 +227,7 @@ private func outcome(
     @Test mutating func `confirms each syncEnd, up to a limit`() {
         for _ in 0..<limits.turnsWaiting { #expect(value(responder.receiveEnd(limits: limits))) }
         #expect(!value(responder.receiveEnd(limits: limits)))
+        // `sentAll` returns the number of `syncEnd` messages to confirm.
         #expect(responder.sentAll() == limits.turnsWaiting)
         #expect(responder.sentAll() == 0)
     }

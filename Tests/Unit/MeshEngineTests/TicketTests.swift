@@ -43,12 +43,13 @@ import Testing
             #expect(harness.engine.reusedTickets == [reuse])
             #expect(harness.engine.membership.member(second.node) == nil)
             #expect(harness.engine.membership.member(first.node)?.state == .alive)
-            let notes = effects.filter {
+            let logEntries = effects.filter {
                 if case .log(.ticketUsedTwice(reuse), _) = $0 { true } else { false }
             }
-            #expect(notes.count == 1)
-            let (_, again) = harness.link(second, dialled: false)
-            #expect(again.closed.count == 1)
+            #expect(logEntries.count == 1)
+            let (_, reconnectEffects) = harness.link(second, dialled: false)
+            #expect(reconnectEffects.closed.count == 1)
+            // The reuse is counted once, but each rejected link is counted.
             #expect(harness.engine.counters[.ticketUsedTwice] == 1)
             #expect(harness.engine.counters[.linkTicketUsed] == 2)
         }
@@ -57,6 +58,7 @@ import Testing
     @Test func `is detected from stored certificates after a restart`() {
         var harness = EngineHarness(own)
         _ = harness.step(.knownNodes([KnownNode(second), KnownNode(first)]))
+        // `second` was restored first, so it counts as the ticket's first user.
         let (id, effects) = harness.link(first, dialled: false)
         #expect(effects.closed == [id])
         #expect(harness.engine.reusedTickets == [TicketReuse(first: second, second: first)])
@@ -72,9 +74,9 @@ import Testing
         #expect(effects.closed == [id])
         #expect(harness.engine.reusedTickets == [])
         let third = mesh.identity("till", serial: first.ticket.serial).certificate
-        let (last, rejection) = harness.link(third, dialled: false)
+        let (thirdLink, rejection) = harness.link(third, dialled: false)
         #expect(rejection.sent.map(\.message) == [.revocation(document.encoded)])
-        #expect(rejection.closed == [last])
+        #expect(rejection.closed == [thirdLink])
         #expect(harness.engine.membership.member(third.node) == nil)
     }
 
@@ -87,14 +89,14 @@ import Testing
             let effects = harness.step(.revoked([document]))
             #expect(effects.closed == (isFirst ? [id] : []))
             #expect(harness.engine.reusedTickets == [])
-            let stays = isFirst ? second : first
-            if isFirst { #expect(harness.link(stays, dialled: false).1.closed == []) }
-            #expect(harness.engine.membership.member(stays.node)?.state == .alive)
+            let survivor = isFirst ? second : first
+            if isFirst { #expect(harness.link(survivor, dialled: false).1.closed == []) }
+            #expect(harness.engine.membership.member(survivor.node)?.state == .alive)
             // The result is the same after a restart, whichever node is restored first.
-            var next = EngineHarness(own)
-            _ = next.step(.revoked([document]))
-            _ = next.step(.knownNodes([KnownNode(first), KnownNode(second)]))
-            #expect(next.link(stays, dialled: false).1.closed == [])
+            var restartedHarness = EngineHarness(own)
+            _ = restartedHarness.step(.revoked([document]))
+            _ = restartedHarness.step(.knownNodes([KnownNode(first), KnownNode(second)]))
+            #expect(restartedHarness.link(survivor, dialled: false).1.closed == [])
         }
     }
 
@@ -126,8 +128,8 @@ import Testing
         var harness = EngineHarness(own)
         _ = harness.step(.revoked([revocation(of: second)]))
         for _ in 0..<50 {
-            let minted = mesh.identity("till", serial: first.ticket.serial).certificate
-            #expect(harness.link(minted, dialled: false).1.closed.count == 1)
+            let newNode = mesh.identity("till", serial: first.ticket.serial).certificate
+            #expect(harness.link(newNode, dialled: false).1.closed.count == 1)
         }
         #expect(harness.engine.roster.revocations.count == 1)
         #expect(harness.engine.membership.members.isEmpty)

@@ -64,6 +64,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
 
     @Test func `shows a site's member to that site and the centre only`() {
         let table = makeTable()
+        // Node 1 is visible to node 2 of its own site and to the central node 9, but not to node 7.
         let visible = [2, 7, 9].map { peer in
             table[id(peer)].map { table.isVisible(table[id(1)], to: $0) }
         }
@@ -123,6 +124,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
     @Test mutating func `checks an accusation itself if it can, and otherwise accepts it`() {
         let rumour = Rumour.away(id(1).short, first, by: id(2).short)
         let checked = detector.receive(accusation: rumour, from: id(2), peers: peers, now: at(0))
+        // Without a key for node 1, the detector cannot probe that node itself.
         keys.forgetSending(to: id(1))
         detector.clearSuspicion(of: id(1))
         let accepted = detector.receive(accusation: rumour, from: id(2), peers: peers, now: at(0))
@@ -194,6 +196,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         verdicts.append(try review())
         _ = remote.removeReporter(id(8))
         verdicts.append(try review())
+        // The four reviews follow node 8's report, no change, node 8's silence and its removal.
         #expect(verdicts.map(\.vouch?.status) == [.reachable, nil, .silent, .unreachable])
         #expect(verdicts.map(\.state) == [.alive, .alive, .alive, .away])
         #expect(verdicts.map(\.areAllPathsSilent) == [false, false, true, true])
@@ -235,6 +238,8 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
             own.refute(first, now: at(0)), own.refute(first, now: at(1)),
             own.refute(first.next, now: at(199)), own.refute(first.next, now: at(200)),
         ]
+        // The second accusation names a version that is already refuted. The third comes 1 ms too
+        // early. Each of the two refutations raises the version counter.
         #expect(outcomes == [.refuted, .accusedOfThePast, .refuteOverLimit, .refuted])
         #expect(own.presence.version.counter == 3 && own.presence.isAuthentic(in: mesh))
     }

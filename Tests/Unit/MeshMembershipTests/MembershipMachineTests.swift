@@ -29,10 +29,10 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     }
 
     @Test func `times out sooner with more accusers, down to a minimum`() {
-        let alone = timeout([1], witnesses: 8)
-        #expect(alone == tuning.suspicion * tuning.suspicionFactor)
-        let shared = timeout([1, 2], witnesses: 8)
-        #expect(shared < alone)
+        let oneAccuserTimeout = timeout([1], witnesses: 8)
+        #expect(oneAccuserTimeout == tuning.suspicion * tuning.suspicionFactor)
+        let twoAccuserTimeout = timeout([1, 2], witnesses: 8)
+        #expect(twoAccuserTimeout < oneAccuserTimeout)
         #expect(timeout([1, 2, 3, 4], witnesses: 8) == tuning.suspicion)
         #expect(timeout([1, 2, 3, 4, 5, 6, 7], witnesses: 8) == tuning.suspicion)
         // Without other members there are no confirmations to wait for.
@@ -41,10 +41,10 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 
     @Test func `counts each accuser once, until the accusers are cleared`() {
         var suspicion = Suspicion()
-        let (isFirst, isSecond) = (
+        let (isFirstCounted, isRepeatCounted) = (
             suspicion.accuse(by: 5, tuning), suspicion.accuse(by: 5, tuning)
         )
-        #expect(isFirst && !isSecond)
+        #expect(isFirstCounted && !isRepeatCounted)
         suspicion.clearAccusers()
         #expect(suspicion.isNews(5, tuning))
     }
@@ -100,11 +100,11 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         var probes = started()
         let isAccepted = [node(1), node(2)].map { probes.reserve(for: $0, .routine) }
         #expect(isAccepted == [false, true])
-        let isUrgent = probes.reserve(for: node(1), .urgent)
-        #expect(isUrgent && probes.sequences.isEmpty)
-        var urgent = started(.urgent)
-        let isUrgentTwice = urgent.reserve(for: node(1), .urgent)
-        #expect(!isUrgentTwice)
+        let replacesRoutine = probes.reserve(for: node(1), .urgent)
+        #expect(replacesRoutine && probes.sequences.isEmpty)
+        var urgentProbes = started(.urgent)
+        let replacesUrgent = urgentProbes.reserve(for: node(1), .urgent)
+        #expect(!replacesUrgent)
     }
 
     @Test func `go through relays after one timeout, and fail after a second`() {
@@ -170,14 +170,14 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 @Suite struct `The probe schedule` {
     @Test func `visits every member once per round`() {
         var (order, entropy) = (ProbeOrder(), SeededGenerator(seed: 4))
-        let none = order.next()
-        #expect(none == nil)
-        let all = (1...9).map { node($0) }
+        let targetBeforeRound = order.next()
+        #expect(targetBeforeRound == nil)
+        let members = (1...9).map { node($0) }
         for _ in 0..<3 {
-            order.startRound(all, &entropy)
+            order.startRound(members, &entropy)
             var seen: [NodeID] = []
             while let next = order.next() { seen.append(next) }
-            #expect(seen.sorted() == all.sorted())
+            #expect(seen.sorted() == members.sorted())
         }
     }
 
@@ -188,6 +188,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         retry.begin(at(0), tuning)
         #expect(!retry.isDue(at(1.9)) && retry.isDue(at(2)))
         for _ in 0..<100 { retry.advance(at(0), tuning, entropy: &entropy) }
+        // The backoff has reached its cap, to which 30 % of jitter applies in either direction.
         #expect(!retry.isDue(at(40)))
         #expect(retry.isDue(at(80)))
     }
@@ -229,10 +230,12 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         // The third vouch is older than the second and is ignored. The fourth evicts the first,
         // which `add` reports by returning false.
         #expect(accepted == [true, true, true, false])
-        let (taken, remaining) = (deferred.take(node(9)).vouches, deferred.take(node(9)).vouches)
-        #expect(taken.map(\.vouch.node) == [key(2), key(3)].map(\.publicKey.node))
-        #expect(taken.map(\.vouch.version.counter) == [2, 1])
-        #expect(remaining.isEmpty)
+        let (deferredVouches, leftovers) = (
+            deferred.take(node(9)).vouches, deferred.take(node(9)).vouches
+        )
+        #expect(deferredVouches.map(\.vouch.node) == [key(2), key(3)].map(\.publicKey.node))
+        #expect(deferredVouches.map(\.vouch.version.counter) == [2, 1])
+        #expect(leftovers.isEmpty)
     }
 
     @Test func `about a clone is sent to the original member, which signs a newer presence`() {
@@ -242,24 +245,24 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
                 incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
         }
         var (observer, original) = (machine(1), machine(2))
-        let (own, third) = (key(2).publicKey.node, key(3).publicKey.node)
-        for node in [own, third] {
+        let (originalID, relayID) = (key(2).publicKey.node, key(3).publicKey.node)
+        for node in [originalID, relayID] {
             observer.admit(node, site: "s1", isCentral: false, now: at(0))
             observer.linked(node, host: nil, now: at(0))
         }
-        observer.receiveRumour(.presence(original.presence, address: nil), from: own, at(0))
+        observer.receiveRumour(.presence(original.presence, address: nil), from: originalID, at(0))
         _ = observer.takeEffects()
         // A clone runs with the original's key, and has announced a higher version.
-        let copy = Presence(
+        let clonePresence = Presence(
             key: key(2), mesh: mesh, version: .init(incarnation: 5, counter: 3), status: .alive,
             wan: .untried, priority: 0, port: 7374)
-        observer.receiveRumour(.presence(copy, address: nil), from: third, at(1))
+        observer.receiveRumour(.presence(clonePresence, address: nil), from: relayID, at(1))
         let sent = observer.takeEffects().flatMap { effect -> [Rumour] in
-            if case .gossip(own, let rumours) = effect { rumours } else { [] }
+            if case .gossip(originalID, let rumours) = effect { rumours } else { [] }
         }
-        #expect(sent == [.presence(copy, address: nil)])
+        #expect(sent == [.presence(clonePresence, address: nil)])
         for rumour in sent { original.receiveRumour(rumour, from: key(1).publicKey.node, at(1)) }
-        #expect(original.presence.version > copy.version)
+        #expect(original.presence.version > clonePresence.version)
     }
 
     @Test func `defers each sender's presence of an unknown node until taken or retracted`() {
@@ -273,15 +276,15 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         let accepted = [1, 2, 2, 3].map { deferred.add(presence, at: nil, from: node($0)) }
         #expect(accepted == [true, true, true, true])
         // A fourth sender fits only after a retraction.
-        let isFull = !deferred.add(presence, at: nil, from: node(4))
+        let isRefusedWhenFull = !deferred.add(presence, at: nil, from: node(4))
         deferred.retract(subject.short, from: node(2))
         let isAccepted = deferred.add(presence, at: nil, from: node(4))
-        #expect(isFull && isAccepted)
-        let (taken, remaining) = (
+        #expect(isRefusedWhenFull && isAccepted)
+        let (deferredPresences, leftovers) = (
             deferred.take(subject).presences, deferred.take(subject).presences
         )
-        #expect(taken.map(\.sender) == [1, 3, 4].map(node))
-        #expect(remaining.isEmpty)
+        #expect(deferredPresences.map(\.sender) == [1, 3, 4].map(node))
+        #expect(leftovers.isEmpty)
     }
 
     @Test func `applies a vouch that arrived before its subject was admitted`() {
@@ -298,11 +301,11 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         _ = member.takeEffects()
         member.receiveRumour(.vouch(vouch), from: neighbour.publicKey.node, at(1))
         // The certificate must be requested, because the subject's presence may never be resent.
-        let wanted = member.takeEffects().contains { effect in
+        let requestsCertificate = member.takeEffects().contains { effect in
             guard case .wantCertificate(let node, let sender) = effect else { return false }
             return node == remote.publicKey.node && sender == neighbour.publicKey.node
         }
-        #expect(wanted)
+        #expect(requestsCertificate)
         member.admit(remote.publicKey.node, site: "s2", isCentral: false, now: at(2))
         #expect(member.member(remote.publicKey.node)?.state == .alive)
     }
@@ -323,26 +326,28 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         let centre = Presence(
             key: key(9), mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
             wan: .untried, priority: 0, port: 7374)
-        var (gateway, other, third) = (machine(1), machine(2), machine(3))
+        var (gateway, secondGateway, observer) = (machine(1), machine(2), machine(3))
         func deliver(_ sender: inout Membership, _ number: UInt8) {
             for case .gossip(let peer, let rumours) in sender.takeEffects() where peer == id(3) {
-                for rumour in rumours { third.receiveRumour(rumour, from: id(number), at(1)) }
+                for rumour in rumours { observer.receiveRumour(rumour, from: id(number), at(1)) }
             }
         }
         gateway.linked(id(9), host: "hq", now: at(1))
         gateway.receiveRumour(.presence(centre, address: nil), from: id(9), at(1))
         deliver(&gateway, 1)
         #expect(
-            third.member(id(9))?.state == .alive && third.member(id(9))?.areAllPathsSilent == false)
+            observer.member(id(9))?.state == .alive
+                && observer.member(id(9))?.areAllPathsSilent == false)
         gateway.setSilence(id(9), isSilent: true, now: at(2))
         deliver(&gateway, 1)
         #expect(
-            third.member(id(9))?.state == .alive && third.member(id(9))?.areAllPathsSilent == true)
+            observer.member(id(9))?.state == .alive
+                && observer.member(id(9))?.areAllPathsSilent == true)
         // Another server of the site links with the central server.
-        other.linked(id(9), host: "hq", now: at(3))
-        other.receiveRumour(.presence(centre, address: nil), from: id(9), at(3))
-        deliver(&other, 2)
-        #expect(third.member(id(9))?.areAllPathsSilent == false)
+        secondGateway.linked(id(9), host: "hq", now: at(3))
+        secondGateway.receiveRumour(.presence(centre, address: nil), from: id(9), at(3))
+        deliver(&secondGateway, 2)
+        #expect(observer.member(id(9))?.areAllPathsSilent == false)
     }
 }
 
@@ -351,17 +356,18 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         var member = Membership(
             .init(key: key(1), mesh: mesh, site: "s1", isCentral: false),
             incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
-        let (centre, dead) = (key(2), key(3))
+        let (centre, deadNeighbour) = (key(2), key(3))
         member.admit(centre.publicKey.node, site: "hq", isCentral: true, now: at(0))
         member.linked(centre.publicKey.node, host: "hq", now: at(0))
         // It was switched off permanently, but the centre still has its last presence.
         let lastPresence = Presence(
-            key: dead, mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
+            key: deadNeighbour, mesh: mesh, version: .init(incarnation: 1, counter: 1),
+            status: .alive,
             wan: .linked, priority: 255, port: 7374)
         member.receiveRumour(
             .presence(lastPresence, address: nil), from: centre.publicKey.node, at(0))
-        member.admit(dead.publicKey.node, site: "s1", isCentral: false, now: at(0))
-        #expect(member.gateway == dead.publicKey.node)
+        member.admit(deadNeighbour.publicKey.node, site: "s1", isCentral: false, now: at(0))
+        #expect(member.gateway == deadNeighbour.publicKey.node)
         for tick in 1...300 {
             let now = at(Double(tick) / 5)
             member.recordTraffic(centre.publicKey.node, now: now)
@@ -370,7 +376,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
                 member.dialFailed(node, hostAnswered: false, now: now)
             }
         }
-        #expect(member.member(dead.publicKey.node)?.state == .away)
+        #expect(member.member(deadNeighbour.publicKey.node)?.state == .away)
         #expect(member.gateway == key(1).publicKey.node)
     }
 }

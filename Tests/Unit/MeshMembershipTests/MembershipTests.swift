@@ -184,22 +184,24 @@ import Testing
         site.add(3)
         site.linkAll()
         site.run(.seconds(3))
-        let last = Presence.Version(incarnation: .max, counter: .max)
+        let highestVersion = Presence.Version(incarnation: .max, counter: .max)
         let forged = Presence(
-            key: site.hosts[2].key, mesh: TestMesh.bytes(1, 1), version: last, status: .left,
+            key: site.hosts[2].key, mesh: TestMesh.bytes(1, 1), version: highestVersion,
+            status: .left,
             wan: .untried, priority: 0, port: 1)
         site.hosts[0].machine.receiveRumour(
             .presence(forged, address: nil), from: site.id(2), site.now)
         #expect(site.state(of: 2, at: 0) == .alive)
         #expect(site.hosts[0].machine.counters[.presenceForged] == 1)
-        let own = Presence(
-            key: site.hosts[1].key, mesh: TestMesh.bytes(9, 9), version: last, status: .left,
+        let authenticPresence = Presence(
+            key: site.hosts[1].key, mesh: TestMesh.bytes(9, 9), version: highestVersion,
+            status: .left,
             wan: .untried, priority: 0, port: 1)
         site.hosts[0].machine.receiveRumour(
-            .presence(own, address: nil), from: site.id(2), site.now)
+            .presence(authenticPresence, address: nil), from: site.id(2), site.now)
         #expect(site.state(of: 1, at: 0) == .left)
         // An accusation of a version that the member never announced is ignored.
-        let accusation = Rumour.suspect(site.id(0).short, last, by: site.id(2).short)
+        let accusation = Rumour.suspect(site.id(0).short, highestVersion, by: site.id(2).short)
         site.hosts[0].machine.receiveRumour(accusation, from: site.id(2), site.now)
         #expect(site.hosts[0].machine.counters[.accusedOfThePast] == 1)
     }

@@ -35,7 +35,7 @@ import Testing
 
     @Test func `connect all members within seven hops, even if a third have failed`() {
         let count = 200
-        let full = overlay(0, of: count)
+        let completeOverlay = overlay(0, of: count)
         let failed = Set((0..<count).filter { $0 % 3 == 1 }.map(node))
         for missing in [[], failed] as [Set<NodeID>] {
             var reached: Set<NodeID> = [node(0)]
@@ -43,7 +43,7 @@ import Testing
             var steps = 0
             while !frontier.isEmpty {
                 var next: Set<NodeID> = []
-                for node in frontier { next.formUnion(full.neighbours(of: node)) }
+                for node in frontier { next.formUnion(completeOverlay.neighbours(of: node)) }
                 frontier = next.subtracting(reached).subtracting(missing)
                 reached.formUnion(frontier)
                 steps += 1

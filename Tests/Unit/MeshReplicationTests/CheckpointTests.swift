@@ -38,13 +38,13 @@ import Testing
         throws
     {
         let generations = Array<UInt64>(1...300)
-        let full = checkpoint(generations)
+        let original = checkpoint(generations)
         // 300 logs are too many to list individually.
-        #expect(full.encoded == nil)
-        let compact = try #require(full.compacting(generations.map(log), salt: 5).encoded)
-        let decoded = try Checkpoint(decoding: compact)
-        #expect(decoded.expanded(using: ends(1...300)) { _ in true } == full)
-        #expect(decoded.expanded(using: ends(1...310)) { _ in true } == full)
+        #expect(original.encoded == nil)
+        let compactBytes = try #require(original.compacting(generations.map(log), salt: 5).encoded)
+        let decoded = try Checkpoint(decoding: compactBytes)
+        #expect(decoded.expanded(using: ends(1...300)) { _ in true } == original)
+        #expect(decoded.expanded(using: ends(1...310)) { _ in true } == original)
         #expect(decoded.expanded(using: ends(2...310)) { _ in true } == nil)
         // A scope that the client may no longer read does not have to match.
         #expect(decoded.expanded(using: [:]) { _ in false }?.counts == [:])

@@ -47,7 +47,7 @@ import Testing
         for seed in 0..<60 {
             var generator = SeededGenerator(seed: UInt64(seed))
             var servers = (1...3).map { Server(UInt8($0)) }
-            var all: [UInt64: Int64] = [:]
+            var amountsByID: [UInt64: Int64] = [:]
             for step in 0..<300 {
                 let index = Int(generator.next() % 3)
                 if generator.next() % 40 == 0 {
@@ -56,13 +56,14 @@ import Testing
                 }
                 let isRetry = generator.next() % 9 == 0
                 let id = isRetry ? UInt64(max(0, step - 3)) : UInt64(step)
-                let amount = all[id] ?? Int64(generator.next() % 2000) - 1001
+                let amount = amountsByID[id] ?? Int64(generator.next() % 2000) - 1001
                 guard amount != 0, servers[index].applied[id] == nil else { continue }
-                all[id] = amount
+                amountsByID[id] = amount
                 let others = servers.indices.filter { $0 != index }
                     .flatMap { servers[$0].cells }
                 servers[index].add(id, amount, seeing: others)
-                #expect(value(servers) == all.values.reduce(0, +), "seed \(seed), step \(step)")
+                #expect(
+                    value(servers) == amountsByID.values.reduce(0, +), "seed \(seed), step \(step)")
                 #expect(value(servers.reversed()) == value(servers))
             }
             for server in servers {
@@ -90,8 +91,10 @@ import Testing
         one.add(7, 5)
         other.add(7, 5)
         for id in 100..<163 { one.add(UInt64(id), 1) }
+        // ID 7 is still among the 64 latest increments of `one`, so the 5 counts once.
         #expect(value([one, other]) == 5 + 63)
-        // This is the limit that the article `CounterFormat` documents.
+        // One more increment pushes ID 7 off the list, and the 5 counts twice. The article
+        // `CounterFormat` documents this limit.
         one.add(163, 1)
         #expect(value([one, other]) == 10 + 64)
     }
@@ -113,12 +116,15 @@ import Testing
         var (other, original) = (first, first)
         for id in [1000, 1001] { other.add(UInt64(id), 1) }
         original.add(2000, 1)
-        let before = try #require(original.cell)
+        let earlierCell = try #require(original.cell)
         original.add(2001, 1)
-        let (winner, cell) = (try #require(other.cell), try #require(original.cell))
-        // `before` lacks the increment 2001, so it cannot stand in for the losing cell.
-        #expect(cell.rewritten(unlessIn: [winner, before], in: WriterGeneration(7)) != nil)
-        #expect(cell.rewritten(unlessIn: [winner, before, cell], in: WriterGeneration(7)) == nil)
+        let (winner, losingCell) = (try #require(other.cell), try #require(original.cell))
+        // `earlierCell` lacks the increment 2001, so it cannot stand in for the losing cell.
+        #expect(
+            losingCell.rewritten(unlessIn: [winner, earlierCell], in: WriterGeneration(7)) != nil)
+        #expect(
+            losingCell.rewritten(
+                unlessIn: [winner, earlierCell, losingCell], in: WriterGeneration(7)) == nil)
     }
 
     @Test func `keep listing an increment that two generations of a server applied`() {
@@ -161,6 +167,7 @@ import Testing
         (forged.count, own.count) = (Dot.sequenceMax, 1)
         let copy = Author(node: one.node, generation: WriterGeneration(8))
         one.add(50, 10, seeing: [.init(copy, CounterCell([forged, own]))])
+        // The total is the server's own six increments of 10. The forged entry has no effect.
         #expect(one.cell?.entries.last?.total == 60)
         let cell = try #require(one.cell)
         #expect(try CounterCell(decoding: cell.encoded) == cell)
@@ -171,21 +178,23 @@ import Testing
     {
         var original = Server(1)
         for id in 0..<5 { original.add(UInt64(id), 10) }
-        // `next` is the same server, restored from a backup that was taken at this point.
-        var next = original
-        next.generation = WriterGeneration(99)
+        // `restored` is the same server, restored from a backup that was taken at this point.
+        var restored = original
+        restored.generation = WriterGeneration(99)
         for id in 5..<9 { original.add(UInt64(id), 10) }
-        for id in 20..<23 { next.add(UInt64(id), 1) }
-        // Both cells include the first 5 × 10. `original` adds 4 × 10, and `next` adds 3 × 1.
-        #expect(value([original, next]) == 93)
-        let (one, other) = (try #require(original.cell), try #require(next.cell))
-        #expect(!one.includes(other) && !other.includes(one))
+        for id in 20..<23 { restored.add(UInt64(id), 1) }
+        // Both cells include the first 5 × 10. `original` adds 4 × 10, and `restored` adds 3 × 1.
+        #expect(value([original, restored]) == 93)
+        let (originalCell, restoredCell) = (
+            try #require(original.cell), try #require(restored.cell)
+        )
+        #expect(!originalCell.includes(restoredCell) && !restoredCell.includes(originalCell))
         let joined = CounterCell.incremented(
-            by: Increment(id: 50, amount: 100), of: next.author,
-            liveCells: original.cells + next.cells)
-        #expect(joined.includes(one) && joined.includes(other))
-        next.cell = joined
-        #expect(value([next]) == 193)
+            by: Increment(id: 50, amount: 100), of: restored.author,
+            liveCells: original.cells + restored.cells)
+        #expect(joined.includes(originalCell) && joined.includes(restoredCell))
+        restored.cell = joined
+        #expect(value([restored]) == 193)
     }
 
     @Test func `stay bounded in size however often the server restarts`() {
@@ -194,8 +203,9 @@ import Testing
         for start in 0..<500 {
             server.generation = WriterGeneration(UInt64(start) << 20 + 7)
             for index in 0..<3 {
-                let one = Increment(id: UInt64(start * 3 + index), amount: -1)
-                let cell = CounterCell.incremented(by: one, of: server.author, liveCells: live)
+                let decrement = Increment(id: UInt64(start * 3 + index), amount: -1)
+                let cell = CounterCell.incremented(
+                    by: decrement, of: server.author, liveCells: live)
                 #expect(cell.entries.count <= CounterTuning.generationsMax)
                 #expect(cell.encoded.count < 2500)
                 live = live.filter { !cell.includes($0.cell) } + [.init(server.author, cell)]

@@ -44,11 +44,11 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     }
 
     @Test func `survives an encoding round trip within its estimated size`() throws {
-        let one = try record(context: 3)
-        #expect(try Record(decoding: one.encoded) == one)
+        let original = try record(context: 3)
+        #expect(try Record(decoding: original.encoded) == original)
         let size = Record.size(key: 3, contentType: 10, body: 3, context: 3)
         // The estimate may be up to 10 bytes too high for each of the 3 context entries.
-        #expect((size - 3 * 10...size).contains(one.encoded.count))
+        #expect((size - 3 * 10...size).contains(original.encoded.count))
     }
 
     @Test func `is refused if it is truncated or has a trailing byte`() throws {
@@ -60,15 +60,15 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     }
 
     @Test func `is refused with a body or a context beyond its limit`() throws {
-        let long = try record(body: Record.bodyBytesMax + 1).encoded
+        let oversizedBody = try record(body: Record.bodyBytesMax + 1).encoded
         #expect(throws: WireError.tooLong("body", 65_537, limit: 65_536)) {
-            try Record(decoding: long)
+            try Record(decoding: oversizedBody)
         }
         let limit = Context.entriesMax
         #expect(throws: Never.self) { try Record(decoding: record(context: limit).encoded) }
-        let wide = try record(context: limit + 1).encoded
+        let oversizedContext = try record(context: limit + 1).encoded
         #expect(throws: WireError.tooLong("context", limit + 1, limit: limit)) {
-            try Record(decoding: wide)
+            try Record(decoding: oversizedContext)
         }
     }
 
@@ -85,10 +85,10 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
 
     @Test func `preserves any timestamp`() throws {
         for stamp in [0, 1, UInt64.max] {
-            let one = Record(
+            let original = Record(
                 kind: .put, stamp: HybridTime(stamp), key: try RecordKey("a"), context: .empty,
                 contentType: "", body: [])
-            #expect(try Record(decoding: one.encoded).stamp.value == stamp)
+            #expect(try Record(decoding: original.encoded).stamp.value == stamp)
         }
     }
 }
@@ -154,11 +154,15 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
         var bytes = proof.encoded
         // Byte 1 is the number of hashes, which should be 1 for the one dropped record.
         bytes[1] = 2
-        var more = WireReader(bytes + [UInt8](repeating: 0, count: 32))
-        #expect(throws: WireError.invalid("proof")) { try CommitProof(from: &more, count: 8) }
+        var extraHashReader = WireReader(bytes + [UInt8](repeating: 0, count: 32))
+        #expect(throws: WireError.invalid("proof")) {
+            try CommitProof(from: &extraHashReader, count: 8)
+        }
         bytes[1] = 0
-        var fewer = WireReader(bytes)
-        #expect(throws: WireError.invalid("proof")) { try CommitProof(from: &fewer, count: 8) }
+        var missingHashReader = WireReader(bytes)
+        #expect(throws: WireError.invalid("proof")) {
+            try CommitProof(from: &missingHashReader, count: 8)
+        }
     }
 }
 
@@ -366,23 +370,25 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
         var writer = WireWriter()
         table.encode(to: &writer)
         var reader = WireReader(writer.bytes)
-        var read = try AuthorTable(from: &reader)
-        for one in compact { #expect(try Record.expanded(one, &read) == record(seen, 10)) }
-        try read.finish()
+        var decodedTable = try AuthorTable(from: &reader)
+        for compactRecord in compact {
+            #expect(try Record.expanded(compactRecord, &decodedTable) == record(seen, 10))
+        }
+        try decodedTable.finish()
     }
 
     @Test func `are refused if the author table has an unused or a missing entry`() throws {
         var table = AuthorTable()
-        let one = try Record.compacted(
+        let compactRecord = try Record.compacted(
             try record([Dot(author: author(1), sequence: 5)], 0), &table)
         _ = table.index(of: author(2))
         var writer = WireWriter()
         table.encode(to: &writer)
         var reader = WireReader(writer.bytes)
-        var read = try AuthorTable(from: &reader)
-        _ = try Record.expanded(one, &read)
-        #expect(throws: WireError.self) { try read.finish() }
+        var decodedTable = try AuthorTable(from: &reader)
+        _ = try Record.expanded(compactRecord, &decodedTable)
+        #expect(throws: WireError.self) { try decodedTable.finish() }
         var empty = AuthorTable()
-        #expect(throws: WireError.self) { try Record.expanded(one, &empty) }
+        #expect(throws: WireError.self) { try Record.expanded(compactRecord, &empty) }
     }
 }

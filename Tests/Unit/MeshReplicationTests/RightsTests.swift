@@ -68,13 +68,15 @@ import Testing
                 }
                 #expect(stock >= 0, "seed \(seed), step \(step)")
             }
-            let own = servers.compactMap { one in
+            let latestCells = servers.compactMap { one in
                 one.cells[one.author.node].map { (node: one.author.node, cell: $0) }
             }
-            #expect(CounterSum(own).value == stock)
-            let rights = CounterRights(own)
+            #expect(CounterSum(latestCells).value == stock)
+            let rights = CounterRights(latestCells)
             #expect(servers.reduce(0) { $0 + rights.of($1.author.node) } == stock)
-            for (_, cell) in own { #expect((try? CounterCell(decoding: cell.encoded)) == cell) }
+            for (_, cell) in latestCells {
+                #expect((try? CounterCell(decoding: cell.encoded)) == cell)
+            }
         }
     }
 
@@ -131,6 +133,7 @@ import Testing
         #expect(search.seek(first, now: start, distance: linked).count == 1)
         #expect(search.seek(second, now: start, distance: linked).isEmpty)
         #expect(search.seek(try write(3, key: "b"), now: start, distance: linked).count == 1)
+        // The request went to `nodes[1]`. Cells from another server or scope complete no write.
         #expect(search.cellsArrived(keys, from: nodes[2], in: scope).isEmpty)
         #expect(search.cellsArrived(keys, from: nodes[1], in: Scope("desk@site/s1")!).isEmpty)
         let answers = search.cellsArrived(keys, from: nodes[1], in: scope)

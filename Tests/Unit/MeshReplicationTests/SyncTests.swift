@@ -101,13 +101,14 @@ private struct ManyScopes: RecordIndex {
         var subsetCount = 1
         var round = 0
         while round < subsetCount {
-            var first = SyncSession(role: .initiator, salt: Salt([1]), round: round) { _ in true }
-            var second = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
-            let answer = try second.receive(try first.begin(mine), theirs)
+            var initiator = SyncSession(role: .initiator, salt: Salt([1]), round: round) { _ in true
+            }
+            var responder = SyncSession(role: .responder, salt: Salt([1])) { _ in true }
+            let answer = try responder.receive(try initiator.begin(mine), theirs)
             subsetCount = answer.subsetCount
-            let reply = try first.receive(try SyncMessage(decoding: answer.reply.encoded), mine)
+            let reply = try initiator.receive(try SyncMessage(decoding: answer.reply.encoded), mine)
             if !reply.isInSync {
-                let outcome = try second.receive(reply.reply, theirs)
+                let outcome = try responder.receive(reply.reply, theirs)
                 differing += outcome.streams.compactMap(\.scope)
             }
             round += 1
@@ -151,6 +152,7 @@ private struct ManyScopes: RecordIndex {
                 try session.receive(SyncMessage([part]), OneLog()).reply.parts.isEmpty == isDisabled
             )
         }
+        // In either case, a peer whose log is shorter is sent the rest of the log.
         let behind = SyncPart.AuthorEntry(tag: tag, frontier: 10, hash: 9, isPaused: false)
         let turn = SyncMessage([.authors(scope: 0, path: .root, isResponse: false, [behind])])
         #expect(try session.receive(turn, OneLog()).streams.count == 1)
@@ -159,16 +161,16 @@ private struct ManyScopes: RecordIndex {
     @Test func `ignores subtrees and leaves beyond the end of the log`() throws {
         let index: UInt64 = 1 << 56
         let node = SyncPart.SubtreeEntry(index: index, children: [UInt64](repeating: 7, count: 16))
-        var (one, tag) = try session()
+        var (subtreeSession, tag) = try session()
         let subtrees = SyncMessage([.subtrees(scope: 0, author: tag, level: 2, [node])])
-        #expect(try one.receive(subtrees, OneLog()).reply.parts.isEmpty)
-        var (two, _) = try session()
+        #expect(try subtreeSession.receive(subtrees, OneLog()).reply.parts.isEmpty)
+        var (leafSession, _) = try session()
         let leaf = SyncPart.LeafEntry(leaf: index, bits: LeafBits(1))
         for part in [
             SyncPart.leaves(scope: 0, author: tag, [leaf]),
             .requests(scope: 0, author: tag, [leaf]),
         ] {
-            let outcome = try two.receive(SyncMessage([part]), OneLog())
+            let outcome = try leafSession.receive(SyncMessage([part]), OneLog())
             #expect(outcome.reply.parts.isEmpty && outcome.streams.isEmpty)
         }
     }

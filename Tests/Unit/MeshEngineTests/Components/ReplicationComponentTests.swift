@@ -29,6 +29,8 @@ import Testing
                 broadcast.mode(of: message, from: source, on: $0, isLargeSite: isLarge)
             }
         }
+        // The rows are a small and a large site. The columns are the links to the author, the
+        // neighbour and the centre. Nil means that nothing is sent on the link.
         #expect(modes == [[nil, nil, .eager], [nil, .eager, .eager]])
     }
 
@@ -76,15 +78,15 @@ import Testing
 
     @Test mutating func `does not treat an invalidated round as proof of being in sync`() {
         let link = f.link(dialled: true)
-        var equal = SyncSession.Outcome()
-        equal.isInSync = true
+        var inSyncOutcome = SyncSession.Outcome()
+        inSyncOutcome.isInSync = true
         rounds.add(link, now: f.now)
         rounds.begin(
             on: link, answering: nil, skipping: [], comparesCounters: false, links: f.links,
             now: f.now, &f.out)
-        let before = rounds.evaluate(equal, on: link.id)
+        let before = rounds.evaluate(inSyncOutcome, on: link.id)
         rounds.invalidateRound(on: link.id)
-        let after = rounds.evaluate(equal, on: link.id)
+        let after = rounds.evaluate(inSyncOutcome, on: link.id)
         #expect(before == .inSync && after == .undecided)
     }
 
@@ -129,11 +131,12 @@ import Testing
         var receiver = CommitReceiver(limits: EngineLimits(), tuning: f.tuning)
         receiver.add(link.id)
         try receiver.receive(commits: message.encoded, on: link, now: f.now, &f.out)
-        let ticket = try #require(f.effects().ingested.first)
+        let ingestRequest = try #require(f.effects().ingested.first)
         var outcome = IngestOutcome()
         outcome.waitsFor = .revocation
         _ = receiver.finishIngest(
-            ticket, outcome: outcome, on: link.id, credentials: &credentials, now: f.now, &f.out)
+            ingestRequest, outcome: outcome, on: link.id, credentials: &credentials, now: f.now,
+            &f.out)
         _ = receiver.resume(after: .policy, &f.out)
         #expect(f.effects().isEmpty)
         _ = receiver.resume(after: .revocation, &f.out)
@@ -144,19 +147,20 @@ import Testing
     /// offered to the author on every new link until the author has confirmed its receipt.
     @Test func `offer losing commits again only after an interrupted transfer`() {
         let link = f.link()
-        var losers = LosingCommitSender(limits: EngineLimits(), tuning: f.tuning)
+        var sender = LosingCommitSender(limits: EngineLimits(), tuning: f.tuning)
         func relinkAndOffer() -> Bool {
-            losers.linkDown(link)
-            losers.add(link.id)
-            return losers.offer(to: link, now: f.now)
+            sender.linkDown(link)
+            sender.add(link.id)
+            return sender.offer(to: link, now: f.now)
         }
-        losers.restore([link.node])
+        sender.restore([link.node])
         var offers = [relinkAndOffer(), relinkAndOffer()]
-        losers.readNext(for: link, &f.out)
-        losers.didRead(rest: nil, for: link.id)
-        losers.requestConfirmation(on: link, &f.out)
-        losers.confirmed(on: link, now: f.now)
+        sender.readNext(for: link, &f.out)
+        sender.didRead(rest: nil, for: link.id)
+        sender.requestConfirmation(on: link, &f.out)
+        sender.confirmed(on: link, now: f.now)
         offers.append(relinkAndOffer())
+        // Only the third link follows a transfer that the author has confirmed.
         #expect(offers == [true, true, false])
     }
 
