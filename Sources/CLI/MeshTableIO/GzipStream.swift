@@ -35,12 +35,10 @@ final class GzipStream {
             }
             let status = input.withUnsafeMutableBufferPointer { from in
                 output.withUnsafeMutableBufferPointer { to in
-                    (stream.pointee.next_in, stream.pointee.avail_in) = (
-                        from.baseAddress, uInt(from.count)
-                    )
-                    (stream.pointee.next_out, stream.pointee.avail_out) = (
-                        to.baseAddress, uInt(to.count)
-                    )
+                    stream.pointee.next_in = from.baseAddress
+                    stream.pointee.avail_in = uInt(from.count)
+                    stream.pointee.next_out = to.baseAddress
+                    stream.pointee.avail_out = uInt(to.count)
                     return inflate(stream, Z_NO_FLUSH)
                 }
             }

@@ -99,8 +99,6 @@ package struct IndexDefinition: Hashable, Sendable {
             self = try Self.read(&json)
         } catch let failure as StrictJSON.Failure {
             throw ParseError(description: "byte \(failure.offset): \(failure.reason)")
-        } catch let refusal as ParseError {
-            throw refusal
         } catch { throw ParseError(description: "\(error)") }
     }
 

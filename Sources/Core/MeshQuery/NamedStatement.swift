@@ -34,7 +34,7 @@ package struct NamedStatement: Hashable, Sendable {
             (sql, parameters) = try Self.read(bytes)
         } catch let failure as StrictJSON.Failure {
             throw QueryError("byte \(failure.offset): \(failure.reason)")
-        } catch let refusal as QueryError { throw refusal } catch {
+        } catch {
             throw QueryError("\(error)")
         }
     }

@@ -32,7 +32,11 @@ package struct QueryReader {
             case "sort": query.orders = try list(atMost: Query.ordersMax) { try $0.order() }
             case "fields": query.fields = try paths(atMost: Query.fieldsMax)
             case "facets": query.facets = try paths(atMost: Query.facetsMax)
-            case "limit": query.limit = try number(1...Query.limitMax, name)
+            case "limit":
+                query.limit = Int(clamping: try json.integer())
+                guard (1...Query.limitMax).contains(query.limit) else {
+                    throw QueryError("limit must be 1 to \(Query.limitMax)")
+                }
             case "page": query.page = try PageToken(parsing: try json.text())
             case "total": query.wantsTotal = try json.bool()
             case "site": query.sites = try Self.sites(try json.text())
@@ -54,13 +58,6 @@ package struct QueryReader {
         if text == "*" { return .all }
         guard Name.isValid(text) else { throw QueryError("'\(text)' is not a valid site name") }
         return .one(text)
-    }
-
-    private mutating func number(_ range: ClosedRange<Int>, _ name: String) throws -> Int {
-        guard let number = Int(exactly: try json.integer()), range.contains(number) else {
-            throw QueryError("\(name) must be \(range.lowerBound) to \(range.upperBound)")
-        }
-        return number
     }
 
     private mutating func list<T>(

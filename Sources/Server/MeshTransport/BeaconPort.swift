@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CNIOLinux
+internal import Glibc
 package import MeshCore
 package import NIOCore
 internal import NIOPosix
 internal import Synchronization
-
-#if canImport(Glibc)
-    internal import Glibc
-#endif
 
 /// Sends and receives multicast datagrams on every interface, over IPv4 and IPv6, without
 /// interpreting them. Discovery beacons and multicast DNS both use it.
@@ -63,8 +60,7 @@ package final class BeaconPort: Sendable {
 
     private struct Sender: Sendable {
         let name: String
-        let address: SocketAddress
-        let index: Int
+        let key: String
         let socket: DatagramSocket
         let destination: SocketAddress
         var traffic: Traffic
@@ -106,8 +102,10 @@ package final class BeaconPort: Sendable {
 
     package var traffic: [Traffic] { state.withLock { $0.senders.map(\.traffic) } }
 
+    private static var allDevices: [NIONetworkDevice] { (try? System.enumerateDevices()) ?? [] }
+
     package static func attachedNetworks() -> [IPNetwork] {
-        ((try? System.enumerateDevices()) ?? []).compactMap { device in
+        allDevices.compactMap { device in
             guard let host = device.address?.ipAddress.flatMap({ IPAddress($0) }),
                 let mask = device.netmask?.ipAddress.flatMap({ IPAddress($0) })
             else { return nil }
@@ -117,7 +115,7 @@ package final class BeaconPort: Sendable {
 
     /// The addresses at which a listener can be dialled from this host's LANs, IPv4 first.
     package static func lanHosts(listeningOn listener: String, among names: [String]?) -> [String] {
-        let hosts: [String] = ((try? System.enumerateDevices()) ?? []).compactMap { device in
+        let hosts: [String] = allDevices.compactMap { device in
             guard let address = device.address, isLAN(device.name, among: names),
                 listener == ListenHost.wildcard || listener == address.ipAddress
                     || (listener == "::" && address.protocol == .inet6)
@@ -131,7 +129,7 @@ package final class BeaconPort: Sendable {
 
     /// Brings the sockets and group memberships in line with the host's current interfaces.
     package func refresh() async {
-        let devices = ((try? System.enumerateDevices()) ?? []).filter { device in
+        let devices = Self.allDevices.filter { device in
             device.multicastSupported && (settings.interfaces?.contains(device.name) ?? true)
                 && (device.name != "lo" || settings.interfaces?.contains("lo") == true)
         }
@@ -141,29 +139,23 @@ package final class BeaconPort: Sendable {
         let current = Set(devices.compactMap { Self.key($0) })
         let stale = state.withLock { state in
             state.devices = devices
-            let split = state.senders.partition { Self.key($0).map(current.contains) != true }
+            let split = state.senders.partition { !current.contains($0.key) }
             defer { state.senders.removeSubrange(split...) }
             return Array(state.senders[split...])
         }
         for sender in stale { sender.socket.close() }
-        let known = Set(state.withLock { $0.senders.map(Self.key) })
+        let known = Set(state.withLock { $0.senders.map(\.key) })
         for device in devices {
-            guard let key = Self.key(device), !known.contains(key) else { continue }
-            if let sender = open(device) { state.withLock { $0.senders.append(sender) } }
+            guard let key = Self.key(device), !known.contains(key),
+                let sender = open(device, key: key)
+            else { continue }
+            state.withLock { $0.senders.append(sender) }
         }
     }
 
     /// The key includes the index, which changes when an interface is recreated.
     private static func key(_ device: NIONetworkDevice) -> String? {
-        device.address.flatMap { key(device.name, device.interfaceIndex, address: $0) }
-    }
-
-    private static func key(_ sender: Sender) -> String? {
-        key(sender.name, sender.index, address: sender.address)
-    }
-
-    private static func key(_ name: String, _ index: Int, address: SocketAddress) -> String? {
-        address.ipAddress.map { "\(name) \(index) \($0)" }
+        device.address?.ipAddress.map { "\(device.name) \(device.interfaceIndex) \($0)" }
     }
 
     private func bootstrap() -> DatagramBootstrap {
@@ -235,7 +227,7 @@ package final class BeaconPort: Sendable {
         }
     }
 
-    private func open(_ device: NIONetworkDevice) -> Sender? {
+    private func open(_ device: NIONetworkDevice, key: String) -> Sender? {
         guard let address = device.address, let host = address.ipAddress else { return nil }
         let isV4 = address.protocol == .inet
         // One IPv6 address per interface is enough, and only the link-local one always exists.
@@ -269,8 +261,8 @@ package final class BeaconPort: Sendable {
             }
         guard isSet else { return nil }
         return Sender(
-            name: device.name, address: address, index: device.interfaceIndex, socket: socket,
-            destination: destination, traffic: Traffic(name: device.name, address: host))
+            name: device.name, key: key, socket: socket, destination: destination,
+            traffic: Traffic(name: device.name, address: host))
     }
 
     private func receive(_ envelope: AddressedEnvelope<ByteBuffer>) {
@@ -301,14 +293,14 @@ package final class BeaconPort: Sendable {
 
     /// The local interface whose network contains an address; nil if there is none.
     package static func interface(of address: SocketAddress) -> String? {
-        interface(of: address, (try? System.enumerateDevices()) ?? [])
+        interface(of: address, allDevices)
     }
 
     /// Whether an interface is a LAN with multicast, and not a tunnel or point-to-point link.
     /// Loopback counts only if `interfaces` names it.
     package static func isLAN(_ name: String, among interfaces: [String]?) -> Bool {
         guard interfaces?.contains(name) ?? (name != "lo") else { return false }
-        return ((try? System.enumerateDevices()) ?? []).contains {
+        return allDevices.contains {
             $0.name == name && $0.multicastSupported && $0.pointToPointDestinationAddress == nil
         }
     }
@@ -316,7 +308,7 @@ package final class BeaconPort: Sendable {
     /// Sends a unicast datagram from a sender socket of the same address family.
     package func send(_ bytes: [UInt8], to address: SocketAddress) {
         let socket = state.withLock { state in
-            state.senders.first { $0.address.protocol == address.protocol }?.socket
+            state.senders.first { $0.socket.family == address.protocol }?.socket
         }
         _ = socket?.send(bytes, to: address)
     }

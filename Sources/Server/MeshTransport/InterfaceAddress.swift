@@ -2,12 +2,9 @@
 
 internal import CNIOLinux
 internal import FoundationEssentials
+internal import Glibc
 package import MeshCore
 internal import NIOCore
-
-#if canImport(Glibc)
-    internal import Glibc
-#endif
 
 /// A secondary IPv4 address that this host leases for one second at a time.
 ///

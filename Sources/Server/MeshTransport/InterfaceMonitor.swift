@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CNIOLinux
+internal import Glibc
 package import NIOCore
 internal import NIOPosix
-
-#if canImport(Glibc)
-    internal import Glibc
-#endif
 
 /// Reports when a network interface or an address of this host is added, changed or removed.
 ///

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Glibc
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshLink
 internal import MeshTrust
 internal import NIOCore
 internal import Synchronization
-
-#if canImport(Glibc)
-    internal import Glibc
-#endif
 
 /// The memory that the links of a port share.
 final class SharedBuffers: Sendable {

@@ -49,6 +49,8 @@ package final class DiskContentStore: ContentStore {
             self.isComplete = isComplete
             isStored = isComplete ? [] : Array(repeating: false, count: layout.chunks.count)
         }
+
+        func filePath(_ index: Int) -> String { "\(path)/\(layout.manifest.files[index].path)" }
     }
 
     /// The directory that contains all channels.
@@ -164,8 +166,7 @@ package final class DiskContentStore: ContentStore {
     }
 
     func readChunk(_ tree: Tree, _ position: Layout.Position, chunk: Manifest.Chunk) -> ChunkRead {
-        let path = "\(tree.path)/\(tree.layout.manifest.files[position.file].path)"
-        return Self.readChunk(at: path, offset: position.offset, chunk: chunk)
+        Self.readChunk(at: tree.filePath(position.file), offset: position.offset, chunk: chunk)
     }
 
     static func readChunk(at path: String, offset: UInt64, chunk: Manifest.Chunk) -> ChunkRead {
@@ -180,7 +181,7 @@ package final class DiskContentStore: ContentStore {
     package func write(_ manifest: Digest, _ chunkIndex: Int, bytes: [UInt8]) -> Bool {
         guard let tree = trees[manifest] else { return false }
         for position in tree.layout.positions[chunkIndex] {
-            let path = "\(tree.path)/\(tree.layout.manifest.files[position.file].path)"
+            let path = tree.filePath(position.file)
             if tree.isComplete, access(path, F_OK) != 0 {
                 let size = tree.layout.manifest.files[position.file].byteCount
                 guard TreeFile.makeFile(path, size) else { return false }

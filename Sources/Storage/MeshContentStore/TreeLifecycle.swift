@@ -78,11 +78,7 @@ extension DiskContentStore {
         for (chunk, chunkIndex) in zip(file.chunks, tree.layout.chunkIndices[fileIndex]) {
             defer { offset += UInt64(chunk.byteCount) }
             // Keep what an interrupted download wrote, if it matches the hash.
-            if !isNew, let bytes = TreeFile.readBytes(path, offset, count: Int(chunk.byteCount)),
-                Manifest.id(of: bytes) == chunk.id
-            {
-                continue
-            }
+            if !isNew, isIntact(chunk, at: path, offset: offset) { continue }
             if let known = chunksByHash[chunk.id],
                 let bytes = read(known.tree, Int(known.chunkIndex))
             {
@@ -100,9 +96,13 @@ extension DiskContentStore {
         guard TreeFile.isRegular(path, size: file.byteCount) else { return false }
         return file.chunks.allSatisfy { chunk in
             defer { offset += UInt64(chunk.byteCount) }
-            return TreeFile.readBytes(path, offset, count: Int(chunk.byteCount))
-                .map { Manifest.id(of: $0) == chunk.id } ?? false
+            return isIntact(chunk, at: path, offset: offset)
         }
+    }
+
+    private func isIntact(_ chunk: Manifest.Chunk, at path: String, offset: UInt64) -> Bool {
+        let bytes: [UInt8]? = TreeFile.readBytes(path, offset, count: Int(chunk.byteCount))
+        return bytes.map { Manifest.id(of: $0) } == chunk.id
     }
 
     /// Completes a tree that has all its chunks: makes it read-only, syncs it and renames it.
@@ -217,10 +217,9 @@ extension DiskContentStore {
 
     /// The stored releases of a channel that were ever active on this server, newest first.
     package func activated(_ channel: String) -> [(number: ReleaseNumber, manifest: Digest)] {
-        folders.names(in: "\(root)/\(channel)/releases").compactMap { ReleaseNumber($0) }.sorted(
-            by: >
-        )
-        .compactMap { number in tree(of: number, in: channel).map { (number, $0) } }
+        folders.names(in: "\(root)/\(channel)/releases").compactMap { ReleaseNumber($0) }
+            .sorted(by: >)
+            .compactMap { number in tree(of: number, in: channel).map { (number, $0) } }
     }
 
     private func tree(of number: ReleaseNumber, in channel: String) -> Digest? {
@@ -328,10 +327,7 @@ extension DiskContentStore {
 
     /// The paths of the files that must not be served until they are repaired.
     package var damagedFiles: Set<String> {
-        Set(
-            trees.values.flatMap { tree in
-                tree.damagedFiles.map { "\(tree.path)/\(tree.layout.manifest.files[$0].path)" }
-            })
+        Set(trees.values.flatMap { $0.damagedFiles.map($0.filePath) })
     }
 
     package var damagedTrees: [Digest] {

@@ -53,7 +53,7 @@ package struct TreeRepair {
             }
         }
         for index in found {
-            TreeFile.restoreMode(of: tree.layout.manifest.files[index], at: path(index))
+            TreeFile.restoreMode(of: tree.layout.manifest.files[index], at: tree.filePath(index))
         }
         return found.count
     }
@@ -83,19 +83,15 @@ package struct TreeRepair {
         tree.savedDamage = tree.suspects
     }
 
-    private func path(_ index: Int) -> String {
-        "\(tree.path)/\(tree.layout.manifest.files[index].path)"
-    }
-
     private func hasExpectedMetadata(_ index: Int) -> Bool {
-        TreeFile.isRegular(path(index), size: tree.layout.manifest.files[index].byteCount)
+        TreeFile.isRegular(tree.filePath(index), size: tree.layout.manifest.files[index].byteCount)
     }
 
     /// Restores a file's type, size and mode, and marks its damaged chunks.
     ///
     /// - Returns: false if that must be tried again later.
     private func inspect(_ index: Int) -> Bool {
-        let (file, path) = (tree.layout.manifest.files[index], self.path(index))
+        let (file, path) = (tree.layout.manifest.files[index], tree.filePath(index))
         var status = stat()
         if lstat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG {
             do { try FileManager.default.removeItem(atPath: path) } catch { return false }

@@ -25,6 +25,14 @@ package struct DataDirectory: Sendable {
 
     private func file(_ name: String) -> String { path + "/" + name }
 
+    private func hasFile(_ name: String) -> Bool {
+        FileManager.default.fileExists(atPath: file(name))
+    }
+
+    private func save(_ bytes: [UInt8], as name: String) throws {
+        try Self.write(bytes, to: file(name), mode: 0o600)
+    }
+
     package var database: String { file("mesh.sqlite") }
     /// The old database that `meshctl migrate` keeps until the operator removes it.
     package var migrationBackup: String { file("mesh-schema4.sqlite") }
@@ -52,10 +60,10 @@ package struct DataDirectory: Sendable {
         }
     }
 
-    package var isJoined: Bool { FileManager.default.fileExists(atPath: file("certificate")) }
+    package var isJoined: Bool { hasFile("certificate") }
 
     /// Whether the node has permanently left its mesh.
-    package var hasLeft: Bool { FileManager.default.fileExists(atPath: file("left")) }
+    package var hasLeft: Bool { hasFile("left") }
 
     /// A value that survives a reboot but changes when the directory is copied. It has the
     /// database's inode and, because inodes are reused, the certificate file's change time. That
@@ -64,15 +72,14 @@ package struct DataDirectory: Sendable {
     package func copyFingerprint() throws -> String {
         var (records, certificate) = (stat(), stat())
         guard stat(database, &records) == 0, stat(file("certificate"), &certificate) == 0 else {
-            throw DirectoryError.unusable(
-                "cannot examine \(path): \(String(cString: strerror(errno)))")
+            throw DirectoryError.system("cannot examine \(path)")
         }
         return "\(records.st_ino) \(certificate.st_ctim.tv_sec) \(certificate.st_ctim.tv_nsec)"
     }
 
     /// Records that the node has left, so that no server starts from this directory again.
     package func markLeft() throws {
-        try Self.write(Array("left\n".utf8), to: file("left"), mode: 0o600)
+        try save(Array("left\n".utf8), as: "left")
     }
 
     /// Creates a node's keys and certificate from an enrolment ticket, without using the network.
@@ -82,8 +89,7 @@ package struct DataDirectory: Sendable {
         try FileManager.default.createDirectory(
             atPath: path, withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700])
-        for name in ["certificate", "mesh.sqlite"]
-        where FileManager.default.fileExists(atPath: file(name)) {
+        for name in ["certificate", "mesh.sqlite"] where hasFile(name) {
             throw DirectoryError.unusable(
                 "a server has already joined in \(path) (\(file(name)) exists); use another data directory"
             )
@@ -94,18 +100,18 @@ package struct DataDirectory: Sendable {
         let nodeKey = SigningKey(seed: nodeSeed)
         let linkKey = AgreementKey(secret: linkSeed)
         let certificate = ticket.certificate(node: nodeKey, linkKey: linkKey.publicKey)
-        try Self.write(nodeSeed.array, to: file("node.key"), mode: 0o600)
-        try Self.write(linkSeed.array, to: file("link.key"), mode: 0o600)
+        try save(nodeSeed.array, as: "node.key")
+        try save(linkSeed.array, as: "link.key")
         var secret = WireWriter()
         secret.u32(ticket.secrets.first.epoch)
         secret.append(ticket.secrets.first.value)
-        try Self.write(secret.bytes, to: file("mesh.secret"), mode: 0o600)
+        try save(secret.bytes, as: "mesh.secret")
         try write(changes: ticket.secrets.changes.map(\.encoded))
-        try Self.write(ticket.root.encoded, to: file("root"), mode: 0o600)
+        try save(ticket.root.encoded, as: "root")
         let seeds = ticket.seeds.joined(separator: "\n")
-        try Self.write(Array(seeds.utf8), to: file("seeds"), mode: 0o600)
+        try save(Array(seeds.utf8), as: "seeds")
         if isEncrypted { try write(encryption: .pending) }
-        try Self.write(certificate.encoded, to: file("certificate"), mode: 0o600)
+        try save(certificate.encoded, as: "certificate")
         return certificate
     }
 
@@ -124,10 +130,8 @@ package struct DataDirectory: Sendable {
         let linkKey = AgreementKey(secret: try secret("link.key"), isGuarded: true)
         guard nodeKey.publicKey.node == certificate.node, linkKey.publicKey == certificate.linkKey
         else { throw identityError("the keys in \(path) do not match its certificate") }
-        let seeds = String(
-            decoding: try decoding("seeds") { try Self.read(file("seeds")) }, as: UTF8.self
-        )
-        .split(separator: "\n").map(String.init)
+        let list: [UInt8] = try decoding("seeds") { try Self.read(file("seeds")) }
+        let seeds = String(decoding: list, as: UTF8.self).split(separator: "\n").map(String.init)
         return Identity(
             root: root, certificate: certificate, nodeKey: nodeKey, linkKey: linkKey,
             secrets: try decoding("mesh.secret") { try secrets(root) }, seeds: seeds)
@@ -136,7 +140,7 @@ package struct DataDirectory: Sendable {
     /// Reads the root document, with its allowlist if that has been received.
     private func root() throws -> RootDocument {
         let root = try RootDocument(decoding: try Self.read(file("root")))
-        guard let name = root.allowlistFile, FileManager.default.fileExists(atPath: file(name)),
+        guard let name = root.allowlistFile, hasFile(name),
             let allowlist = try? Allowlist(decoding: try Self.read(file(name)))
         else { return root }
         return try root.with(allowlist)
@@ -149,9 +153,9 @@ package struct DataDirectory: Sendable {
         let old = try self.root()
         guard old.isSucceeded(by: root) else { return false }
         if let name = root.allowlistFile {
-            try Self.write(root.allowlist.encoded, to: file(name), mode: 0o600)
+            try save(root.allowlist.encoded, as: name)
         }
-        try Self.write(root.encoded, to: file("root"), mode: 0o600)
+        try save(root.encoded, as: "root")
         if let name = old.allowlistFile, name != root.allowlistFile { unlink(file(name)) }
         return true
     }
@@ -167,7 +171,7 @@ package struct DataDirectory: Sendable {
     }
 
     private func changes() throws -> [[UInt8]] {
-        guard FileManager.default.fileExists(atPath: file("secrets")) else { return [] }
+        guard hasFile("secrets") else { return [] }
         var reader = WireReader(try Self.readSecret(file("secrets")))
         var list: [[UInt8]] = []
         while reader.left > 0 {
@@ -180,7 +184,7 @@ package struct DataDirectory: Sendable {
         if changes.isEmpty { return }
         var writer = WireWriter()
         for change in changes { writer.medium(change) }
-        try Self.write(writer.bytes, to: file("secrets"), mode: 0o600)
+        try save(writer.bytes, as: "secrets")
     }
 
     /// Stores a rotation of the mesh secret.
@@ -197,12 +201,12 @@ package struct DataDirectory: Sendable {
     /// - Returns: false, without changing anything, unless `approved` is `own` plus an approval.
     package func adopt(_ approved: Certificate, replacing own: Certificate) throws -> Bool {
         guard approved.completes(own) else { return false }
-        try Self.write(approved.encoded, to: file("certificate"), mode: 0o600)
+        try save(approved.encoded, as: "certificate")
         return true
     }
 
     private func secretOrNew(_ name: String) throws -> Bytes32 {
-        if FileManager.default.fileExists(atPath: file(name)) { return try secret(name) }
+        if hasFile(name) { return try secret(name) }
         guard let value = Bytes32(Sodium.random(32)) else {
             throw DirectoryError.unusable("the random number generator failed")
         }
@@ -301,16 +305,14 @@ package struct DataDirectory: Sendable {
         let temporary = path + ".new"
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, mode)
         guard descriptor >= 0 else {
-            throw DirectoryError.unusable(
-                "\(path) cannot be written: \(String(cString: strerror(errno)))")
+            throw DirectoryError.system("\(path) cannot be written")
         }
         let file = SystemFile(owning: descriptor, name: path)
         fchmod(descriptor, mode)
         try file.write(bytes)
         try file.synchronize()
         guard rename(temporary, path) == 0 else {
-            throw DirectoryError.unusable(
-                "\(path) cannot be renamed: \(String(cString: strerror(errno)))")
+            throw DirectoryError.system("\(path) cannot be renamed")
         }
         // The rename is durable only once the parent directory is synced.
         let parent = DataDirectory.folder(of: path)
@@ -320,8 +322,7 @@ package struct DataDirectory: Sendable {
         defer { if folder >= 0 { close(folder) } }
         // EINVAL comes from a file system that does not sync folders.
         guard folder >= 0, sync(folder) == 0 || errno == EINVAL else {
-            throw DirectoryError.unusable(
-                "\(parent) cannot be synced: \(String(cString: strerror(errno)))")
+            throw DirectoryError.system("\(parent) cannot be synced")
         }
     }
 
@@ -330,7 +331,7 @@ package struct DataDirectory: Sendable {
     package func restrictToOwner() throws {
         var status = stat()
         guard stat(path, &status) == 0 else {
-            throw DirectoryError.unusable("\(path): \(String(cString: strerror(errno)))")
+            throw DirectoryError.system(path)
         }
         guard status.st_uid == geteuid() || status.st_uid == 0 else {
             throw DirectoryError.unusable(

@@ -44,8 +44,7 @@ package struct KeySlotFile: Sendable {
         guard descriptor >= 0, pwrite(descriptor, bytes, bytes.count, 0) == bytes.count,
             ftruncate(descriptor, off_t(bytes.count)) == 0, fsync(descriptor) == 0
         else {
-            throw DirectoryError.unusable(
-                "the file key-slot cannot be written: \(String(cString: strerror(errno)))")
+            throw DirectoryError.system("the file key-slot cannot be written")
         }
     }
 }

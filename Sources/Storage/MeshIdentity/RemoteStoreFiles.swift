@@ -34,7 +34,15 @@ package struct RemoteStoreFiles: Sendable {
     package func removeRestoredTables() throws { try removeIfPresent(restoredTables) }
 
     /// The number that identifies the node's store in the database; nil if it has never had one.
-    package func number() throws -> Int? { try read(numberIn: numberFile) }
+    package func number() throws -> Int? {
+        guard FileManager.default.fileExists(atPath: numberFile) else { return nil }
+        // The guard below throws for an unreadable file too.
+        let text = try? String(contentsOfFile: numberFile, encoding: .utf8)
+        guard let number = Int(text?.stripped ?? "") else {
+            throw DirectoryError.unusable("\(numberFile) is unreadable or holds no number")
+        }
+        return number
+    }
 
     /// Whether a database without the node's store may be given a new one.
     package func mayCreateStore() throws -> Bool {
@@ -43,7 +51,9 @@ package struct RemoteStoreFiles: Sendable {
 
     /// Records that the node's store exists, so that an empty database never replaces it.
     package func noteStoreExists(number: Int) throws {
-        if try self.number() != number { try write(number, to: numberFile) }
+        if try self.number() != number {
+            try DataDirectory.write(Array("\(number)\n".utf8), to: numberFile, mode: 0o600)
+        }
         try set(.createStore, to: false)
     }
 
@@ -61,20 +71,6 @@ package struct RemoteStoreFiles: Sendable {
     package func set(_ signal: Signal, to isSet: Bool) throws {
         guard isSet else { return try removeIfPresent(file(of: signal)) }
         try DataDirectory.write([], to: file(of: signal), mode: 0o600)
-    }
-
-    private func read(numberIn file: String) throws -> Int? {
-        guard FileManager.default.fileExists(atPath: file) else { return nil }
-        // The guard below throws for an unreadable file too.
-        let text = try? String(contentsOfFile: file, encoding: .utf8)
-        guard let number = Int(text?.stripped ?? "") else {
-            throw DirectoryError.unusable("\(file) is unreadable or holds no number")
-        }
-        return number
-    }
-
-    private func write(_ number: Int, to file: String) throws {
-        try DataDirectory.write(Array("\(number)\n".utf8), to: file, mode: 0o600)
     }
 
     private func removeIfPresent(_ file: String) throws {

@@ -59,11 +59,8 @@ package final class JSONRecords: RecordReader {
         }
         var suffix = ""
         if object["twin"] == Array("true".utf8) {
-            lastDuplicate = (
-                scope, key,
-                lastDuplicate.scope == scope && lastDuplicate.key == key
-                    ? lastDuplicate.count + 1 : 1
-            )
+            let isRepeat: Bool = lastDuplicate.scope == scope && lastDuplicate.key == key
+            lastDuplicate = (scope, key, isRepeat ? lastDuplicate.count + 1 : 1)
             if lastDuplicate.count > 1 {
                 suffix = "~\(lastDuplicate.count)"
                 warnings.add(

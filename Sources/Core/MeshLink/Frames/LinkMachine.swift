@@ -217,11 +217,8 @@ package struct LinkMachine: ~Copyable {
         do throws(NoiseError) {
             let message = try write(&current)
             handshake = current
-            var writer = WireWriter()
-            writer.append([UInt8(truncatingIfNeeded: message.count >> 8)])
-            writer.u8(UInt8(truncatingIfNeeded: message.count))
-            writer.append(message)
-            events.append(.send(writer.bytes))
+            let length: [UInt8] = [message.count >> 8, message.count].map { UInt8($0 & 0xff) }
+            events.append(.send(length + message))
         } catch {
             throw .handshake(error)
         }
@@ -265,7 +262,6 @@ package struct LinkMachine: ~Copyable {
     private mutating func finishHandshake(
         _ hello: LinkHello, _ provenKey: Bytes32?, events: inout [Event]
     ) throws(LinkError) {
-        let certificate: Certificate?
         let root = identity.root
         if hello.rootVersion == root.version, let tag = hello.rootTag, tag != root.shortHash {
             throw .root("its version \(root.version) differs from this server's")
@@ -273,10 +269,9 @@ package struct LinkMachine: ~Copyable {
         // A root document that lacks its allowlist counts as older than the complete same version.
         let isPeerOlder = (hello.rootVersion, hello.isRootComplete ? 1 : 0) < (root.version, 1)
         let isPeerNewer = (root.version, root.hasAllowlist ? 1 : 0) < (hello.rootVersion, 1)
-        let (sendsRoot, receivesRoot) = (
-            isPeerOlder && root.hasAllowlist, isPeerNewer && hello.isRootComplete
-        )
-        certificate = sendsRoot || receivesRoot ? nil : try validate(hello, provenKey)
+        let sendsRoot: Bool = isPeerOlder && root.hasAllowlist
+        let receivesRoot: Bool = isPeerNewer && hello.isRootComplete
+        let certificate = sendsRoot || receivesRoot ? nil : try validate(hello, provenKey)
         if phase == .second {
             let ownHello = LinkHello(identity).encoded
             try send(&events) { handshake throws(NoiseError) in try handshake.writeThird(ownHello) }

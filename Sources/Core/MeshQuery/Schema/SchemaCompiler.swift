@@ -209,12 +209,9 @@ struct SchemaCompiler {
     private mutating func namedSubschemas(
         _ keyword: SchemaKeyword
     ) throws(QueryError) -> [(name: SchemaValue.Text, schema: ID)] {
-        var named: [(name: SchemaValue.Text, schema: ID)] = []
-        for member in try keyword.members() {
-            let id = try subschema(member.value, at: keyword.location.appending(member.name))
-            named.append((member.name, id))
+        try keyword.members().map { member throws(QueryError) in
+            (member.name, try subschema(member.value, at: keyword.location.appending(member.name)))
         }
-        return named
     }
 
     private mutating func pattern(
