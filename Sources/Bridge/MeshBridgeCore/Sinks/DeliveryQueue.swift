@@ -2,13 +2,15 @@
 
 internal import MeshAPI
 
-/// Decides what a sink sends and when, until each delivery is confirmed or a dead letter.
+/// Decides what a sink sends and when. A delivery leaves the queue when the target confirms the
+/// delivery, or when the delivery is set aside as a dead letter. All times are monotonic.
 ///
-/// A refusal can be the fault of the event or of the target. A refused delivery is therefore only a
-/// *suspect*, and becomes a dead letter when a later delivery is confirmed or the batch ends. After
-/// too many refusals in a row (a *streak*), the queue requeues the refused deliveries and pauses.
-/// Like a circuit breaker, it then *probes* the target by resending them at long intervals. Times
-/// come from a monotonic clock.
+/// Suppose that the target refuses event A. Either A is invalid or the target is broken, so A waits
+/// in `suspects`. If the target then confirms event B, or the batch ends, A becomes a dead letter.
+///
+/// After too many refusals in a row (`streak`), the queue assumes that the target is broken. The
+/// queue then requeues the refused events and pauses. Like a circuit breaker, a paused queue probes
+/// the target by resending the events at long intervals.
 package struct DeliveryQueue: Sendable {
     private static let probeLengthMax = 8 * RefusalStreak.limit
 
@@ -18,18 +20,18 @@ package struct DeliveryQueue: Sendable {
         /// Store a dead letter, and then call `didStoreLetter`.
         case storeLetter(Delivery, reason: String)
         case wait(Duration)
-        /// Only `resume` ends this.
+        /// Send nothing until `resume` is called.
         case halted
         /// The batch is finished, and the feed position may advance past it.
         case done
     }
 
     package private(set) var pauseReason: String?
-    /// Why the target last asked for a retry, and since when it has confirmed nothing.
+    /// Why the target last asked for a retry, and when the retries began.
     package private(set) var deferral: (reason: String, since: Duration)?
-    /// The dead letters from the current streak of refusals. A pause puts them back in the queue.
+    /// The dead letters created during the current streak. `pause` requeues these deliveries.
     package private(set) var streakDeadLetters: [Delivery] = []
-    /// Requeued dead letters that the target has confirmed. Remove them after the batch's commit.
+    /// Dead letters that were delivered after all. The caller deletes them after the commit.
     package private(set) var deliveredDeadLetters: [Delivery] = []
 
     private var batch = PendingBatch([])
@@ -42,9 +44,11 @@ package struct DeliveryQueue: Sendable {
     private var streak = RefusalStreak()
     private var notBefore = Duration.zero
     private var isHalted = false
-    /// How many refusals end the next probe. It grows, to get past events that really are bad.
+    /// A probe gives up after this many refusals. The queue may begin with many invalid events, so
+    /// `pause` doubles the number to let the next probe reach a valid event.
     private var probeLength = RefusalStreak.limit
-    /// The next `left` refusals become dead letters at once. `resume` refills `left` from `size`.
+    /// Keeps the same events from pausing the queue again after `resume`. The next `left` refusals
+    /// become dead letters without counting towards a streak. `resume` sets `left` to `size`.
     private var refusalBudget = (size: 0, left: 0)
 
     package init() {}
@@ -53,14 +57,14 @@ package struct DeliveryQueue: Sendable {
     package var blocking: Delivery? { batch.pending.first.map { batch.deliveries[$0] } }
     private var pending: [Delivery] { batch[batch.pending] }
 
-    /// Replaces the batch. If the last one was not done, the feed must repeat its events.
+    /// Replaces the batch. The feed must repeat the events of an unfinished batch.
     package mutating func load(_ deliveries: [Delivery]) {
         if !suspects.isEmpty, pauseReason == nil { endStreak() }
         batch = PendingBatch(deliveries)
         (suspects, unstoredLetters, requeuedIDs, deliveredDeadLetters) = ([], [], [], [])
     }
 
-    /// Whether a paused queue wants later events. If the target confirms one, the pause ends.
+    /// Whether a paused queue needs more events to probe with. Any confirmation ends the pause.
     package var wantsMore: Bool {
         pauseReason != nil && !isHalted && suspects.isEmpty
             && batch.pending.count < Self.probeLengthMax
@@ -129,7 +133,7 @@ package struct DeliveryQueue: Sendable {
         if let haltReason { (isHalted, pauseReason) = (true, haltReason) }
     }
 
-    /// Ends a pause. The deliveries that caused it become dead letters if they are refused again.
+    /// Ends a pause. If the target refuses the requeued deliveries again, they become dead letters.
     package mutating func resume() {
         if streak.isTooLong {
             refusalBudget.left = refusalBudget.size
@@ -188,8 +192,8 @@ package struct DeliveryQueue: Sendable {
             unstoredLetters.append((batch.deliveries[index], reason: reason))
         } else {
             suspects.append((index, reason))
-            // Erasures do not count: a new sink gets all past ones in a row, and its target may not
-            // support them.
+            // A new sink receives all past erasures in a row. A healthy target may not support
+            // erasures, so a refused erasure does not count towards the streak.
             if batch.deliveries[index].event.type != .erasure { streak.recordRefusal() }
         }
     }

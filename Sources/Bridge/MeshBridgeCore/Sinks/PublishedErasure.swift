@@ -11,8 +11,9 @@ package struct PublishedErasure: Sendable {
 
     /// Returns nil unless the delivery is an erasure that requires searching the broker.
     ///
-    /// An erasure arrives as one event per `key`. If those events have `erased` (the hashed keys),
-    /// an event without a `key` covers them all, so only that one causes a search.
+    /// The feed sends one event for each erased `key`. When these events carry `erased` (the hashed
+    /// keys), the feed also sends an event without a `key` for the whole erasure. One search for
+    /// the whole erasure is enough, so the events for single keys return nil.
     package init?(_ delivery: Delivery, encoder: CloudEventEncoder) {
         let event = delivery.event
         guard event.type == .erasure, event.key == nil || event.erased == nil else { return nil }
@@ -40,9 +41,10 @@ package struct PublishedErasure: Sendable {
             let key = attributes.scalar("subject")
         else { return false }
         guard let matcher, let beforeMs = event.erased?.beforeMs else { return matches(key) }
-        // Versions written up to the cutoff `beforeMs` are erased. Compare the times as fixed-width
-        // text; "~" stands for a cutoff too late to format. The matcher only needs to know on which
-        // side of the cutoff the write lies. The attribute "life" is the writer generation.
+        // The erasure applies to versions written up to the time `beforeMs`. Timestamps have a
+        // fixed width, so they compare as text. If `beforeMs` is too large to format, "~" sorts
+        // after every timestamp. The matcher only compares `writtenMs` with `beforeMs`, so `.max`
+        // can stand for any later time. The attribute "life" identifies one of the author's logs.
         let isAfterCutoff = attributes.scalar("time") ?? "" > Timestamp.rfc3339(beforeMs) ?? "~"
         return matcher.covers(
             key: key, writtenMs: isAfterCutoff ? .max : beforeMs,
@@ -60,7 +62,7 @@ package struct PublishedErasure: Sendable {
 }
 
 extension [Delivery] {
-    /// Splits the deliveries so that each erasure is alone, because it acts on all earlier ones.
+    /// Splits the deliveries into slices. An erasure affects earlier events, so it is sent alone.
     package func runsBetweenErasures(countMax: Int) -> [ArraySlice<Delivery>] {
         var (rest, runs) = (self[...], [ArraySlice<Delivery>]())
         while !rest.isEmpty {

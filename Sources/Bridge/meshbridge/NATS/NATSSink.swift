@@ -3,14 +3,15 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Publishes each change feed event to a JetStream stream exactly once. Its checkpoints go to the
-/// *journal*, a second stream that also acts as a lock against other instances of this sink.
+/// Publishes each change feed event to a JetStream stream exactly once. Checkpoints are written to
+/// a second stream, the journal. The journal also locks out other instances of this sink.
 ///
-/// Each checkpoint records where the stream ended. After an interruption, the messages beyond that
-/// point are the events that the feed will repeat, so the sink skips them. That works after any
-/// delay, unlike the server's own deduplication, which covers only messages still in flight.
+/// A checkpoint holds the feed position and the stream's last sequence number. Suppose that the
+/// checkpoint says 100, and the sink crashes after publishing message 105. The feed will repeat
+/// five events, so `open` reads the IDs of messages 101 to 105 and `publish` skips those IDs. This
+/// works after any delay. JetStream's own deduplication covers only messages still in flight.
 actor NATSSink: CheckpointingSink {
-    /// The limit of `publishedAhead`, which is several times the largest batch.
+    /// The most IDs that `publishedAhead` holds. This is several times the largest batch.
     private static let aheadMax = 5000
     private static let idleCheckInterval = Duration.seconds(5)
 
@@ -32,7 +33,7 @@ actor NATSSink: CheckpointingSink {
     private var publishedAhead: [String] = []
     /// Whether the journal already has the current `publishedAhead`, so a checkpoint can omit it.
     private var isIDListSaved = false
-    /// The ids that were confirmed since the last commit, and how many of them the journal has.
+    /// The IDs confirmed since the last commit. The first `saved` IDs are already in the journal.
     private var uncommitted: (ids: [String], saved: Int) = ([], 0)
 
     init(_ settings: NATSSettings, subject: Route, sinkName: String, encoder: CloudEventEncoder) {
@@ -73,7 +74,7 @@ actor NATSSink: CheckpointingSink {
         let journal = try NATSJournal(
             NATSJournal.stream(beside: stream, sinkName: sinkName),
             replicas: stream.ensure(spec).replicas)
-        // Read the state again, because the previous lock holder may have published until now.
+        // Another instance may have published until the lock was taken, so read the state again.
         let state = try stream.requireState()
         let (progress, savedSequence, savedIDs) = try journal.load(for: state)
         var unsavedIDs: [String] = []
@@ -96,8 +97,8 @@ actor NATSSink: CheckpointingSink {
 
     func keepAlive() throws {
         try stream.requireOpen().connection.requireConnected()
-        // Save the published ids while waiting. A stream with work-queue retention deletes consumed
-        // messages, so `open` might not find them there after an interruption.
+        // A stream with work-queue retention deletes messages once they are consumed. After a
+        // crash, `open` could not read the IDs of deleted messages, so save the IDs in the journal.
         if uncommitted.ids.count > uncommitted.saved { try save(nil) }
         guard .now > checkedAt + Self.idleCheckInterval else { return }
         try journal?.requireLock()
@@ -120,11 +121,11 @@ actor NATSSink: CheckpointingSink {
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
         let (stream, window) = (try stream.requireOpen(), ordering.window)
         if uncommitted.ids.isEmpty { try requireSameStream() }
-        // The check above may have found a new size limit on the stream, which changes the send
-        // window. The batch was chosen for the old window, so it then goes one event at a time.
+        // The caller chose `deliveries` to fit `window`. If `requireSameStream` has found a new
+        // size limit on the stream, `window` is out of date. Then publish one event at a time.
         let countMax = ordering.window == window ? ordering.countMax : 1
-        // An erasure event demands that a record's earlier messages be deleted from the stream.
-        // Consecutive erasures are published, then applied together, and only then confirmed.
+        // An erasure event requires deleting a record's earlier messages from the stream. Collect
+        // consecutive erasures, and leave their outcomes unset until `erase` has done the deletion.
         var erasures: [Int: PublishedErasure] = [:]
         for run in deliveries.runsBetweenErasures(countMax: countMax) {
             let first = run[run.startIndex]
@@ -141,7 +142,7 @@ actor NATSSink: CheckpointingSink {
         try erase(erasures, report: &report)
     }
 
-    /// - Parameter erasures: the key is an index into the report.
+    /// Deletes the erased messages. The keys of `erasures` are indexes into `report.outcomes`.
     private func erase(_ erasures: [Int: PublishedErasure], report: inout SendReport) throws {
         let groups = Dictionary(grouping: erasures) {
             [$0.value.event.scope, subject.filter(for: $0.value.event)]
@@ -173,6 +174,7 @@ actor NATSSink: CheckpointingSink {
         let responses = try stream.connection.publish(
             unsent.indices.lazy.map { [subject, encoder, settings, ordering, unsent] position in
                 let (index, id) = unsent[position]
+                // With `isChained`, NATS stores a message only directly after its predecessor.
                 let condition =
                     ordering.isChained && position > 0
                     ? ("Nats-Expected-Last-Msg-Id", unsent[position - 1].id)

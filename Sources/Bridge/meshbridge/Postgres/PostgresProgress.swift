@@ -6,8 +6,8 @@ import MeshPQ
 
 /// Stores a sink's change feed position in PostgreSQL, with metadata that detects replaced tables.
 ///
-/// The metadata is kept in rows of the progress table, keyed by `[sink, scope, name]`, under sink
-/// names that no real sink can have. It needs no further privilege, and version 0.2.0 ignores it.
+/// The metadata shares the progress table, whose key is `[sink, scope, name]`. Metadata rows use
+/// sink names that no real sink can have. No extra privilege is needed, and 0.2.0 ignores the rows.
 struct PostgresProgress {
     private static let creationSinkName = "#created"
 
@@ -124,7 +124,7 @@ struct PostgresProgress {
             """, (key + [value]).map { Array($0.utf8) })
     }
 
-    /// Starts a new epoch, which fences any earlier bridge.
+    /// Loads the progress and increments `epoch`, so that an earlier process can no longer commit.
     mutating func load() throws -> FeedProgress {
         let row = try connection.query(
             """

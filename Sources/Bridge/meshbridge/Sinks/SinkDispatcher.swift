@@ -3,20 +3,23 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Performs the I/O for a `DeliveryQueue`: it sends events to a target such as a broker, stores the
-/// refused ones as dead letters, waits, and applies operators' requests.
+/// Sends a sink's events to the target, such as a message broker. `DeliveryQueue` decides what
+/// happens next, and this actor performs the I/O.
 ///
-/// A long *streak* of consecutive refusals suggests that the target is at fault, so the queue then
-/// takes back those dead letters and *pauses*. While sending is stalled, an operator may erase
-/// records whose events are buffered here. Those events are dropped when sending resumes.
+/// An event that the target refuses is set aside as a dead letter. Many refusals in a row (a
+/// streak) suggest that the target itself is broken. The queue then requeues the refused events and
+/// pauses.
 ///
-/// A *checkpointing* sink commits its feed position to the target together with the events.
+/// While sending is stalled by a pause or an outage, an operator may erase a record whose events
+/// are already buffered. The dispatcher therefore checks for erasures before sending again.
+///
+/// A checkpointing sink stores the feed position in the target, together with the events.
 actor SinkDispatcher {
     private static let pollInterval = Duration.milliseconds(250)
-    /// Shorter back-pressure is normal, and the status does not show it.
+    /// How long the target may ask for retries before the status shows the sink as waiting.
     private static let deferralGrace = Duration.seconds(1)
     private static let erasureCheckInterval = Duration.seconds(1)
-    /// How many batches to check for erased records after a stall: more than can be buffered.
+    /// How many batches are checked for erased records after a stall. This covers all buffers.
     private static let erasureFilterBatches = ReadAhead.batchesMax + 32
 
     private let connection: SinkConnection
@@ -26,14 +29,14 @@ actor SinkDispatcher {
     private let erasures: RecentErasures
     private let startedAt = ContinuousClock.now
     private var queue = DeliveryQueue()
-    private var announcedPause: String?
-    /// The batch's deliveries that became dead letters. They are skipped if the batch is repeated.
+    private var reportedPauseReason: String?
+    /// The current batch's dead letters, which `load` skips if the feed repeats the batch.
     private var deadLetterIDs: Set<String> = []
-    /// The event that the status names as blocking.
+    /// The delivery that the status reports as holding up the sink. An operator can skip it.
     private var blocker: Delivery?
     /// The id of the delivery at which the last send failed although the target was reachable.
     private var failedID: String?
-    /// The latest refusals, kept to redact the record key when the reason for a pause quotes one.
+    /// Recent refusals. A pause message may quote a refusal, whose record key must be redacted.
     private var refusals: [(reason: String, key: KeyRedaction)] = []
     private var isWaitShown = false
     /// Whether the target refused an event in the previous send on this connection.
@@ -134,19 +137,19 @@ actor SinkDispatcher {
         if let blocker, monitor.takeSkip() {
             queue.skip(blocker, at: now)
             clearStall()
-        } else if announcedPause != nil, !monitor.isPaused {
+        } else if reportedPauseReason != nil, !monitor.isPaused {
             queue.resume()
             await renewCredentials()
         }
-        guard queue.pauseReason != announcedPause else { return }
-        announcedPause = queue.pauseReason
-        guard let reason = announcedPause else { return monitor.endPause() }
+        guard queue.pauseReason != reportedPauseReason else { return }
+        reportedPauseReason = queue.pauseReason
+        guard let reason = reportedPauseReason else { return monitor.endPause() }
         let quoted: KeyRedaction? = refusals.last { reason.hasSuffix($0.reason) }?.key
         monitor.pause(quoted?.applied(to: reason) ?? reason)
     }
 
     private func send() async throws {
-        if blocker != nil, announcedPause != nil { await renewCredentials() }
+        if blocker != nil, reportedPauseReason != nil { await renewCredentials() }
         try await connect()
         if await !deadLetters.containsAll(queue.streakDeadLetters) {
             queue.forgetStreakDeadLetters()
@@ -175,8 +178,8 @@ actor SinkDispatcher {
         if hasProgress {
             erasuresUncheckedSince = nil
             clearStall()
-            // Show the sink as running again. If a checkpointing sink had failed, that is
-            // premature, because it may fail again before it commits the batch.
+            // The target accepts events again, so report the sink as running. The exception is a
+            // checkpointing sink that is recovering from an error: the commit may still fail.
             if exchange(&isWaitShown, with: false) || !connection.isCheckpointing,
                 queue.blocking != nil, queue.pauseReason == nil
             {
@@ -189,9 +192,9 @@ actor SinkDispatcher {
         guard hasProgress || wasLastSendRefused, !isRolledBack, !(failure is Standby),
             !Task.isCancelled
         else { throw failure }
-        // Some brokers disconnect after each refusal. Return, so as to reconnect without back-off.
-        // If the sink is misconfigured, the streak must quickly grow long enough to pause the
-        // queue. Should it end before that, its events would remain dead letters.
+        // Some brokers disconnect after every refusal. Throwing would delay each reconnection, so a
+        // misconfigured sink would take long to pause. Only a pause requeues the refused events: if
+        // the target were repaired first, valid events would remain dead letters.
         Log.warning(monitor.name, "reconnecting: \(describe(failure))")
     }
 
@@ -217,8 +220,8 @@ actor SinkDispatcher {
         try await Task.sleep(for: delay)
     }
 
-    /// Closes the sink so that it rereads its secrets. A checkpointing sink stays open, because
-    /// wrong secrets would make its connection fail and reopen anyway.
+    /// Closes the connection, so that the sink rereads the credentials. A checkpointing sink does
+    /// not need this step, because wrong credentials already make such a sink reconnect.
     private func renewCredentials() async {
         if !connection.isCheckpointing { await connection.close() }
     }

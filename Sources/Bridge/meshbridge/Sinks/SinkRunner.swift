@@ -3,14 +3,15 @@
 import MeshBridgeCore
 
 /// Delivers the change feed to one sink, a batch at a time. The feed position advances only when
-/// every event of the batch is confirmed or a dead letter.
+/// the target has confirmed every event of the batch, apart from events set aside as dead letters.
 ///
-/// If the target fails, the batch is retried while the feed stays connected. Only a checkpointing
-/// sink, which stores its feed position in the target, restarts from that position. `Standby` is
-/// thrown while another bridge holds the target's lock. A failure of the feed takes effect after
-/// the batch.
+/// If the target fails, the runner keeps the feed connected and retries the batch. A checkpointing
+/// sink stores the feed position in the target, and restarts from the stored position instead. If
+/// the feed fails, the runner finishes the current batch first.
+///
+/// A `Standby` error means that another bridge process holds the lock on the target.
 final class SinkRunner: Sendable {
-    /// A *reset* is the feed's resend of all current records.
+    /// During a reset, the feed sends all current records again.
     private static let resetWarning =
         "a reset was interrupted and starts again; if this lasts, the target is too slow or "
         + "unreliable for a reset of this size"
@@ -66,7 +67,7 @@ final class SinkRunner: Sendable {
                         await progress.forget()
                         monitor.setWarning("reset", nil)
                     }
-                    // Clean up in a new task, because this one may be cancelled.
+                    // The current task may have been cancelled, so clean up in a new task.
                     await Task {
                         await progress.save()
                         await connection.close()
@@ -94,7 +95,7 @@ final class SinkRunner: Sendable {
                 }
             }
             try await feed.follow(from: start) { batch, buffer in
-                // A batch has no progress if no page of the feed has arrived since the last one.
+                // `progress` is nil if the feed has sent nothing since the previous batch.
                 if batch.progress != nil {
                     try await deliver(batch, from: buffer, planner: &planner)
                     hasDeliveredBatch = true
@@ -121,7 +122,8 @@ final class SinkRunner: Sendable {
             lag.setCaughtUp(false)
             await progress.saveIfDue(beforeSending: count)
             await dispatcher.load(deliveries)
-            // `drain` returns false if the dispatcher wants more events before it has finished.
+            // Repeated refusals pause the dispatcher, and `drain` then returns false. Supply later
+            // events, so that the dispatcher can test whether the target accepts any event at all.
             while try await !drain(planner) {
                 let later = buffer.take()
                 let more = try await plan(later, with: &planner)
@@ -146,7 +148,8 @@ final class SinkRunner: Sendable {
     private func drain(_ planner: DeliveryPlanner) async throws -> Bool {
         var isDone = false
         try await retryingInPlace {
-            // If the dead letter store is full, an operator's replay or discard can make room.
+            // A full dead letter store blocks the batch. An operator can make room by asking to
+            // resend or discard dead letters, so handle such requests first.
             if await deadLetters.takeLimitReached() { try await replayer.serveRequests(planner) }
             isDone = try await dispatcher.drain()
         }

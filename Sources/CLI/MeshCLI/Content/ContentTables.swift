@@ -23,16 +23,16 @@ struct ContentList: AsyncParsableCommand {
         "ACTIVATES", "STAGE", "MESSAGE",
     ]
 
-    @OptionGroup var look: ChannelOptions
+    @OptionGroup var options: ChannelOptions
 
     func run() async throws {
-        try await look.show { view in
+        try await options.show { view in
             var rows: [[String]] = []
             for channel in view.channels {
                 let schedule = ChannelSchedule(channel.channel, in: view)
                 rows += channel.releases.reversed().map { Self.row($0, of: channel, schedule) }
             }
-            look.output.table(
+            options.output.table(
                 Self.header, rows, optional: ["FILES", "AUDIENCE", "STORED", "SIZE", "CREATED"])
         } exitCode: { _ in
             .success
@@ -88,10 +88,10 @@ struct ContentStatus: AsyncParsableCommand {
         "REPORTED", "WAITING-FOR",
     ]
 
-    @OptionGroup var look: ChannelOptions
+    @OptionGroup var options: ChannelOptions
 
     func run() async throws {
-        try await look.show(table: show, exitCode: Self.exitCode)
+        try await options.show(table: show, exitCode: Self.exitCode)
     }
 
     private static func exitCode(_ view: ContentView) -> ExitCode {
@@ -137,9 +137,9 @@ struct ContentStatus: AsyncParsableCommand {
             }
             notes += Self.blockedStageNotes(in: channel)
         }
-        look.output.table(Self.header, rows, optional: ["REPORTED", "RATE", "TARGET", "ETA"])
+        options.output.table(Self.header, rows, optional: ["REPORTED", "RATE", "TARGET", "ETA"])
         // Without headers the reader is a program, which expects only rows and warnings.
-        for note in notes where !look.output.noHeaders || note.hasPrefix("!") {
+        for note in notes where !options.output.noHeaders || note.hasPrefix("!") {
             Console.paragraph(note)
         }
     }
@@ -172,7 +172,7 @@ struct ContentStatus: AsyncParsableCommand {
         guard let release = channel.releases.last, !release.isHalted,
             let firstClosed = release.stages?.firstIndex(where: { !$0.isOpened })
         else { return [] }
-        // A server's `stage` counts from 1, so this selects the servers of the last open stage.
+        // `stage` counts from 1 and the index from 0, so equal values mean the last open stage.
         return ([channel.own] + channel.servers)
             .filter { $0.stage == firstClosed && ($0.issue != nil || $0.state == .unknown) }
             .map {
@@ -238,7 +238,7 @@ extension ServerContentView {
         return wanted > reported ? intended : target
     }
 
-    /// Whether its last report predates a release that it should have.
+    /// Whether the server's last report is older than a release that the server should have.
     fileprivate var isReportOutdated: Bool {
         newestTarget != target || phase.rawValue == "unknown"
             || (phase == .active && state != nil && state != .current)

@@ -42,6 +42,7 @@ struct RecordLimits {
     private static func isValidButTooDeep(_ json: [UInt8]) -> Bool {
         let bracketCount: Int = json.count { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "[") }
         guard bracketCount > JSONObject.depthMax else { return false }
+        // If only the check with the depth limit fails, the nesting is the only fault.
         return (try? StrictJSON.check(json, depth: JSONObject.depthMax)) == nil
             && (try? StrictJSON.check(json)) != nil
     }

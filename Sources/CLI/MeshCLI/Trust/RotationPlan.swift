@@ -9,11 +9,12 @@ import MeshReplication
 import MeshSetup
 import MeshTrust
 
-/// Decides which signed documents remain valid when a key is rotated.
+/// Decides which signed documents remain valid when a signing key is replaced.
 ///
-/// A signature has no trustworthy date, so the next root document carries an allowlist of the
-/// documents that the retired key signed legitimately. This type builds that list from what the
-/// connected server reports, and prints it for the operator to review.
+/// A thief could backdate a signature, so dates cannot show which documents are genuine. Instead,
+/// the next root document (the mesh's list of trusted keys) has an allowlist of the old key's
+/// documents. This type builds the allowlist from what the connected server reports, and prints the
+/// result for the operator to review.
 struct RotationPlan {
     /// A document in the printed list, named by its node ID, ticket name or hash.
     private struct Line: Hashable, Comparable {
@@ -70,7 +71,8 @@ struct RotationPlan {
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
             }
-            // Keep old changes of site groups too: they authorise what former members once wrote.
+            // A site may have written to a group's data and then left the group. The change that
+            // added the site still authorises those writes, so keep superseded changes too.
             let fleet: FleetState = try await FleetOverview.state(at: shards.home, root: root)
             for change in fleet.changes.map(\.value) {
                 keep(
@@ -110,8 +112,8 @@ struct RotationPlan {
             of: inclusions.sorted(), among: servers + unused)
         for (certificate, server) in zip(certificates, servers) {
             let document = Allowlist.entry(of: certificate.ticket.body, for: .ticket)
-            // A valid signature (`isTrusted`) is not enough, because the key may be stolen. By
-            // default, the ticket must be from this key directory or already on the allowlist.
+            // The key may be stolen, so a valid signature (`isTrusted`) is not enough. By default,
+            // the server's ticket must come from this key directory or be on the allowlist already.
             let isKept =
                 server.isKeptByDefault || included.contains(server.id)
                 || (keepsAll && certificate.isTrusted)
@@ -128,7 +130,7 @@ struct RotationPlan {
         try classifyTickets(unused, included: included, approvals: ApprovalLog(folder: folder))
     }
 
-    /// Keeps or drops the tickets that look unused. A server at an offline site may be using one.
+    /// Keeps or drops the tickets that no known server uses. An offline server may be unknown.
     private mutating func classifyTickets(
         _ unused: [EnrolmentEntry], included: Set<String>, approvals log: ApprovalLog
     ) throws {
@@ -155,7 +157,7 @@ struct RotationPlan {
         )
     }
 
-    /// Keeps the operator's signed approval of a new server exactly if its ticket is kept.
+    /// An operator signs an `approval` to admit a server. Keeps `approval` only with `ticket`.
     private mutating func linkApproval(_ approval: Digest, to ticket: Digest) {
         if allowlist.contains(ticket) {
             allowlist.insert(approval)
@@ -164,9 +166,11 @@ struct RotationPlan {
         }
     }
 
-    /// Keeps all valid namespace policies. A superseded policy still authorises past purges under
-    /// its retention period, and applies again if its successors are excluded. This reads the raw
-    /// records, because `/v1/namespaces` omits policies that differ only in their options.
+    /// Keeps all valid namespace policies, including superseded policies. Records may have been
+    /// purged under an old policy's retention period, and only that policy authorises the purge. An
+    /// old policy also applies again if the operator excludes the newer policies.
+    ///
+    /// `/v1/namespaces` omits policies that differ only in options, so read the raw records.
     private mutating func collectPolicies(_ client: NodeClient) async throws {
         try await client.forEachPage(of: NamespacePolicy.meshNamespace, prefix: "namespaces/") {
             records in

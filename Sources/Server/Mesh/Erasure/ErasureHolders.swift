@@ -11,18 +11,19 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// Reports who has carried out each erasure (a signed order to destroy records in one scope). The
-/// *holders* of a scope's data are servers, and sinks: connectors that export it to external
-/// systems. A server confirms erasures by writing a replicated record, its *receipt*.
+/// Reports the progress of erasures. An erasure is a signed order to destroy records in one scope.
+///
+/// Every holder of the scope's data must confirm the erasure. A holder is a server, or a sink that
+/// exports the data to an external system. A holder confirms by writing a record called a receipt.
 struct ErasureHolders {
     struct Server {
         let certificate: Certificate
-        /// False once it has left, or was replaced or revoked.
+        /// False if the server has left the mesh, or was replaced or revoked.
         let isMember: Bool
-        /// Whether its version is too old to replicate erasures.
+        /// Whether the server's software is too old to replicate erasures.
         let cannotErase: Bool
-        /// Whether it runs version 0.2.0. That version does not erase in scopes that the server has
-        /// stopped replicating, and leaves the chunks of erased files on disk.
+        /// Whether the server runs version 0.2.0. Version 0.2.0 skips scopes that the server no
+        /// longer replicates, and leaves the chunks of erased files on disk.
         let erasesPartially: Bool
 
         func isTooOld(for scope: Scope) -> Bool {
@@ -133,8 +134,9 @@ struct ErasureHolders {
             }
             return fleet.hasLostAccess(scope, history: Certificate.newestFirst(history))
         }
-        // If every shard of the centre stores the scope (`soleSite` is nil), list only this shard's
-        // servers and the sites that it serves, because it gets receipts from no others.
+        // The central servers may be divided into shards. If `soleSite` is nil, every shard stores
+        // the scope. A shard receives receipts only from its own servers and from the sites
+        // assigned to the shard, so leave out all other servers.
         guard shards.needsOtherShards, scope.soleSite(appSite: store.defaultSite) == nil else {
             return all
         }
@@ -158,7 +160,7 @@ struct ErasureHolders {
             let receipts = ErasureReceipts(of: server.certificate, in: store)
             let receipt = try receipts.receipt(for: scope)
             if confirmed[receipt] == nil { confirmed[receipt] = receipt?.confirmed(among: ids) }
-            // If this server does not replicate the other's receipts, a missing one proves nothing.
+            // If the holder's receipts do not replicate to this server, the state is unknown.
             let unconfirmedState: State =
                 if !server.isMember { .former } else if server.isTooOld(for: scope) { .tooOld } else
                 {
@@ -173,12 +175,12 @@ struct ErasureHolders {
         }
         let sinkStates: [ErasureSinks.SinkProgress] = try sites(of: holders, holding: scope).flatMap
         {
-            try sinks.progress(of: scope, erasures: set, at: $0.key, isServed: $0.value)
+            try sinks.progress(of: scope, erasures: set, at: $0.key, siteHasScope: $0.value)
         }
         return Progress(entries: entries, sinks: sinkStates.sorted { $0.name < $1.name })
     }
 
-    /// The sites whose sinks this server counts, and whether each still replicates the scope.
+    /// Maps each site whose sinks are counted to whether the site still replicates `scope`.
     private func sites(of holders: [Server], holding scope: Scope) -> [String: Bool] {
         var sites = Dictionary(grouping: holders, by: \.certificate.ticket.defaultSite).mapValues {
             $0.contains { $0.isMember && $0.certificate.allows(.read, scope) }

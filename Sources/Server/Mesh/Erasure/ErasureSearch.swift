@@ -8,8 +8,9 @@ internal import MeshStore
 
 /// Previews an erasure: finds the stored versions of the selected keys, tombstones included.
 ///
-/// An erasure destroys the versions written before a given time. A writer's clock may be ahead, so
-/// it also destroys those up to a *cutoff*: a sequence number in that writer's log.
+/// An erasure destroys the versions written before a given time. If server A's clock is ahead, A's
+/// versions look newer than the erasure and would survive. The erasure therefore also lists
+/// cutoffs. The cutoff (A, 40) destroys the matching versions up to entry 40 of A's log.
 struct ErasureSearch {
     private static let examplesMax = 10
     private static let keysPerRead = 500
@@ -20,7 +21,7 @@ struct ErasureSearch {
     private let keys: [RecordKey]
     private let prefix: [UInt8]?
     private let scopes: [Scope]
-    /// This scope is listed even without a match, since an offline server may have one.
+    /// A scope that is listed even without matches, because an offline server may hold the keys.
     private let alwaysReported: Scope?
 
     /// Error messages never quote a key, since they may be logged.
@@ -69,7 +70,7 @@ struct ErasureSearch {
             guard matches.keys > 0 || scope == alwaysReported else { continue }
             let heads = try store.read { try $0.heads(in: scope, limit: Erasure.cutoffsMax) }
             let futureDated: [Dot] = try writer.purges.futureDatedDots(in: scope)
-            // In the API, a "place" is a cutoff in a log, and "life" is the writer generation.
+            // The API calls a cutoff a "place". `life` identifies one of the node's logs.
             matches.places = try collector.cutoffs(heads, futureDated: futureDated).map {
                 ErasurePreview.Place(
                     node: $0.author.node.description,
@@ -113,10 +114,11 @@ struct ErasureSearch {
     }
 
     private struct CutoffCollector {
-        /// A version stamped after this may be newer than the erasure, so it requires a cutoff.
+        /// A version with a later timestamp may look newer than the erasure, and needs a cutoff.
         let cutoffNeededAfter: UInt64
         private var required: [Author: UInt64] = [:]
-        /// Also covers the versions that the matches superseded, whose timestamps are unknown.
+        /// Each author's highest sequence number among the matches and the versions they replaced.
+        /// The timestamps of replaced versions are unknown, so these cutoffs are a precaution.
         private var highestSeen: [Author: UInt64] = [:]
 
         init(cutoffNeededAfter: UInt64) { self.cutoffNeededAfter = cutoffNeededAfter }
@@ -129,12 +131,12 @@ struct ErasureSearch {
             required[version.dot.author] = highestSeen[version.dot.author]
         }
 
-        /// Returns the required cutoffs, and as many precautionary ones as fit.
+        /// Returns the required cutoffs, and as many precautionary cutoffs as an erasure can hold.
         ///
-        /// - Parameter heads: The ends of the scope's logs. A version vector omits a node's earlier
-        ///   logs, which may have versions of the keys too. So they are cut off at their ends.
-        /// - Parameter futureDated: Expired log entries that were stamped in the future. Only
-        ///   archives and backups still have them, so their keys are unknown and might match.
+        /// - Parameter heads: The end of each log. A node's earlier logs may contain the keys, but
+        ///   version vectors omit earlier logs. The end of each such log becomes a cutoff.
+        /// - Parameter futureDated: Expired log entries with timestamps in the future. The entries
+        ///   remain only in archives and backups. Their keys are unknown, so any entry might match.
         func cutoffs(_ heads: [(log: LogName, head: LogHead)], futureDated: [Dot]) throws -> [Dot] {
             guard required.count <= Erasure.cutoffsMax else {
                 throw Problem(

@@ -6,11 +6,13 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Finds the sinks that may have exported a scope, and reads which erasures they have confirmed.
+/// Finds the sinks that may have exported a scope, and reads which erasures each sink has applied.
 ///
-/// A sink exports records to an external system. The process that runs it, a *bridge*, keeps the
-/// sink's status in a *state namespace*, along with a *receipt* that counts the applied erasures.
-/// An instance of this class caches what it reads, so use it for only one request.
+/// A sink exports records to an external system, and runs in a `meshbridge` process (a bridge). The
+/// bridge stores the sink's status in a namespace of the mesh, the bridge's state namespace. The
+/// bridge also stores a receipt, which counts the erasures that the sink has applied.
+///
+/// This class caches the status records, so create a new instance for each request.
 final class ErasureSinks {
     struct SinkProgress {
         let name: String
@@ -18,7 +20,7 @@ final class ErasureSinks {
         fileprivate var refused: Set<String> = []
         fileprivate var stateIfUnconfirmed: ErasureHolders.State
 
-        /// False if the sink no longer exports the scope, so that nobody waits for its receipt.
+        /// False if the sink no longer exports the scope. An erasure does not wait for such a sink.
         var isCurrent: Bool { stateIfUnconfirmed != .former }
 
         func state(of erasure: String) -> ErasureHolders.State {
@@ -32,8 +34,8 @@ final class ErasureSinks {
 
     init(_ store: StoreReader) { self.store = store }
 
-    /// - Parameter isServed: whether a server of the site can still deliver the scope's erasures.
-    func progress(of scope: Scope, erasures: ErasureSet, at site: String, isServed: Bool) throws
+    /// If `siteHasScope` is false, the site no longer receives the scope or the scope's erasures.
+    func progress(of scope: Scope, erasures: ErasureSet, at site: String, siteHasScope: Bool) throws
         -> [SinkProgress]
     {
         var results: [SinkProgress] = []
@@ -48,13 +50,13 @@ final class ErasureSinks {
                 }
                 var sinkProgress = SinkProgress(
                     name: "\(site)/\(sink.bridge)/\(sink.connector)",
-                    stateIfUnconfirmed: isServed ? unconfirmedState : .former)
+                    stateIfUnconfirmed: siteHasScope ? unconfirmedState : .former)
                 if var receipt = try receipt(of: sink, for: scope, in: stateScope) {
                     let unconfirmedCount: Int = receipt.reconcile(with: erasures).count
-                    // The IDs are listed newest first, and a sink confirms the oldest first.
+                    // `ids` starts with the newest erasures, which a sink confirms last.
                     sinkProgress.confirmed = Set(erasures.ids.dropFirst(unconfirmedCount))
                 }
-                // Read refusals last. A bridge writes them before the receipt, so none is missed.
+                // A bridge writes refusals before the receipt. Read in reverse order to miss none.
                 sinkProgress.refused = try refusals(of: sink, in: stateScope)
                 results.append(sinkProgress)
             }
@@ -67,8 +69,8 @@ final class ErasureSinks {
         of status: ConnectorStatus?, for scope: Scope
     ) -> ErasureHolders.State? {
         guard let status else { return .unknown }
-        // `status.erasures` says what the sink exports. A current bridge may not have reported that
-        // yet. A bridge that is too old to erase reports no `instance` either.
+        // `status.erasures` lists what the sink exports. If the list is missing, the bridge either
+        // has not reported yet or is too old to erase. Only an old bridge also omits `instance`.
         guard let selection = status.erasures else {
             return status.instance == nil ? .tooOld : .pending
         }
@@ -76,8 +78,8 @@ final class ErasureSinks {
         return selection.former.contains(scope.namespace) ? .former : nil
     }
 
-    /// Reads one status record per sink. It skips the record of a second process with the same
-    /// bridge name, and that of a standby if another bridge runs its connector.
+    /// Reads one status record per sink. If two processes use one bridge name, the second process
+    /// is ignored. A standby is ignored while another bridge runs the same sink.
     private func sinks(in stateScope: Scope) throws -> [ConnectorRecord] {
         if let cached = sinks[stateScope] { return cached }
         let all: [ConnectorRecord] = try ConnectorRecord.all(in: stateScope, of: store)

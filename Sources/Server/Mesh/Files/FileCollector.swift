@@ -11,15 +11,17 @@ internal import MeshTrust
 
 /// The garbage collector for files. It runs on a reader thread.
 ///
-/// A file is a *head* record that points to a *copy* of its content. A copy consists of chunk
-/// records, and of one marker record by which the collector finds it. Each round looks for:
+/// Each upload stores a `FileCopy`: the content as chunk records, plus a marker record by which the
+/// collector finds the chunks. The file's head record points to the current copy.
 ///
-/// - Orphans: copies that no head points to, as after a failed upload or a deletion. They are
-///   deleted after a grace period.
-/// - Heads without content. Revoking a server undoes its writes, so a file that it deleted or
-///   replaced comes back, although its copy may be deleted. The collector restores that content.
+/// A failed upload or a deleted file leaves an orphan, which is a copy that no head points to. The
+/// collector deletes orphans after a grace period.
+///
+/// A head can also lose its content. Suppose that server A deletes or replaces a file, and the old
+/// copy is collected. Revoking A undoes A's writes, so the old head comes back. The collector then
+/// restores the content.
 struct FileCollector: Sendable {
-    /// What a round has left to do in a scope, and when it first saw each copy in that state.
+    /// The copies of one scope that still need work, and when each problem was first seen.
     private struct PendingCopies {
         var orphans: [FileCopy: Instant] = [:]
         var headsWithoutContent: [FileCopy: Instant] = [:]
@@ -52,7 +54,7 @@ struct FileCollector: Sendable {
             let earlier: [Scope: PendingCopies] = exchange(&pending, with: [:])
             for scope in scopes where !Task.isCancelled {
                 let last: PendingCopies = earlier[scope] ?? PendingCopies()
-                // A skipped sweep keeps missing content reported, and restarts the orphans' timers.
+                // If `sweep` is skipped or fails, remember missing content but forget the orphans.
                 pending[scope] = PendingCopies(headsWithoutContent: last.headsWithoutContent)
                 do {
                     if try store.repairs.isRepairing(scope) { continue }
@@ -91,15 +93,17 @@ struct FileCollector: Sendable {
         if earlier.cleanAt == position { return earlier }
         let parts = FileParts(of: scope, in: store)
         var (waiting, next): (PendingCopies, [UInt8]?) = (PendingCopies(), FileCopy.markerPrefix)
-        // A skipped upload may fail without a further write, so its scope must be swept again.
-        var hasSkipped: Bool = false
+        // An upload in progress can become an orphan without any write, so do not set `cleanAt`.
+        var hasActiveUpload: Bool = false
         while let start = next {
             try Task.checkCancellation()
-            // List the uploads first. One that ends during the read could look like an orphan.
+            // An upload that ends during the read could look like an orphan, so list uploads first.
             let unfinished: Set<FileCopy> = uploads.unfinished
             let page = try parts.examine(after: start)
             next = page.next
-            if page.orphans.contains(where: { unfinished.contains($0.copy) }) { hasSkipped = true }
+            if page.orphans.contains(where: { unfinished.contains($0.copy) }) {
+                hasActiveUpload = true
+            }
             for orphan in page.orphans where !unfinished.contains(orphan.copy) {
                 let involved: Set<NodeID> = orphan.fileReplacedBy.union([orphan.author.node])
                 guard isResponsible(in: scope, involved: involved) else { continue }
@@ -120,17 +124,17 @@ struct FileCollector: Sendable {
             }
             await Task.yield()
         }
-        if !hasSkipped, waiting.orphans.isEmpty, waiting.headsWithoutContent.isEmpty {
+        if !hasActiveUpload, waiting.orphans.isEmpty, waiting.headsWithoutContent.isEmpty {
             waiting.cleanAt = position
         }
         return waiting
     }
 
-    /// Restores a head's missing content as a new copy, once that is safe.
+    /// Restores a head's missing content as a new copy.
     ///
-    /// The server that deleted the copy goes first. Others wait longer, because they may merely
-    /// lack the head's tombstone. All wait for a sync with the centre, because an order to erase
-    /// the file may be on its way, and would not cover a copy written now.
+    /// The server that deleted the content acts first. Other servers wait longer, because the
+    /// deletion of the head may simply not have reached them yet. Every server first syncs with the
+    /// central servers: an order to erase the file may be on its way, and would miss a new copy.
     private func recover(
         _ file: FileParts.HeadWithoutContent, from parts: FileParts, since: Instant,
         node: NodeSnapshot,
@@ -177,7 +181,7 @@ struct FileCollector: Sendable {
             }
     }
 
-    /// Whether all central peers, or all peers if none is central, have been in sync since then.
+    /// Whether all central peers were in sync after `since`. With no central peer, all peers count.
     private func hasSyncedWithCentre(since: Instant, node: NodeSnapshot) -> Bool {
         let central: [PeerStatus] = node.peers.filter { $0.syncState.certificate.ticket.isCentral }
         if central.isEmpty, store.identity.certificate.ticket.isCentral { return true }

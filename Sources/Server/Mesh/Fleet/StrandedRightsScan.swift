@@ -4,20 +4,22 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshStore
 
-/// Detects rights that nobody can use. The value of a bounded counter is divided among servers as
-/// *rights*: the amount that each may subtract. They are *stranded* while their holder is
-/// unreachable, or is still fetching decrements that it has missed.
+/// Detects parts of bounded counters that no server can spend.
 ///
-/// Only the oldest running server of a site reports them, so that the site has one issue. A server
-/// that has been unable to use its own rights for a minute also reports that.
+/// The value of a bounded counter is divided among servers. With a value of 10, server A may have
+/// the rights to subtract 6, and server B the rights to subtract 4. A's rights are stranded while A
+/// is unreachable, or while A is still fetching decrements that it missed.
+///
+/// To avoid duplicate issues, only the site's oldest running server reports on other servers. Each
+/// server also reports when it has been unable to use its own rights for a minute.
 struct StrandedRightsScan: Sendable {
     private static let interval: Duration = .seconds(60)
     /// Rights are spread evenly, so a small sample of counters usually reveals any stranded rights.
     private static let sampleSize: Int = 500
 
     private(set) var isStranded: Bool = false
-    /// Maps each owner of stranded rights to the server that they wait for: the owner itself, or
-    /// one that borrows or inherits them. Both are short node IDs.
+    /// Maps each owner of stranded rights to the server that causes the problem, by short node ID.
+    /// The two differ if, for example, A has lent rights to B and B is unreachable.
     private var lastBlockers: [UInt64: UInt64] = [:]
     private var nextScan: Instant = Instant(nanoseconds: 0)
     private var waitingSince: Instant?
@@ -28,8 +30,8 @@ struct StrandedRightsScan: Sendable {
         let reporter: NodeID? = directory.members.first { !$0.isUnreachable }?.node
         var blockerByOwner: [UInt64: UInt64] =
             reporter == store.author.node && !directory.isStarting ? directory.blockerByOwner : [:]
-        // If this server has waited a minute for decrements or for permission to use its rights, it
-        // is the blocker: of its own rights, and of those that it inherits from removed servers.
+        // This server cannot spend while decrements are missing or its rights are suspended. After
+        // a minute, report this server's rights and the rights inherited from removed servers.
         waitingSince =
             directory.mayLackDecrements || directory.areRightsSuspended ? waitingSince ?? now : nil
         if let waitingSince, now.since(waitingSince) >= Self.interval {

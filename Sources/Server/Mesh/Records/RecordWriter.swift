@@ -155,18 +155,18 @@ package struct RecordWriter: Sendable {
     func wouldApply(_ write: PreparedWrite) async throws(MeshError) -> Bool {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
-        // The client may be sent this refusal, so go through the coordinator. Before it refuses a
-        // retry, it makes the site's servers promise not to apply an earlier attempt.
+        // The client may treat a refusal as final, so go through `coordinator`. Before refusing a
+        // retry, `coordinator` makes the site's servers promise not to apply an earlier attempt.
         return try await receipts(of: trial) {
             coordinator.write(trial, within: write.requirement.wait, reply: $0)
         }.isEmpty
     }
 
-    /// Throws what `submit` would throw now, and leaves no trace.
+    /// Throws what `submit` would throw now, without any side effect.
     ///
-    /// A server may subtract only its own part (rights) of a bounded counter. This call bypasses
-    /// the coordinator, which would fetch more rights from peers and record a refusal. So if the
-    /// counter is high enough but the rights are elsewhere, the outcome is unknown.
+    /// A server may subtract only its own share of a bounded counter. `coordinator` would fetch
+    /// more from other servers and record a refusal, so this method bypasses `coordinator`. If the
+    /// counter is high enough but the local share is too small, the outcome is reported as unknown.
     package func dryRun(_ write: PreparedWrite) async throws(MeshError) {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
@@ -233,7 +233,7 @@ package struct RecordWriter: Sendable {
     private func emptyPart(
         of namespace: String, site: String?, access: Access
     ) throws -> WriteRequest.Part {
-        // Checked first, so that a client without a grant cannot learn whether it exists.
+        // Check access first, so that an unauthorized client cannot learn which namespaces exist.
         guard access.hasAnyGrant(namespace) else { throw Self.denied(namespace) }
         let scope = try ScopeResolver(store: store).scope(of: namespace, site: site)
         guard !namespace.hasPrefix("_") else {

@@ -9,8 +9,8 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
-/// Runs the background jobs that remove records: TTL expiry, retention and erasure. Each job is a
-/// long-running loop, so start it in its own task, on the store's pool of reader threads.
+/// Runs the background jobs that remove records: TTL expiry, retention and erasure. Each job loops
+/// until cancelled. The caller starts one task per job on the store's reader thread pool.
 struct RemovalJobs: Sendable {
     private static let interval: Duration = .seconds(1)
     /// How often a server with expiry timers checks whether the centre has confirmed its time.
@@ -53,16 +53,16 @@ struct RemovalJobs: Sendable {
         store.attempt(Self.saveDescription) { try expirer.saveProgress(isStopping: true) }
     }
 
-    /// Deletes expired keys. It stops after one `interval`, before its view of the peers is stale.
+    /// Deletes expired keys for about one `interval`. After that, `snapshot` is too old to use.
     private func runRound(_ expirer: inout Expirer) async throws {
         let snapshot: NodeSnapshot = await engine.snapshot()
-        // A node that stops has an empty snapshot.
+        // The snapshot has no clock reading while the server shuts down.
         guard let reading = snapshot.clock else { return }
-        // Only the centre can confirm the time: after a power cut, a whole site may be wrong.
+        // After a power cut, all clocks of a site may be wrong. Trust only a central server's time.
         let isTrusted = reading.isCheckedByCentre || store.identity.certificate.ticket.isCentral
         expirer.confirmedClock =
             isTrusted && reading.status == .confirmed ? (reading.wall, reading.at) : nil
-        // Servers take turns at an expired key, so that usually only one writes a tombstone.
+        // Servers delete an expired key after different delays, to avoid duplicate tombstones.
         let turns = ExpiryTurns(
             of: store, members: snapshot.members, syncStates: snapshot.syncStates,
             uptime: clock.uptime, now: snapshot.at)
@@ -88,11 +88,11 @@ struct RemovalJobs: Sendable {
         }
     }
 
-    /// Carries out an operator's orders to erase keys, and confirms them in replicated receipts.
+    /// Carries out operators' orders to erase keys. A replicated receipt reports each completion.
     func runErasures(scrubbing files: FileScrub) async {
         var job = ErasureJob(writer: writer)
-        // After a failover on a shared database, this host's local query index may still contain
-        // what the previous host erased. So publish no receipt until the index is scrubbed.
+        // Suppose that hosts A and B share a database, and B takes over from A. B's local query
+        // index may still contain keys that A erased. B must clean the index before any receipt.
         job.withholdsReceipts = true
         await scheduler.run(every: Self.interval, .backoff(limit: .seconds(60))) {
             await store.attempt("scrub the query index") {
@@ -117,6 +117,6 @@ struct RemovalJobs: Sendable {
         }
     }
 
-    /// Updates the query index before the feed drops its removal entries, which avoids a rebuild.
+    /// Call this before removals are dropped from the change feed, or the index must be rebuilt.
     private func updateIndex() { store.attempt("update the query index") { try index.catchUp() } }
 }

@@ -7,10 +7,11 @@ internal import MeshHTTPServer
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// Routes requests among the shards of the centre, so that a client can use any central server.
+/// Routes requests among the central servers, so that a client can connect to any of them.
 ///
-/// Each shard ("partition" in the API) owns a hash range of sites. Depending on the route's
-/// `Placement`, a request is handled here, forwarded to one shard, or sent to all and merged.
+/// The central servers are divided into shards, which the API calls partitions. Each shard owns the
+/// sites in a hash range. A route's `Placement` says whether a request is handled locally,
+/// forwarded to one shard, or sent to all shards.
 struct ShardRequestRouter: Sendable {
     /// The header by which a client chooses the shard, if its request is not about a single site.
     private static let shardHeader = FieldName("Mesh-Partition")
@@ -45,7 +46,7 @@ struct ShardRequestRouter: Sendable {
                 return try await routed.response()
             }
         }
-        // Merge feeds even with one shard left: an old cursor may hold several ranges' positions.
+        // A cursor may date from a time with more shards, so use `FleetFeed` even with one shard.
         if case .feed(let make) = route.placement {
             return .later { try await make(try FleetFeed(call, forwarder: forwarder)) }
         }
@@ -133,9 +134,9 @@ struct ShardRequestRouter: Sendable {
         }
     }
 
-    /// Forwards to the shard of the server or scope that the path names (`subject`). `SITE/NAME`
-    /// and `orders@site/s12` contain their site, but a bare name is looked up in all shards. A
-    /// request about a central server is handled here, unless the placement is `.serverOrCentral`.
+    /// Routes a request whose path names a server or a scope. The request goes to the shard that
+    /// owns the site: `s12` for both `s12/a` and `orders@site/s12`. A name without a site is looked
+    /// up in all shards. Only `.serverOrCentral` forwards a request about a central server.
     private func routeByServer(_ call: Call, _ placement: Placement) async throws -> Response {
         let isDiagnosis: Bool = if case .diagnosis = placement { true } else { false }
         let forwardsCentral: Bool = if case .serverOrCentral = placement { true } else { false }
@@ -149,7 +150,7 @@ struct ShardRequestRouter: Sendable {
             do { site = try await shards.directory.locate(subject)?.site } catch let problem
                 as Problem where problem.status == 503 && isDiagnosis
             {
-                // A namespace or an address can be diagnosed without the other shards.
+                // The lookup failed, but `subject` may be a namespace or an address, not a server.
                 guard let response = try? await diagnose(subject, call) else { throw problem }
                 return response
             }
@@ -170,11 +171,12 @@ struct ShardRequestRouter: Sendable {
         return try await ScatterGather.response(to: call, forwarder) { try await $0.diagnosis() }
     }
 
-    /// Sends a revocation to the revoked server's shard, which has the commit lists that it cites.
+    /// Sends a revocation to the revoked server's shard. The revocation refers to lists of the
+    /// revoked server's commits, and that shard stores the lists.
     private func revoke(_ call: Call) async throws -> Response {
         if let id = resources.revocations.revocations.subject(of: call.request.body),
-            // A revocation must take effect even if that shard cannot be found or reached. This
-            // server then applies it, and reports any failure of its own.
+            // A revocation must take effect even if the shard cannot be found or reached. Ignore
+            // such errors, and apply the revocation locally below.
             let server = try? await shards.directory.locate(id), !server.isCentral,
             let response = try? await response(to: call, fromOwnerOf: server.site)
         {
@@ -192,14 +194,14 @@ struct ShardRequestRouter: Sendable {
     /// The namespaces that a request names, including the one that a query joins.
     private func namespaces(of call: Call, _ route: Route) throws -> [String] {
         guard route.path.variables.last == .namespace else {
-            // Unless the route declares `?namespace=`, that parameter is an ordinary filter.
+            // On other routes, `?namespace=` filters records by a field named "namespace".
             return route.queryNames.contains("namespace") ? call.namespaces : []
         }
         guard route.traits.contains(.siteInBody) else { return [call.name] }
         return try resources.queries.namespaces(inBodyOf: call)
     }
 
-    /// Responds from this shard, and marks that as partial unless every shard has the same data.
+    /// Responds with this shard's data. The response is marked as partial if shards may differ.
     private func respondPartially(_ call: Call, _ route: Route) async throws -> Response {
         let namespaces: [String] = try self.namespaces(of: call, route)
         let isPartial: Bool =
