@@ -112,9 +112,7 @@ final class SinkRunner: Sendable {
 
     private func deliver(
         _ batch: PageBatch, from buffer: PageBuffer, planner: inout DeliveryPlanner
-    )
-        async throws
-    {
+    ) async throws {
         var batch = batch
         let deliveries = try await plan(batch, with: &planner)
         var count = deliveries.count

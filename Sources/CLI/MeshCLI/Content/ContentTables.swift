@@ -44,8 +44,7 @@ struct ContentList: AsyncParsableCommand {
     ) -> [String] {
         var stage = "-"
         if let stages = release.stages {
-            let opened: Int = stages.filter { $0.isOpened }.count
-            stage = "\(opened)/\(stages.count)"
+            stage = "\(stages.count(where: \.isOpened))/\(stages.count)"
         }
         let stored: String = release.isHere ? "yes" : "no"
         let activates: String = release.activateAt ?? "-"

@@ -17,13 +17,9 @@ import MeshTrust
 /// result for the operator to review.
 struct RotationPlan {
     /// A document in the printed list, named by its node ID, ticket name or hash.
-    private struct Line: Hashable, Comparable {
+    private struct Line: Hashable {
         let name: String
         let text: String
-
-        static func < (lhs: Line, rhs: Line) -> Bool {
-            (lhs.text, lhs.name) < (rhs.text, rhs.name)
-        }
     }
 
     private static let ticketsHeading: String = "unused tickets"
@@ -208,11 +204,8 @@ struct RotationPlan {
     ) async throws {
         let fleet = try await FleetDelegations(at: client, root: root)
         if let gap = fleet.gaps.first { throw Failure("\(gap); nothing was done") }
-        var delegations: [PublisherDelegation] = fleet.delegations
-        for name in try folder.channels() {
-            if let delegation = try folder.delegation(name) { delegations.append(delegation) }
-        }
-        for delegation in delegations where delegation.isTrusted {
+        let local: [PublisherDelegation] = try folder.channels().compactMap(folder.delegation)
+        for delegation in fleet.delegations + local where delegation.isTrusted {
             keep(
                 "publish key delegations", delegation.body, context: .charter,
                 text: "\(delegation.channel), epoch \(delegation.epoch)")
@@ -246,7 +239,8 @@ struct RotationPlan {
     func show() {
         func list(_ title: String, _ lines: Set<Line>) {
             Console.line("\(title):")
-            for line in lines.sorted() { Console.line("  \(line.name)  \(line.text)") }
+            let sorted: [Line] = lines.sorted { ($0.text, $0.name) < ($1.text, $1.name) }
+            for line in sorted { Console.line("  \(line.name)  \(line.text)") }
         }
         for (kind, lines) in kept.sorted(by: { $0.key < $1.key }) {
             list("\(kind) that stay valid", lines)

@@ -116,12 +116,10 @@ struct ErasureSearch {
     private struct CutoffCollector {
         /// A version with a later timestamp may look newer than the erasure, and needs a cutoff.
         let cutoffNeededAfter: UInt64
-        private var required: [Author: UInt64] = [:]
+        var required: [Author: UInt64] = [:]
         /// Each author's highest sequence number among the matches and the versions they replaced.
         /// The timestamps of replaced versions are unknown, so these cutoffs are a precaution.
-        private var highestSeen: [Author: UInt64] = [:]
-
-        init(cutoffNeededAfter: UInt64) { self.cutoffNeededAfter = cutoffNeededAfter }
+        var highestSeen: [Author: UInt64] = [:]
 
         mutating func add(_ version: RecordVersion) {
             for dot in version.record.context.dots + [version.dot] {

@@ -137,8 +137,7 @@ struct FileCollector: Sendable {
     /// central servers: an order to erase the file may be on its way, and would miss a new copy.
     private func recover(
         _ file: FileParts.HeadWithoutContent, from parts: FileParts, since: Instant,
-        node: NodeSnapshot,
-        centreAliveFor: Duration
+        node: NodeSnapshot, centreAliveFor: Duration
     ) async {
         let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
         guard file.deletedBy.contains(store.author.node) || isOverdue,
