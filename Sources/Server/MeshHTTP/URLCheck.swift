@@ -48,8 +48,8 @@ struct URLCheck: Sendable {
             else { return nil }
             return (addresses.url(of: listen.bareHost), "loopback")
         }
-        // The site's virtual IP moves between its servers. Clients reach it directly or by a
-        // configured host name (`configuration.hosts`), so the certificate must cover one of those.
+        // The site's servers share a virtual IP address. Clients use the address itself or a name
+        // from `configuration.hosts`, so the certificate must cover the address or such a name.
         if let virtualIP: String = addresses.virtualIP, tls != nil {
             guard (configuration.hosts + [virtualIP]).contains(where: certificateCovers) else {
                 return (addresses.url(of: virtualIP), "certificate")
@@ -61,11 +61,11 @@ struct URLCheck: Sendable {
             if let cause = try await failureCause(at: url, listen: listen) {
                 failures.append((url, cause))
             } else if configuration.urls.isEmpty {
-                // A host has addresses that are not meant for clients, so one that works is enough.
+                // Not all of a host's addresses are meant for clients. One working URL is enough.
                 return nil
             }
         }
-        // The clients of a lone server may know it by name, and need no address to fail over to.
+        // With only one server, clients never fail over, so a certified host name is enough.
         if configuration.urls.isEmpty, tls != nil,
             configuration.hosts.contains(where: certificateCovers),
             try await site.servers().servers.count == 1
@@ -103,8 +103,8 @@ struct URLCheck: Sendable {
         return try !isLocalIP && isFormerAddress(host) ? "not_listening" : nil
     }
 
-    /// Whether `host`, which no interface has, is probably a former address of this machine. That
-    /// is assumed if it is on a local subnet, where NAT cannot explain the difference.
+    /// Guesses whether `host` is an address that this machine has lost. No interface has `host`.
+    /// NAT could explain that, but not if `host` lies in one of this machine's subnets.
     private func isFormerAddress(_ host: String) throws -> Bool {
         guard let address = IPAddress(host), OwnAddresses.isReachable(host),
             host != addresses.virtualIP,

@@ -37,10 +37,10 @@ package struct RowMapper: Sendable {
 
     /// Adds the messages for an insert, update or delete to the batch.
     ///
-    /// The WAL omits unchanged TOASTed values, so `readCurrent` queries them from the table; it
-    /// returns nil if the row is gone. Such a query can see values newer than the WAL position.
-    /// `columnsToRequery` names the columns for which that has happened. They are queried again,
-    /// because their values in `change` may be older.
+    /// The WAL omits large (TOASTed) values that did not change. `readCurrent` fetches such values
+    /// from the table, and returns nil if the row is gone. The table may be ahead of the WAL, so an
+    /// earlier call may have fetched a value that is newer than `change`. To avoid going back to an
+    /// older value, the columns in `columnsToRequery` are fetched from the table too.
     package func add(
         _ change: RowChange, layout: RowLayout, to batch: inout RowBatch,
         columnsToRequery: Set<String>, readCurrent: (RowLookup) throws -> [ColumnValue]?

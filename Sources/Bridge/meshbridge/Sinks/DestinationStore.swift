@@ -4,12 +4,12 @@ import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
 
-/// Stores a sink's destination in the mesh, to detect that the sink was pointed elsewhere.
+/// Stores a sink's destination in the mesh, to detect when an operator changes the destination.
 ///
-/// An erasure (an operator's order to remove data for good) must reach every copy, and the old
-/// destination still has one. It is therefore listed as a stopped sink, with the records of which
-/// erasures it has applied or refused. Later erasures stay pending for it until the sink is pointed
-/// back at it, or an operator deletes the stopped sink's status.
+/// Suppose that a sink is moved from database A to database B. A still holds exported data, and an
+/// order to erase data must reach every copy. A is therefore listed as a stopped sink, along with
+/// the erasures that A has applied or refused. Later erasures stay pending for A until the sink is
+/// moved back to A, or an operator deletes the stopped sink's status.
 struct DestinationStore: Sendable {
     let destination: SinkDestination
     let mesh: MeshSession
@@ -25,7 +25,7 @@ struct DestinationStore: Sendable {
             try await moveToStoppedSink(earlier, sink: sink)
         }
         if earlier != destination { try await mesh.write([.put(key, json: destination)]) }
-        // If the sink was pointed back at an old destination, stop listing that one as stopped.
+        // If the sink has returned to an old destination, remove the destination's stopped sink.
         if let stopped = destination.stoppedSinkStatus(of: sink),
             try await mesh.value(stopped.keys.status) != nil
         {

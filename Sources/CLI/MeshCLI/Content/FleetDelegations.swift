@@ -26,8 +26,8 @@ struct FleetDelegations {
             as Problem
             where problem.status == 403
         {
-            // A token that only grants access to content is not allowed to list the shards. The
-            // connected server still lists the channels of all shards for it.
+            // A token that grants access only to content may not list the shards. The connected
+            // server's channel list covers all shards, so use that list alone.
             try await read(client, isConnectedShard: true)
             return
         }

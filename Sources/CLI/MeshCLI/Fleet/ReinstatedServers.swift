@@ -8,9 +8,9 @@ import MeshTrust
 
 /// Refuses to split a shard of the centre while a replaced host could stall the split.
 ///
-/// Several hosts can enrol under one server name (`node`), and the one with the newest ticket owns
-/// it. If that host is revoked, an older one regains the name, even in the state `left` or `away`.
-/// The new shards then count this offline host as a member, and may wait for it.
+/// Suppose that host B replaces host A by enrolling under A's server name, with a newer ticket. If
+/// B is later revoked, A regains the name, although A is offline (`left` or `away`). The new shards
+/// would then count A as a member, and might wait for A.
 struct ReinstatedServers {
     let folder: KeyDirectory
     let client: NodeClient

@@ -9,9 +9,9 @@ import MeshTrust
 
 /// Reports which servers have carried out an erasure (an order to remove keys everywhere).
 ///
-/// The centre lists only the servers that it knows. This type adds the unseen ones, by comparing
-/// the centre's certificates with the enrolment tickets in the operator's key directory. In the
-/// API, `holders` counts the servers and sinks that must erase, and a partition is a central shard.
+/// The central servers cannot report on a server that they have never seen. To find such servers,
+/// this type looks in the operator's key directory for enrolment tickets without a certificate. In
+/// the API, `holders` counts the servers and sinks that must erase, and a partition is a shard.
 struct ErasureReports {
     private struct Issued {
         let root: RootDocument
@@ -73,7 +73,7 @@ struct ErasureReports {
             { ErasureList(view: try await client.erasures()) },
             ifShardIsDown: { try await $0.list() })
         var list: ErasuresView = report.view
-        // Add the unseen servers to the counts. One report per scope gives the count for all.
+        // Add the unseen servers to `holders`. All erasures of a scope have the same holders.
         var holderCounts: [String: Int] = [:]
         for (index, view) in list.erasures.enumerated() {
             if holderCounts[view.scope] == nil, unseen.hasMembers(holding: view.scope) {

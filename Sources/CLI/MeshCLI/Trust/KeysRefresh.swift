@@ -67,7 +67,7 @@ struct KeysRefresh: AsyncParsableCommand {
             Console.line("root:     version \(localRoot.version)")
             return localRoot
         case .outdated(let serverRoot):
-            // The document's allowlist of retired keys' signatures may not have arrived yet.
+            // The server may have the root document but not yet the document's allowlist.
             guard localRoot.isSucceeded(by: serverRoot) else {
                 throw Failure(
                     "the server lacks the retained signatures of its root document until it has linked with a peer; use another server"
@@ -135,8 +135,8 @@ struct KeysRefresh: AsyncParsableCommand {
         ]
     }
 
-    /// Adds enrolled servers' tickets to the directory's log of issued tickets. A thief of the
-    /// enrol key can sign tickets too, so each needs confirmation unless it is allowlisted.
+    /// Records the tickets of enrolled servers in the key directory. A stolen enrol key also signs
+    /// valid tickets, so the operator must confirm every ticket that is not on the allowlist.
     private func refreshTickets(
         in folder: KeyDirectory, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {

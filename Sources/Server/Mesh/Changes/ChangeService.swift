@@ -76,9 +76,9 @@ public struct ChangeService: Sendable {
         let (filter, warning) = try self.filter(of: request, access: access, siteRange: siteRange)
         let feed = try PagedFeed(store, request.subscription, filter: filter.storeFilter)
         let wantsErasures: Bool = request.subscription.wantsErasures
-        // The consumer is woken regardless of its key prefix, because its progress covers all keys.
-        // A consumer of erasures (permanent removals) is woken by every write, because the
-        // transaction that completes an erasure writes no record to the erased scope.
+        // The consumer's progress covers all keys, so wake the consumer even for keys outside the
+        // requested prefix. Completing an erasure writes no record to the erased scope, so a
+        // consumer that wants erasures must be woken by every write.
         let interest: ChangeInterest =
             wantsErasures
             ? .everything : .records(namespaces: filter.namespaces, sites: filter.sites)
@@ -113,7 +113,7 @@ public struct ChangeService: Sendable {
         return (try excludingFormerGroups(filter), warning)
     }
 
-    /// Refuses or hides the records of site groups that this site has left. They are still on disk.
+    /// When a site leaves a group, the group's records stay on disk. Keeps them out of the feed.
     private func excludingFormerGroups(_ filter: ChangeFilter) throws -> ChangeFilter {
         for name in filter.namespaces { try ScopeResolver(store: store).refuseIfGroupLeft(name) }
         var filter = filter

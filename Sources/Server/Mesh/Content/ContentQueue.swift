@@ -13,12 +13,12 @@ internal import MeshTransport
 internal import MeshTrust
 internal import Synchronization
 
-/// The serial queue for all work on content (published releases of files), so that hashing and file
-/// I/O delay neither links nor records.
+/// The serial queue for all work on content (published releases of files). A separate queue keeps
+/// hashing and file I/O from delaying network connections and record writes.
 ///
-/// It passes the node's events to `ContentWorker`, whose `exchange` transfers files between peers.
-/// It also performs the effects that finish later: sending messages, writing records and running
-/// the probe (a release's health check command).
+/// The queue passes the node's events to `ContentWorker`, whose `exchange` transfers files between
+/// peers. The queue then carries out the worker's output: sending messages, writing records and
+/// running the probe, which is a command that checks a release's health.
 final class ContentQueue: Sendable {
     /// The worker's state as of its last step, for other threads.
     private struct Snapshot {
@@ -88,7 +88,7 @@ final class ContentQueue: Sendable {
     /// Whether a transfer, an activation or a probe is under way, so ticks should be frequent.
     var isBusy: Bool { snapshot.withLock { $0.isBusy } }
 
-    /// The bytes that have arrived of each release that peers are expected to send now.
+    /// The bytes received so far, for each release that is being downloaded from peers.
     var downloads: [Digest: UInt64] { snapshot.withLock { $0.downloads } }
 
     /// The keys appear in metrics, so they must stay stable.
@@ -139,7 +139,7 @@ final class ContentQueue: Sendable {
             exchangeEvents: worker.exchange.counters, wanBytes: worker.exchange.wanBytes,
             lanBytes: worker.exchange.lanBytes, isBusy: worker.isBusy,
             downloads: worker.exchange.downloads.filter { worker.uploads[$0.key] == nil })
-        // This comes before any probe starts, because a probe may request the release over HTTP.
+        // A probe may request the release over HTTP, so update `snapshot` before starting probes.
         snapshot.withLock { current in
             if current.servedValidity !== next.servedValidity {
                 current.servedValidity.invalidate()
@@ -190,7 +190,7 @@ final class ContentQueue: Sendable {
         writer.write(WriteRequest(scope: scope, writes: [write])) { _ in }
     }
 
-    /// On a central server, writes the record by which sites know how recent their view is.
+    /// A central server writes a heartbeat record, whose age tells sites how stale their data is.
     private func sendHeartbeat(at now: Instant) {
         let scope = Scope(namespace: ContentSpecification.heartbeatNamespace, audience: .all)
         guard nextHeartbeat.withLock({ $0 }) <= now,

@@ -7,10 +7,11 @@ internal import MeshEngine
 internal import MeshHealth
 internal import MeshMembership
 
-/// The rollout status of every content channel, with a row for each server that should have it.
+/// The rollout status of every content channel, with a row for each server in the audience.
 ///
-/// `target` is the release that a server reports working towards. `pendingRelease` is the newest
-/// one that it may download but does not serve yet, and `dueRelease` the one it should serve now.
+/// A server reports that it is working towards the release `target`. The server should be serving
+/// `dueRelease` now. `pendingRelease` is the newest release that the server may download but does
+/// not serve yet.
 package struct AssessedContent: Sendable {
     package let overview: ContentOverview
     /// Whether newer releases can arrive.
@@ -73,7 +74,7 @@ package struct AssessedContent: Sendable {
         return row
     }
 
-    /// The server's stage, from 1, in the rollout that it reports, or else in the pending one.
+    /// The server's rollout stage, counted from 1. An idle server is placed by `pendingRelease`.
     private static func stage(
         of member: RolloutMember, _ channel: ChannelHealth, in report: ChannelReport?
     ) -> Int? {

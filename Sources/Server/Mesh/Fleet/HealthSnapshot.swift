@@ -52,8 +52,8 @@ struct HealthSnapshot: Sendable {
         assessment = Assessment(facts)
     }
 
-    /// Whether this server checks which content releases `other` serves. It does so within its own
-    /// site. A central server also checks the sites that it can read, except other central shards.
+    /// Whether this server checks which content releases `other` serves. Every server checks its
+    /// own site. A central server also checks all readable sites, except other shards.
     private static func monitorsContent(_ localCertificate: Certificate, of other: Certificate)
         -> Bool
     {
@@ -105,7 +105,7 @@ struct HealthSnapshot: Sendable {
         facts.unapprovedServers = snapshot.unapproved.map {
             ($0.certificate.ticket.fullName, $0.remote)
         }
-        // Peers keep a copy of this server's storage key. It is an issue if no central one does.
+        // Peers keep copies of this server's storage key. Report if no central server has a copy.
         facts.siteOnlyKeyHolderCount = snapshot.keyHolders.flatMap {
             $0.isWithCentre ? nil : $0.count
         }
@@ -122,7 +122,7 @@ struct HealthSnapshot: Sendable {
         return facts
     }
 
-    /// Whether every linked peer has synced since the corruption, so that none can repair any more.
+    /// Whether every connected peer has synced since the corruption. If so, no repair is to come.
     private static func isRepairOver(_ sources: HealthSources, _ snapshot: NodeSnapshot) -> Bool {
         let sinceCorruption =
             sources.fleet.store.statistics.timeSinceCorruption ?? sources.clock.uptime

@@ -28,7 +28,7 @@ struct IssueReporter: Sendable {
         let siteAndCentre: [Certificate] = stored.certificates.filter {
             $0.ticket.isCentral || $0.ticket.site == ticket.site
         }
-        // Only other central servers show a central server's issues, so a lone one sends none.
+        // A central server's issues are shown only by other central servers, and there may be none.
         if ticket.isCentral, siteAndCentre.count < 2 { return [] }
         let health: HealthSnapshot = await HealthSnapshot(
             sources, stored: stored, contentState: content, certificates: siteAndCentre)

@@ -119,7 +119,7 @@ package struct ShardDirectory: Sendable {
                 .ambiguous,
                 "several servers are called '\(name)': use one of \(names.joined(separator: ", "))")
         }
-        // An unavailable shard matters if nothing matched, or if only a bare name did.
+        // Unless `SITE/NAME` or an identity matched, an unavailable shard may hold another match.
         if let gap = unavailableRanges.first, matches.first.map({ $0.node == name }) ?? true {
             throw Problem(
                 .partitionUnavailable,
@@ -141,7 +141,7 @@ package struct ShardDirectory: Sendable {
         try store.policies.current(of: namespace).map { $0.audience == .site } ?? true
     }
 
-    /// Whether a name is that of a namespace with records per site, and not merely unknown.
+    /// Like `isPerSite`, but returns false for an unknown namespace.
     package func isKnownPerSite(_ name: String) throws -> Bool {
         try store.policies.current(of: name)?.audience == .site
     }

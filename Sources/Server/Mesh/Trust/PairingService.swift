@@ -7,18 +7,19 @@ internal import MeshReplication
 internal import MeshStore
 internal import Synchronization
 
-/// Pairs a device, such as a phone, with the console: a URL (link) carries a single-use code, which
-/// the device exchanges for a read-only session token. Every method may read the database.
+/// Pairs a device, such as a phone, with the web console. The device opens a link that contains a
+/// single-use code, and receives a read-only session token. Every method may read the database.
 ///
-/// A code exists only in this server's memory. If it were replicated, each server could accept it
-/// once. Until it is redeemed, `SessionTerms` keep the name, permissions and expiry of its session.
+/// Codes are kept only in this server's memory, because a replicated code could be used once on
+/// every server. Each code has `SessionTerms`: the future session's name, permissions and expiry.
 ///
-/// A session is stored as an ordinary token, with one dummy permission appended (`SessionMark`).
-/// That entry records the *parent*, the token that requested the pairing, and whether the browser
-/// may store the session. Responses hide it with `dropLast()`.
+/// A session is stored as an ordinary token. The token's last grant is a `SessionMark`, which
+/// permits nothing. The mark records which token requested the pairing (the parent), and whether
+/// the browser may store the session. Responses hide the mark with `dropLast()`.
 package final class PairingService: Sendable {
     private static let defaultLinkSeconds: Int = 300
     private static let linkSecondsMax: Int = 900
+    private static let codeBytes: Int = 20
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -47,7 +48,7 @@ package final class PairingService: Sendable {
             throw MeshError(.badTTL, "link_seconds must be 1 to \(Self.linkSecondsMax)")
         }
         try tokens.requireCapacityForSession()
-        let code: String = Base32.encode(Sodium.random(20))
+        let code: String = Base32.encode(Sodium.random(Self.codeBytes))
         let session = SessionView(
             name: terms.name, allow: terms.grants.dropLast().map(\.text), expiresMs: terms.expires,
             pairedBy: terms.parent?.name, persistent: isPersistent)

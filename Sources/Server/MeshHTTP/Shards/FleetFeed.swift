@@ -8,9 +8,9 @@ internal import MeshTrust
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Merges the change feeds of all shards of the centre into one. Each hash range of sites is
-/// assigned to a shard, and is read with a request of its own. The merged cursor has one position
-/// for each range.
+/// Merges the change feeds of all shards of the central servers. Each shard owns hash ranges of
+/// sites. Every range is read with a separate request, and has a separate position in the merged
+/// cursor.
 struct FleetFeed: Sendable {
     /// The interval for retrying an unavailable shard and for checking the shard map for changes.
     private static let retryDelay = Duration.seconds(1)
@@ -53,7 +53,7 @@ struct FleetFeed: Sendable {
         follows = request.follow ?? true
     }
 
-    /// Sums the shards' backlogs. It fails if one is missing, so that lag is never understated.
+    /// Sums the shards' backlogs. An unavailable shard is an error, because the sum would be low.
     func backlog() async throws -> Response {
         let (values, missing) = await shards.gather { shard in
             var backlogs: [FeedBacklog] = []
@@ -83,8 +83,8 @@ struct FleetFeed: Sendable {
 
     /// One task writes all pages, so no cursor can overtake the events that it covers.
     private func merge(into writer: ResponseWriter) async throws {
-        // The stream stays small, as each reader waits until its last event has been written. An
-        // element is the index of a range and its event, or nil at the end of that range's feed.
+        // `events` carries a range's index and an event, or nil when the range's feed ends. Each
+        // reader then waits on `writeSignals` until the event is written, so `events` stays small.
         let (events, sink) = AsyncThrowingStream.makeStream(of: (Int, Event?).self)
         let writeSignals = assignments.map { _ in AsyncStream.makeStream(of: Void.self) }
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -97,8 +97,8 @@ struct FleetFeed: Sendable {
                             for await _ in writeSignals[index].stream { return }
                             throw CancellationError()
                         }
-                        // The shard's feed has ended. If the client follows new changes, end the
-                        // whole response, so that it reconnects with its progress.
+                        // The shard's feed has ended. A client that follows new changes would miss
+                        // this shard's events, so end the response and let the client reconnect.
                         if follows { sink.finish() } else { sink.yield((index, nil)) }
                     } catch { sink.finish(throwing: error) }
                 }
@@ -135,7 +135,7 @@ struct FleetFeed: Sendable {
         }
     }
 
-    /// Reads one range's feed. Until that has begun, a failure is reported and retried.
+    /// Reads one range's feed. A failure to open the feed is emitted, and retried if `follows`.
     private func read(_ index: Int, emit: @escaping @Sendable (Event) async throws -> Void)
         async throws
     {

@@ -194,7 +194,7 @@ struct ShardRequestRouter: Sendable {
     /// The namespaces that a request names, including the one that a query joins.
     private func namespaces(of call: Call, _ route: Route) throws -> [String] {
         guard route.path.variables.last == .namespace else {
-            // On other routes, `?namespace=` filters records by a field named "namespace".
+            // `?namespace=` names a namespace only if the route declares the parameter.
             return route.queryNames.contains("namespace") ? call.namespaces : []
         }
         guard route.traits.contains(.siteInBody) else { return [call.name] }
