@@ -65,7 +65,7 @@ struct URLCheck: Sendable {
                 return nil
             }
         }
-        // With only one server, clients never fail over, so a certified host name is enough.
+        // Clients of a lone server never fail over, so a host name in the certificate is enough.
         if configuration.urls.isEmpty, tls != nil,
             configuration.hosts.contains(where: certificateCovers),
             try await site.servers().servers.count == 1

@@ -28,14 +28,16 @@ package struct UnavailableServer: Sendable {
         func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
     }
 
-    private let listeners: StartupListeners
+    private let configuration: APIConfiguration
+    private let logger: Logger
 
     package init(configuration: APIConfiguration, logger: Logger) {
-        listeners = StartupListeners(configuration: configuration, logger: logger)
+        (self.configuration, self.logger) = (configuration, logger)
     }
 
     /// Serves until the task is cancelled.
     package func run() async throws {
+        let listeners = StartupListeners(configuration: configuration, logger: logger)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             for audience: APIHandler.Audience in [.apps, .content, .monitors] {
                 tasks.addTask { try await listeners.serve(audience, with: Handler()) }
