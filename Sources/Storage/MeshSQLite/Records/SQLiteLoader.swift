@@ -242,17 +242,26 @@ struct SQLiteLoader {
         return usage
     }
 
+    /// Converts each row as it is read, so that only one record's value is in memory at a time.
     private func oldestSuperseded(_ bucket: UndoBucket, _ count: Int) throws -> [SupersededRow] {
-        try snapshot.verifier.records(
-            "WHERE undo = ? AND gone IS NOT NULL ORDER BY gone LIMIT ?", .int(bucket.number),
-            .int(Int64(count))
-        ).map { record in
-            SupersededRow(
-                log: record.log, sequence: record.version.dot.sequence,
-                id: record.version.id, bucket: bucket,
-                byteCount: snapshot.cipher.storedByteCount(record.bytes.count),
-                stamp: record.version.record.stamp)
+        var all: [SupersededRow] = []
+        try db.each(
+            """
+            SELECT \(RowVerifier.recordColumns) FROM record WHERE undo = ? AND gone IS NOT NULL
+            ORDER BY gone LIMIT ?
+            """, list: [.int(bucket.number), .int(Int64(count))]
+        ) { row in
+            if let record = try snapshot.verifier.record(row) {
+                all.append(
+                    SupersededRow(
+                        log: record.log, sequence: record.version.dot.sequence,
+                        id: record.version.id, bucket: bucket,
+                        byteCount: snapshot.cipher.storedByteCount(record.bytes.count),
+                        stamp: record.version.record.stamp))
+            }
+            return true
         }
+        return all
     }
 
     /// Finds live records, other than counters, that the table `damage` lists for refetching.

@@ -149,7 +149,7 @@ package final class Republisher: Sendable {
         let now: Instant = pass.now
         let isCatchingUp: Bool = store.accessScopes.missingRecords.mayAffect(scope)
         let isPostponed: Bool = isCatchingUp && schedule.withLock { $0.postpone(scope, now: now) }
-        // While the database catches up, peers may still resend a missing original. Until then,
+        // While the database catches up, peers may still resend a missing original. Meanwhile,
         // check only the entries for which this server has never had an original.
         let entries: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
             .filter { !isPostponed || $0.originalPosition == nil }

@@ -52,8 +52,8 @@ package struct PurgeJobs: Sendable {
     }
 
     /// Returns each log's last expired entry that a wrong clock had dated in the future. An erasure
-    /// selects records by timestamp, so it would miss such an entry in a backup. The erasure must
-    /// therefore name the returned IDs explicitly.
+    /// selects records by timestamp, so it would miss any surviving copy of such an entry. The
+    /// erasure must therefore name the returned IDs explicitly.
     package func futureDatedDots(in scope: Scope) throws -> [Dot] {
         let futureDated: DotSet = try purgeLists(of: scope).futureDated
         if futureDated.isEmpty { return [] }
