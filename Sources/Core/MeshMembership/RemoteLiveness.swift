@@ -29,7 +29,7 @@ struct RemoteLiveness: Sendable {
         case accepted
         /// This node signed the vouch before a restart, and has issued no newer vouch since.
         case fromEarlierProcess
-        /// This node signed the vouch, and already has the same version or a newer version.
+        /// This node signed the vouch, which is either current or already superseded.
         case ignored
         /// These nodes must be admitted first.
         case needsCertificates([NodeID])

@@ -60,8 +60,8 @@ package struct DuplicateIncrements: Sendable {
             $0.otherNode < author.node && seen.insert($0.increment).inserted
         }
         let toKeep = duplicates.filter { seen.insert($0.increment).inserted }
-        // While both nodes still list every duplicate, readers compute the right value, so
-        // cancelling can wait. Waiting is safer, because cancelling removes IDs from `recent`. If
+        // Cancelling can wait while every duplicate is in this node's `recent` and a lower node
+        // lists it too. Waiting is safer, because cancelling removes IDs from `recent`. If
         // this machine is cloned, only those IDs show which clone applied which increment.
         if toCancel.contains(where: { !isDeduplicatedByID($0.increment) }) { cancel(toCancel) }
         // If an increment in `toKeep` has left this node's lists, list the increment again. A

@@ -231,7 +231,8 @@ package struct ScopeProgress: Sendable {
         set(progress, for: tag)
     }
 
-    /// Raises `highest` but not the frontier, so `sequence` may lie beyond corruption or a fork.
+    /// Skips a log up to `sequence`. This raises `highest` but not the frontier, so `sequence` may
+    /// lie beyond corruption or a fork.
     mutating func markUnwanted(_ author: Author, upTo sequence: UInt64) {
         guard sequence > highestDelivered(of: author) else { return }
         var progress: LogProgress = logs[LogTag(author)] ?? LogProgress()

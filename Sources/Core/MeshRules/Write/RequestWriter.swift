@@ -74,7 +74,7 @@ struct RequestWriter {
         else {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWritesMax) writes")
         }
-        // Refuse the request if this server has promised a peer never to apply the request.
+        // To make a refusal final, this server may have promised never to apply the request.
         try replays.checkFence(of: parts, in: work)
         var plans: [PartPlan]
         do throws(WriteRefusal) {
