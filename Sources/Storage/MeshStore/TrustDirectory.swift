@@ -79,6 +79,7 @@ package final class TrustDirectory: Sendable {
     package func save(_ certificate: Certificate, _ db: some TrustRows) throws {
         let node = certificate.node
         var list = try certificates(of: node, db)
+        // The list has this server's own certificate even if no row stores the certificate yet.
         if list.contains(certificate), node != ownCertificate.node { return }
         list = Certificate.newestFirst(list + [certificate])
         for (index, entry) in list.enumerated() {
@@ -98,7 +99,8 @@ package final class TrustDirectory: Sendable {
         return logs
     }
 
-    /// A store whose readers call `revokedLogs` must call this before a transaction's first read.
+    /// A reader may have cached `revokedLogs` from an outdated snapshot. If a store's readers call
+    /// that function, the writer must therefore call this one before a transaction's first read.
     package func prepareForWriting(_ db: some TrustRows) throws {
         if cache.withLock({ $0.isLoadedByWriter }) { return }
         let logs: RevokedLogs = try storedRevokedLogs(db)
@@ -149,12 +151,10 @@ package final class TrustDirectory: Sendable {
 
     /// Call this after a rollback, which may have undone an `add`.
     package func forgetRevocations() {
-        cache.withLock {
-            $0.revokedLogs = nil
-            $0.isLoadedByWriter = false
-        }
+        cache.withLock { ($0.revokedLogs, $0.isLoadedByWriter) = (nil, false) }
     }
 
+    /// Omits the revocations that a retired key signed, unless they are on the allowlist.
     package func revocations(_ db: some TrustRows) throws -> [Revocation] {
         try verifiedRevocations(db).filter(\.isTrusted)
     }

@@ -13,8 +13,10 @@ struct PostgresProgress {
 
     private let schema: PostgresSchema
     private let sinkName: String
+    /// A query whose result changes when a table, a column or the database session is replaced.
     private let identityQuery: PostgresStatement
     private let expectedIdentity: String
+    /// The fencing token that `commit` checks; empty until `load` has run.
     private var epoch = ""
 
     private var connection: PostgresConnection { schema.connection }
@@ -37,10 +39,10 @@ struct PostgresProgress {
     func reconcile(createdTables: [String]) throws {
         // The progress table's OID identifies the database. Restoring a dump changes all OIDs, but
         // keeps rows and progress consistent, so it must not count as a recreated table.
-        let database = try objectID(of: schema.progressTable) + "/"
+        let databaseID = try objectID(of: schema.progressTable) + "/"
         for namespace in schema.namespaces {
             let table = schema.table(for: namespace)
-            let current = try database + objectID(of: table)
+            let current = try databaseID + objectID(of: table)
             let lastSeenKey = [metadataSinkName, namespace, "table"]
             let creationKey = [Self.creationSinkName, table, "table"]
             if createdTables.contains(table) { try setMetadata(creationKey, to: current) }
@@ -49,7 +51,7 @@ struct PostgresProgress {
             // The table is new if this sink saw another OID in the same database, or if any sink
             // has recorded creating it. Blank the stored hashes of this sink's settings: that looks
             // like a change of settings, which makes the sink resend everything.
-            if try lastSeen?.hasPrefix(database) == true || metadata(creationKey) == current {
+            if try lastSeen?.hasPrefix(databaseID) == true || metadata(creationKey) == current {
                 try connection.query(
                     """
                     UPDATE \(schema.progressTable) SET value = ''
@@ -70,11 +72,11 @@ struct PostgresProgress {
         for namespace in schema.namespaces {
             let table = schema.table(for: namespace)
             let key = [metadataSinkName, namespace, "file"]
-            let prefix = try objectID(of: table) + "/"
+            let tableID = try objectID(of: table) + "/"
             let file = try connection.query("SELECT pg_relation_filenode($1::text)", text: table)
-            let (lastSeen, current) = (try metadata(key), prefix + file.joined().joined())
+            let (lastSeen, current) = (try metadata(key), tableID + file.joined().joined())
             if lastSeen == current { continue }
-            if lastSeen?.hasPrefix(prefix) == true, try hasProgressWithoutRows(in: namespace) {
+            if lastSeen?.hasPrefix(tableID) == true, try hasProgressWithoutRows(in: namespace) {
                 emptied.insert(table)
             }
             try setMetadata(key, to: current)
@@ -94,7 +96,7 @@ struct PostgresProgress {
         ).isEmpty
     }
 
-    /// Identifies the typed columns that all rows of a namespace have.
+    /// The IDs of the user-defined columns that are backfilled, separated by spaces; "" if none is.
     func filledColumns(of namespace: String) throws -> String {
         try metadata([metadataSinkName, namespace, "columns"]) ?? ""
     }

@@ -117,7 +117,7 @@ actor SinkDispatcher {
 
     /// Returns false if the batch is done.
     private func performStep() async throws -> Bool {
-        await applyRequests()
+        await applySkipAndPause()
         switch queue.step(at: now) {
         case .done: return false
         case .storeLetter(let delivery, let reason):
@@ -133,7 +133,7 @@ actor SinkDispatcher {
         return true
     }
 
-    private func applyRequests() async {
+    private func applySkipAndPause() async {
         if let blocker, monitor.takeSkip() {
             queue.skip(blocker, at: now)
             clearStall()
@@ -151,6 +151,7 @@ actor SinkDispatcher {
     private func send() async throws {
         if blocker != nil, reportedPauseReason != nil { await renewCredentials() }
         try await connect()
+        // A pause must not requeue dead letters that were since replayed, discarded or erased.
         if await !deadLetters.containsAll(queue.streakDeadLetters) {
             queue.forgetStreakDeadLetters()
         }
@@ -172,26 +173,24 @@ actor SinkDispatcher {
         let isRolledBack = failure != nil && connection.isCheckpointing
         queue.finishSend(
             isRolledBack ? SendReport(count: 0) : report, at: now, jitter: .random(in: 0...1))
-        let hasFailed: Bool = failure.map { !$0.isTargetOutage } ?? isDeferred
-        failedID = hasFailed ? queue.blocking?.id : nil
+        let isEventAtFault: Bool = failure.map { !$0.isTargetOutage } ?? isDeferred
+        failedID = isEventAtFault ? queue.blocking?.id : nil
         let hasProgress = !isRolledBack && report.hasProgress
         if hasProgress {
             erasuresUncheckedSince = nil
             clearStall()
             // The target accepts events again, so report the sink as running. The exception is a
             // checkpointing sink that is recovering from an error: the commit may still fail.
-            if exchange(&isWaitShown, with: false) || !connection.isCheckpointing,
-                queue.blocking != nil, queue.pauseReason == nil
-            {
-                monitor.markRunning()
-            }
+            let hasRecovered = exchange(&isWaitShown, with: false) || !connection.isCheckpointing
+            let hasMoreToSend = queue.blocking != nil && queue.pauseReason == nil
+            if hasRecovered, hasMoreToSend { monitor.markRunning() }
         }
         let wasLastSendRefused = exchange(
             &followsRefusal, with: failure == nil && report.hasRefusal)
         guard let failure else { return }
-        guard hasProgress || wasLastSendRefused, !isRolledBack, !(failure is Standby),
-            !Task.isCancelled
-        else { throw failure }
+        let isLockedByOtherBridge = failure is Standby
+        if isRolledBack || isLockedByOtherBridge || Task.isCancelled { throw failure }
+        guard hasProgress || wasLastSendRefused else { throw failure }
         // Some brokers disconnect after every refusal. Throwing would delay each reconnection, so a
         // misconfigured sink would take long to pause. Only a pause requeues the refused events: if
         // the target were repaired first, valid events would remain dead letters.
@@ -232,7 +231,8 @@ actor SinkDispatcher {
     }
 
     private func reportStall() {
-        blocker = queue.pauseReason != nil || queue.blocking?.id == failedID ? queue.blocking : nil
+        let isStuckOnEvent: Bool = queue.pauseReason != nil || queue.blocking?.id == failedID
+        blocker = isStuckOnEvent ? queue.blocking : nil
         monitor.setBlocking(blocker?.event.id, subject: nil)
         erasuresUncheckedSince = erasuresUncheckedSince ?? now
     }

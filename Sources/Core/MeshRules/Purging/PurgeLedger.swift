@@ -54,7 +54,8 @@ package struct PurgeLedger: Hashable, Sendable {
     package private(set) var unlistedUnverified = DotSet()
     /// The dots in this server's unanswered `RelistRequest`.
     package var requested = DotSet()
-    /// A copy of `ScopePurgeLists.futureDated` for the verified dots, in case the lists are lost.
+    /// The verified dots of `ScopePurgeLists.futureDated`: entries that expired with a future
+    /// timestamp. An order to erase keys must name these entries even if the lists are lost.
     package private(set) var futureDated = DotSet()
     /// The record was live here or had not arrived when it was listed, so the list may be forged.
     private var doubted = DotSet()
@@ -64,7 +65,7 @@ package struct PurgeLedger: Hashable, Sendable {
     package private(set) var unlistedVerified = DotSet()
     private var lastUnlistedAt: UInt64?
     /// How many central servers had been revoked at the last call of `detectPossibleForgery`.
-    private var revokedCentres: UInt64 = 0
+    private var revokedServerCount: UInt64 = 0
 
     package init() {}
 
@@ -108,7 +109,7 @@ package struct PurgeLedger: Hashable, Sendable {
             doubted = doubted.subtracting(restored)
             unlistedUnverified = unlistedUnverified.subtracting(restored)
         }
-        if timeSinceUnlisting(at: rule.now) ?? .zero >= Self.relistPeriod {
+        if let elapsed = timeSinceUnlisting(at: rule.now), elapsed >= Self.relistPeriod {
             (unlistedUnverified, lastUnlistedAt) = (DotSet(), nil)
         }
     }
@@ -159,7 +160,7 @@ package struct PurgeLedger: Hashable, Sendable {
 
     /// Returns true if dots are doubted and a central server was revoked since the last call.
     package mutating func detectPossibleForgery(revokedCentres count: Int) -> Bool {
-        UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !doubted.isEmpty
+        UInt64(count) > exchange(&revokedServerCount, with: UInt64(count)) && !doubted.isEmpty
     }
 
     /// Returns the dots that may stay listed after a possible forgery. A dot may stay if the dot
@@ -172,8 +173,8 @@ package struct PurgeLedger: Hashable, Sendable {
 
     private mutating func addBatch(_ dots: DotSet, at now: UInt64) {
         if dots.isEmpty { return }
-        let isMerged: Bool = batches.count == Self.batchesMax || batches.last?.listedAt == now
-        let all: DotSet = isMerged ? batches.removeLast().dots.union(dots) : dots
+        let joinsLastBatch: Bool = batches.count == Self.batchesMax || batches.last?.listedAt == now
+        let all: DotSet = joinsLastBatch ? batches.removeLast().dots.union(dots) : dots
         batches.append(Batch(listedAt: now, dots: all))
     }
 
@@ -194,7 +195,7 @@ package struct PurgeLedger: Hashable, Sendable {
         writer.u8(Self.formatVersion)
         for set in Self.sets { self[keyPath: set].encode(to: &writer) }
         writer.u64(lastUnlistedAt ?? 0)
-        writer.varint(revokedCentres)
+        writer.varint(revokedServerCount)
         writer.count(batches.count)
         for batch in batches {
             writer.u64(batch.listedAt)
@@ -209,7 +210,7 @@ package struct PurgeLedger: Hashable, Sendable {
         for set in Self.sets { self[keyPath: set] = try DotSet(from: &reader) }
         let time: UInt64 = try reader.u64()
         lastUnlistedAt = time == 0 ? nil : time
-        revokedCentres = try reader.varint()
+        revokedServerCount = try reader.varint()
         for _ in 0..<(try reader.count("batches", limit: Self.batchesMax)) {
             batches.append(Batch(listedAt: try reader.u64(), dots: try DotSet(from: &reader)))
         }

@@ -19,7 +19,7 @@ package struct ScopePurgeLists: Sendable {
     /// The last entry of each log that expired with a future timestamp. An operator's order to
     /// erase keys selects records by timestamp, so the order must name these entries explicitly.
     package let futureDated: DotSet
-    /// The list that arrived last, with its position; nil if there is none.
+    /// The list that arrived last, with its position in the change feed; nil if there is none.
     package private(set) var newest: (list: PurgeList, position: FeedPosition)?
 
     /// - Parameter states: The records of the lists.
@@ -39,7 +39,7 @@ package struct ScopePurgeLists: Sendable {
                 }
             }
             let position = state.versions.map(\.position).max() ?? .beginning
-            if position >= newest?.position ?? .beginning { newest = (list, position) }
+            if position >= (newest?.position ?? .beginning) { newest = (list, position) }
         }
         (self.dots, self.futureDated) = (DotSet(dots), DotSet(futureDated))
     }
@@ -53,7 +53,7 @@ package struct ScopePurgeLists: Sendable {
             if let alreadyListed = dots.logs[author], alreadyListed.union(set) == alreadyListed {
                 continue
             }
-            for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
+            for (key, part) in splitByList(set, of: LogName(scope: scope, author: author)) {
                 grown[key, default: lists[key] ?? PurgeList()].add(part, of: author.generation)
             }
         }
@@ -71,7 +71,7 @@ package struct ScopePurgeLists: Sendable {
         var shrunk: [RecordKey: PurgeList] = lists.filter { !PurgeList.isFutureDated($0.key) }
             .mapValues { _ in PurgeList() }
         for (author, set) in dots.intersection(kept).logs {
-            for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
+            for (key, part) in splitByList(set, of: LogName(scope: scope, author: author)) {
                 shrunk[key, default: PurgeList()].add(part, of: author.generation)
             }
         }
@@ -90,9 +90,8 @@ package struct ScopePurgeLists: Sendable {
             guard body.count <= Record.bodyBytesMax else { throw Overflow() }
             // The allowance covers the key and a version vector.
             let byteCount = body.count + 2048
-            if batches.last.map({ $0.byteCount + byteCount > RuleLimits.sharedCommitBytesMax })
-                ?? true
-            {
+            let combinedBytes: Int = (batches.last?.byteCount ?? 0) + byteCount
+            if batches.isEmpty || combinedBytes > RuleLimits.sharedCommitBytesMax {
                 batches.append(([], 0))
             }
             batches[batches.count - 1].writes.append(
@@ -102,7 +101,7 @@ package struct ScopePurgeLists: Sendable {
         return batches.map { WriteRequest(scope: PurgeList.scope(for: scope), writes: $0.writes) }
     }
 
-    private func split(_ set: SequenceSet, of log: LogName) -> [RecordKey: SequenceSet] {
+    private func splitByList(_ set: SequenceSet, of log: LogName) -> [RecordKey: SequenceSet] {
         var parts: [RecordKey: SequenceSet] = [:]
         for range in set.prefix(through: RuleLimits.purgedSequenceMax).ranges {
             var first = range.lowerBound

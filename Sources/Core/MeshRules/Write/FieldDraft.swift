@@ -64,23 +64,24 @@ struct FieldDraft {
     mutating func change(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool, lifetime requested: Lifetime?
     ) throws(WriteRefusal) -> [RecordContent] {
-        let next: Lifetime? = requested ?? (isPatch ? lifetime : nil)
-        guard next != nil || hasExpiringValues else {
-            return try change(key, to: body, isPatch: isPatch)
+        let newLifetime: Lifetime? = requested ?? (isPatch ? lifetime : nil)
+        guard newLifetime != nil || hasExpiringValues else {
+            return try changeFields(key, to: body, isPatch: isPatch)
         }
-        let isLifetimeUnchanged: Bool = requested == nil && next != nil
+        let isLifetimeUnchanged: Bool = requested == nil && newLifetime != nil
+        // As in `init`, a marker counts as absent if its time to live may be outdated.
         if !isLifetimeUnchanged { hasObjectMarker = false }
-        var writes: [RecordContent] = try change(key, to: body, isPatch: isPatch).map {
-            $0.with(next)
-        }
-        (lifetime, hasExpiringValues, hasObjectMarker) = (next, next != nil, values.isEmpty)
+        var writes: [RecordContent] = try changeFields(key, to: body, isPatch: isPatch)
+            .map { $0.with(newLifetime) }
+        (lifetime, hasExpiringValues) = (newLifetime, newLifetime != nil)
+        hasObjectMarker = values.isEmpty
         if isLifetimeUnchanged { return writes }
         // Repeat the unchanged fields with the new time to live, so that the whole object survives
         // a concurrent expiry. `isAutomatic` makes these copies yield to concurrent writes.
         let unchanged: Set<[UInt8]> = Set(values.keys).subtracting(writes.map(\.field))
         for name in unchanged.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             let copy = RecordContent(.put, field: name, body: values[name] ?? [])
-            writes.append(copy.with(next, isAutomatic: true))
+            writes.append(copy.with(newLifetime, isAutomatic: true))
         }
         conflicting.subtract(unchanged)
         return writes
@@ -88,7 +89,7 @@ struct FieldDraft {
 
     /// Compares the fields, ignoring the time to live. An unchanged field gets no record, so that
     /// it does not override a concurrent change.
-    private mutating func change(
+    private mutating func changeFields(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool
     ) throws(WriteRefusal) -> [RecordContent] {
         let members = try Self.members(of: body, key)
@@ -119,7 +120,7 @@ struct FieldDraft {
             let value = next[name]
             writes.append(
                 RecordContent(value == nil ? .delete : .put, field: name, body: value ?? []))
-            contextSizes[name] = contextSizes[name] ?? 0
+            if contextSizes[name] == nil { contextSizes[name] = 0 }  // Counts towards `fieldsMax`.
         }
         values = next
         conflicting.subtract(changed)
@@ -157,12 +158,9 @@ struct FieldDraft {
     /// Applies a merge patch to a field. If that changes nothing, the original bytes are returned.
     private static func merged(_ patch: [UInt8], into current: [UInt8]?) -> [UInt8] {
         let merged = FieldObject.merge(patch, into: current)
-        guard let current, current.first == UInt8(ascii: "{"),
-            FieldObject.merge(Array("{}".utf8), into: current) == merged
-        else {
-            return merged
-        }
-        return current
+        guard let current, current.first == UInt8(ascii: "{") else { return merged }
+        let reformattedCurrent = FieldObject.merge(Array("{}".utf8), into: current)
+        return merged == reformattedCurrent ? current : merged
     }
 
     private func checkLimits(

@@ -21,7 +21,7 @@ final class Transaction {
     }
 
     /// Statements that run first, and a check of their rows that precedes every other result.
-    struct Guard {
+    struct OpeningCheck {
         let statements: [SQL]
         let check: ([[Row]]) throws -> Void
     }
@@ -42,20 +42,20 @@ final class Transaction {
 
     private let pool: ConnectionPool
     private let mode: Mode
-    private let openingCheck: Guard?
+    private let openingCheck: OpeningCheck?
     private var connection: Connection?
     private var queued: [(statement: SQL, slot: Slot)] = []
     private var failure: (any Error)?
     /// Whether COMMIT was sent. If the connection failed after that, the outcome is unknown.
     private(set) var hasSentCommit = false
 
-    private init(_ pool: ConnectionPool, mode: Mode, openingCheck: Guard?) {
+    private init(_ pool: ConnectionPool, mode: Mode, openingCheck: OpeningCheck?) {
         (self.pool, self.mode, self.openingCheck) = (pool, mode, openingCheck)
     }
 
     /// Runs `body` in a transaction. A writing one is rolled back unless `body` commits it.
     static func run<T>(
-        _ mode: Mode, on pool: ConnectionPool, openingCheck: Guard? = nil,
+        _ mode: Mode, on pool: ConnectionPool, openingCheck: OpeningCheck? = nil,
         body: (Transaction) throws -> T
     ) throws -> T {
         try pool.withPermit {
@@ -66,14 +66,16 @@ final class Transaction {
     }
 
     /// A snapshot on a connection of its own, which lasts until the transaction is released.
-    static func snapshot(_ settings: PostgresSettings, openingCheck: Guard) throws -> Transaction {
+    static func snapshot(_ settings: PostgresSettings, openingCheck: OpeningCheck) throws
+        -> Transaction
+    {
         let transaction = Transaction(
             ConnectionPool(settings, size: 1), mode: .read, openingCheck: openingCheck)
         try transaction.start()
         return transaction
     }
 
-    /// The store's number as an SQL expression.
+    /// An SQL expression for the number that tells this store from others in the same database.
     ///
     /// The subquery hides the value from the planner. For a store that its statistics do not know
     /// yet, it would expect no rows and consider all indexes that start with `store` equally good.
@@ -95,13 +97,13 @@ final class Transaction {
 
     func rows(_ statement: SQL) throws -> [Row] { try queue(statement).get() }
 
-    /// Returns once the guard has passed.
+    /// Returns once the opening check has passed.
     func start() throws {
         if connection == nil { try flush() }
         if let failure { throw failure }
     }
 
-    /// Sends what is queued together with COMMIT, but never before the guard has passed.
+    /// Sends what is queued together with COMMIT, but never before the opening check has passed.
     func commit() throws {
         try start()
         queue("COMMIT")
@@ -150,7 +152,8 @@ final class Transaction {
         let common: SQL =
             "SELECT \(Self.plannerSettings), set_config('lock_timeout', \(lockTimeout), true)"
         if mode == .read { return ["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", common] }
-        // The idle timeout unlocks the lease row if this process freezes. Commits are made durable.
+        // A writer locks the row of the lease (the exclusive right to write). If this process
+        // freezes, the idle timeout unlocks the row, so that another process can take over.
         // Warnings are enabled, because only a warning reports a cancelled wait for a replica.
         let idleTimeout: String = "\(leaseSeconds)s"
         let durability: SQL =

@@ -210,8 +210,8 @@ final class Lease: Sendable {
     /// statement can see that transaction's changes, so a second statement reads the count.
     private func makeLeaseCheck(
         _ current: LeaseState, isLocking: Bool, accepted: ClosedRange<Int>
-    ) -> Transaction.Guard {
-        Transaction.Guard(statements: [
+    ) -> Transaction.OpeningCheck {
+        Transaction.OpeningCheck(statements: [
             current.row.ownershipQuery(isLocking: isLocking),
             CommitCounter.query(store: settings.store),
         ]) { results in

@@ -64,17 +64,16 @@ final class LogHeadReader {
                 verifier.report(.head(log))
                 return true
             }
-            let isObsolete =
-                try summarised[author] ?? 0 >= max(row.sequence(3), 1)
-                && !SQLiteLogs.hasLiveRecords(key, db)
+            let frontier: UInt64 = row.sequence(3)
+            let isCoveredBySummary: Bool = (summarised[author] ?? 0) >= max(frontier, 1)
+            let isObsolete = try isCoveredBySummary && !SQLiteLogs.hasLiveRecords(key, db)
             if isObsolete || author.generation.isSummary { return true }
-            let forkEvidence =
-                withEvidence.contains(row.int(0))
+            let logEvidence =
+                withEvidence.contains(key.author)
                 ? LogHead.Evidence(try evidence(of: log).map(\.header), in: mesh) : nil
             let head = LogHead(
-                frontier: row.sequence(3), id: row.fixed(6) ?? .zero, lineage: [],
-                evidence: forkEvidence,
-                firstCorrupt: firstCorruptByLog[row.int(0)])
+                frontier: frontier, id: row.fixed(6) ?? .zero, lineage: [],
+                evidence: logEvidence, firstCorrupt: firstCorruptByLog[key.author])
             heads.append((log, head))
             return heads.count < limit
         }
@@ -82,6 +81,7 @@ final class LogHeadReader {
     }
 
     /// The first record that must be refetched from a peer. The table `damage` lists them.
+    /// Sequence numbers start at 1, so a stored 0 is read as 1.
     func firstCorrupt(_ log: LogKey) throws -> UInt64? {
         try db.first(
             "SELECT sequence FROM damage WHERE scope = ? AND author = ? ORDER BY sequence LIMIT 1",

@@ -87,10 +87,9 @@ extension SQLiteSnapshot {
     /// was lost when the host was restored from a snapshot.
     private func hasRow(_ position: FeedPosition) throws -> Bool {
         // Overwriting a record also takes a feed position, which is stored in `gone`. The only
-        // index on that column is `(undo, gone)`. To use the index, the query first collects the
-        // distinct values of `undo` in `share`, and then does one lookup for each value.
-        let number = SQLValue.sequence(position.column)
-        return try db.first(
+        // index on that column is `(undo, gone)`. `undo` names the quota that retains the row. To
+        // use the index, the query collects all quotas in `share`, and does one lookup for each.
+        try db.first(
             """
             WITH RECURSIVE share(number) AS (
                 SELECT min(undo) FROM record WHERE gone IS NOT NULL UNION ALL
@@ -99,7 +98,7 @@ extension SQLiteSnapshot {
             SELECT 1 WHERE ?1 = 0 OR EXISTS(SELECT 1 FROM record WHERE arrival = ?1)
             OR EXISTS(SELECT 1 FROM share JOIN record ON undo = number AND gone = ?1)
             OR EXISTS(SELECT 1 FROM notice WHERE arrival = ?1)
-            """, number
+            """, .sequence(position.column)
         ) { _ in true } ?? false
     }
 
@@ -107,17 +106,18 @@ extension SQLiteSnapshot {
     /// logs. Old logs may have been deleted. Their lengths come from *summaries*, the signed lists
     /// in which a server states where its old logs end.
     func knownCounts() throws -> [Scope: UInt64] {
-        var ends: [Int64: [Dot]] = [:]
+        var endsByScope: [Int64: [Dot]] = [:]
         try db.each(
             "SELECT scope, node, life, frontier FROM log JOIN author ON author.id = log.author"
         ) { row in
             guard let node: NodeID = row.fixed(1) else { return true }
             let author = Author(node: node, generation: WriterGeneration(row.bits(2)))
-            ends[row.int(0), default: []].append(Dot(author: author, sequence: row.sequence(3)))
+            let end = Dot(author: author, sequence: row.sequence(3))
+            endsByScope[row.int(0), default: []].append(end)
             return true
         }
         var counts: [Scope: UInt64] = [:]
-        for (id, ends) in ends {
+        for (id, ends) in endsByScope {
             let hasSummaries = ends.contains(where: \.author.generation.isSummary)
             let summaries = hasSummaries ? try SQLiteLogs.summaries(in: id, db) : []
             let count = ComparedLogs.knownCount(ends: ends, summaries: summaries)
@@ -133,9 +133,7 @@ extension SQLiteSnapshot {
 
     /// How many records must be refetched from peers because of corruption.
     func lostRecordCount(in scope: Scope?) throws -> Int {
-        guard let scope else {
-            return try db.integer("SELECT count(*) FROM damage")
-        }
+        guard let scope else { return try db.integer("SELECT count(*) FROM damage") }
         guard let id = try caches.scopeID(db, scope) else { return 0 }
         return try db.first("SELECT count(*) FROM damage WHERE scope = ?", .int(id)) {
             Int($0.int(0))
@@ -144,7 +142,7 @@ extension SQLiteSnapshot {
 
     /// The logs with signed proof of their length, or of a fork (two commits at one position).
     func logsWithEvidence(in scope: Scope?) throws -> [LogName] {
-        let id = try scope.map { try caches.scopeID(db, $0) ?? 0 }
+        let id = try scope.map { try caches.scopeID(db, $0) ?? 0 }  // No row has the scope ID 0.
         return try db.rows(
             "SELECT DISTINCT scope, author FROM evidence WHERE ?1 IS NULL OR scope = ?1",
             id.map { .int($0) } ?? .null

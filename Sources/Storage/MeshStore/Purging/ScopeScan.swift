@@ -12,7 +12,8 @@ struct ScopeScan {
     struct Page {
         let range: ClosedRange<UInt64>
         let rows: [StoredRow]
-        /// Whether a commit that has no records is stored in the range.
+        /// Whether the range has commits without records, which can be deleted. A log's first
+        /// commit does not count, because peers accept no log without it.
         let hasEmptyCommits: Bool
     }
 
@@ -24,7 +25,7 @@ struct ScopeScan {
     private let pause: () throws -> Void
     /// The stored logs, in order. `head.frontier` is a log's last known sequence number.
     private(set) var logs: [(log: LogName, head: LogHead)] = []
-    /// Where finished logs end, as declared by their authors. This includes logs that are deleted.
+    /// Where finished logs end, even deleted ones. Authors declare this in special *summary* logs.
     let endsOfOldLogs: [Author: UInt64]
     private(set) var generations = ScopeGenerations()
 
@@ -111,7 +112,8 @@ struct ScopeScan {
             rows += more
             readThrough = end
         }
-        var (pageEnd, unreadRows, hasEmptyCommits) = (commitPage.next ?? .max, 0, false)
+        var pageEnd: UInt64 = commitPage.next ?? .max  // `next` is nil if no more commits follow.
+        var (unreadRows, hasEmptyCommits) = (0, false)
         for commit in commitPage.commits where commit.header.first <= rest.upperBound {
             unreadRows += commit.proof.presentCount
             if commit.proof.isEmpty, commit.header.first > 1 { hasEmptyCommits = true }
