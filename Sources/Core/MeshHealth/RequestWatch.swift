@@ -39,6 +39,7 @@ package struct RequestWatch: Sendable {
         var totals: [RequestCounts.ClientTraffic: Int] = [:]
         for (sender, count) in counts.requests {
             totals[sender.traffic, default: 0] += count
+            // The token is nil if unauthenticated, and empty for a local client without a token.
             guard let token = sender.traffic.token, !token.isEmpty else { continue }
             if hostLastSeen.count < limit || hostLastSeen[sender.host] != nil {
                 hostLastSeen[sender.host] = now
@@ -82,17 +83,18 @@ package struct RequestWatch: Sendable {
             (kind.cause ?? "~", kind.traffic.isWrite ? 0 : 1, kind.traffic.token ?? "~")
         }
         for (kind, samples) in recentFailures.sorted(by: { rank($0.key) < rank($1.key) }) {
+            guard samples.count == Self.samplesNeeded else { continue }
             let failed: Int = samples.reduce(0) { $0 + $1.failures.count }
             let percent: Int = 100 * failed / max(failed, samples.reduce(0) { $0 + $1.requests })
             let isAuthenticated: Bool = kind.traffic.token != nil
             // `exists` is normal when clients race to create a key, unless every request fails.
             let percentMin: Int = kind.cause == "exists" ? 100 : Self.percentNeeded
-            guard samples.count == Self.samplesNeeded,
+            let isSignificant: Bool =
                 isAuthenticated
-                    ? percent >= percentMin
-                    : looksLikeRealClients(samples, canTokensWrite: canTokensWrite),
-                !issues.contains(where: { $0.text(.cause) == kind.cause })
-            else { continue }
+                ? percent >= percentMin
+                : looksLikeRealClients(samples, canTokensWrite: canTokensWrite)
+            let isReported: Bool = issues.contains { $0.text(.cause) == kind.cause }
+            guard isSignificant, !isReported else { continue }
             issues.append(
                 HealthIssue(
                     kind.cause == nil ? .requestsSlow : .requestsRefused, server,
@@ -117,10 +119,11 @@ package struct RequestWatch: Sendable {
     /// when no remaining token can write.
     private func looksLikeRealClients(_ samples: [Sample], canTokensWrite: Bool) -> Bool {
         let hosts: [String] = samples.flatMap(\.failures.hosts)
-        let attempts: [String: [String]] = Dictionary(grouping: hosts) { $0 }
-        let isLockedOut: Bool = samples[0].failures.token != nil && !canTokensWrite
+        let failuresByHost: [String: [String]] = Dictionary(grouping: hosts) { $0 }
+        let retryingHosts: Int = failuresByHost.values.count { $0.count > 1 }
+        let usedRevokedToken: Bool = samples[0].failures.token != nil
+        if usedRevokedToken, !canTokensWrite { return retryingHosts > 0 }
         let authenticatedHosts: Int = hostLastSeen.values.count { $0 > samples[0].time }
-        return attempts.values.count { $0.count > 1 }
-            > (isLockedOut ? 0 : max(authenticatedHosts, 1))
+        return retryingHosts > max(authenticatedHosts, 1)
     }
 }

@@ -48,8 +48,9 @@ struct Startup {
         return inputs + suspendRights()
     }
 
-    /// Suspends this server's rights to decrement bounded counters until it has synced, because a
-    /// neighbour may have taken them over while this server was down.
+    /// A server's *rights* are the share of a bounded counter that it may spend. A neighbour (a
+    /// server of the same site) may have taken them over while this server was down. The rights are
+    /// therefore suspended, with `.starting(true)`, until this server hears from its neighbours.
     private func suspendRights() -> [Input] {
         // Load which servers' rights an operator has reassigned, and which this one has taken over.
         store.attempt("read the releases of counter rights", store.rights.load)
@@ -59,12 +60,13 @@ struct Startup {
                 $0.ticket.site == store.site && $0.node != store.author.node
             }
         }
-        if hasNeighbours == false { return [] }
+        let mayHaveNeighbours: Bool = hasNeighbours ?? true
+        guard mayHaveNeighbours else { return [] }
         store.rights.apply(.starting(true))
         return [.rightsChanged(.starting(true))]
     }
 
-    /// Returns this site's logs, each with the position that the centre has confirmed. Unsent
+    /// Returns this site's logs, each with the position that a central server has confirmed. Unsent
     /// records are counted from the logs themselves, so a crash cannot hide any.
     private func loadConfirmations() throws -> [StoredDelivery] {
         let ticket: Ticket = store.identity.certificate.ticket

@@ -17,11 +17,11 @@ enum IndexCheckpoint {
         _ position: FeedPosition, of epoch: [UInt8], from store: any IndexSource, in db: Database
     ) throws {
         try set(appliedRow, to: position, of: epoch, in: db)
-        try noteRead(from: store, in: db)
+        try saveReadPosition(from: store, in: db)
     }
 
     /// Call in every transaction that stores what was read from the store.
-    static func noteRead(from store: any IndexSource, in db: Database) throws {
+    static func saveReadPosition(from store: any IndexSource, in db: Database) throws {
         try set(readRow, to: store.lastPosition, of: store.epoch, in: db)
     }
 

@@ -22,8 +22,7 @@ package struct IndexIncomplete: Error, Sendable {
 /// A new namespace is backfilled in batches. Writes to the store never wait for the index, and a
 /// failure here harms no record: a lost or corrupt file is rebuilt.
 package final class IndexFollower: Sendable {
-    /// The number of records per transaction.
-    private static let batchSize = 500
+    private static let recordsPerCommit = 500
     /// The saved position may lag for this many calls of `maintain`.
     private static let unsavedTicksMax = 600
 
@@ -41,7 +40,7 @@ package final class IndexFollower: Sendable {
         /// The ID of the feed that `position` refers to. When the ID changes, the store may contain
         /// records that the feed never reported, so the index is rebuilt.
         var epoch: [UInt8] = []
-        /// The position saved in the file. Skipping changes to unindexed namespaces saves nothing.
+        /// The position saved in the file. It lags behind `position` after changes are skipped.
         var savedPosition = FeedPosition.beginning
         var ticksSinceSave = 0
         /// Whether a namespace is being added to `indexes`, so that no change may be skipped.
@@ -53,9 +52,8 @@ package final class IndexFollower: Sendable {
     let store: any IndexSource
     /// The database file. With encryption at rest it is nil, and the index is kept in memory.
     let path: String?
-    /// Returns whether the feed has forgotten removals after the given position. The index would
-    /// keep the removed records, and must be rebuilt. On a standby, reading the feed throws
-    /// instead.
+    /// Whether the feed has forgotten removals after a position. The index would then keep removed
+    /// records, and must be rebuilt. On a standby, reading the feed throws instead.
     private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     private let observer: (any IndexObserver)?
     /// Serialises all changes to the index.
@@ -82,6 +80,7 @@ package final class IndexFollower: Sendable {
     func require(_ namespace: String) throws -> (NamespaceIndex?) -> Bool {
         let definition: IndexDefinition =
             try StoredDefinition.read(namespace, in: store) ?? IndexDefinition(fields: [])
+        // Without a policy the audience is "", which matches no scope, so nothing is indexed.
         let audience: String = try store.currentScope(of: namespace).map(IndexTables.audience) ?? ""
         func isCurrent(_ index: NamespaceIndex?) -> Bool {
             index?.tables.definition == definition && index?.tables.audience == audience
@@ -121,13 +120,13 @@ package final class IndexFollower: Sendable {
             ($0.position, $0.epoch, !$0.indexes.isEmpty)
         }
         if hasIndexes, epoch != store.epoch { discard() }
-        guard hasIndexes, position < store.lastPosition, !skipUnrelated() else { return }
+        guard hasIndexes, position < store.lastPosition, !trySkipToEnd() else { return }
         try queue.sync { try self.follow() }
     }
 
-    /// Moves to the end of the feed without I/O, if no indexed namespace has changed on the way.
+    /// If no indexed namespace has changed, moves to the feed's end without I/O and returns true.
     @discardableResult
-    private func skipUnrelated() -> Bool {
+    private func trySkipToEnd() -> Bool {
         let (end, epoch) = (store.lastPosition, store.epoch)
         return state.withLock { state in
             let position: FeedPosition = state.position
@@ -194,15 +193,15 @@ package final class IndexFollower: Sendable {
                 observer?.indexReplaced(namespace)
                 return wakeWaiters()
             }
-            let page = try store.list(scope, after: after, limit: Self.batchSize)
+            let page = try store.list(scope, after: after, limit: Self.recordsPerCommit)
             try database.write { db in
                 var writer = IndexWriter(tables, db)
                 for record in page { try writer.put(record, of: record.key, in: scope) }
                 try writer.finish()
-                try IndexCheckpoint.noteRead(from: store, in: db)
+                try IndexCheckpoint.saveReadPosition(from: store, in: db)
             }
             state.withLock { $0.indexes[namespace]?.count += page.count }
-            let isLast = page.count < Self.batchSize
+            let isLast = page.count < Self.recordsPerCommit
             queue.async {
                 self.backfill(
                     namespace, tables, scopes: isLast ? scopes.dropFirst() : scopes,
@@ -226,17 +225,18 @@ package final class IndexFollower: Sendable {
     private func follow() throws {
         let database = try open()
         let target = store.lastPosition
-        while !skipUnrelated() {
+        while !trySkipToEnd() {
             let (position, epoch, indexes) = state.withLock { ($0.position, $0.epoch, $0.indexes) }
             guard position < target, !indexes.isEmpty else { return }
-            let page = try store.changes(after: position, limit: Self.batchSize) {
+            let page = try store.changes(after: position, limit: Self.recordsPerCommit) {
                 indexes[$0.namespace] != nil
             }
             if hasMissedPurge(position) { return deleteDatabase() }
             // The page may include changes after `target`, for which the store's caches may still
             // be stale. Stop at `target`, so that the next call applies those changes again and
             // notifies live queries again.
-            let reached = page.position == position ? target : min(page.position, target)
+            let isFeedExhausted = page.position == position
+            let reached = isFeedExhausted ? target : min(page.position, target)
             var captures: [ChangeCapture] = []
             try database.write { db in
                 for (name, changes) in Dictionary(grouping: page.changes, by: \.scope.namespace) {
@@ -272,7 +272,6 @@ package final class IndexFollower: Sendable {
         }
     }
 
-    /// Waits for the work that is queued now.
     package func drain() { queue.sync {} }
 
     // MARK: Rebuilding
@@ -282,7 +281,7 @@ package final class IndexFollower: Sendable {
     func pausingUpdates<T>(_ body: (DatabasePool) throws -> T) throws -> T? {
         try queue.sync {
             let isOpen = state.withLock { $0.database != nil }
-            guard isOpen || path.map({ access($0, F_OK) }) == 0 else { return nil }
+            guard isOpen || fileExists else { return nil }
             return try body(try open())
         }
     }
@@ -303,13 +302,15 @@ package final class IndexFollower: Sendable {
     /// The layout of the tables and the version of ICU. A file with another value is rebuilt.
     private static var format: Int32 { 2 << 24 | Collation.libraryVersion }
 
+    private var fileExists: Bool { path.map { access($0, F_OK) == 0 } ?? false }
+
     /// The file has another format, or the store cannot continue from its position.
     private struct Outdated: Error {}
 
     /// Shrinks the index's files by a bounded amount. Call about once a second.
     func maintain() {
         guard let database = state.withLock({ $0.database }) else { return }
-        skipUnrelated()
+        trySkipToEnd()
         if path == nil { return }
         let (saved, position, ticks) = state.withLock { state in
             state.ticksSinceSave += 1
@@ -367,8 +368,7 @@ package final class IndexFollower: Sendable {
                 // A new file contains no erased records, so mark all erasures as applied.
                 try IndexScrub.save(try store.erasureMarks(), in: db)
             }
-            guard let position: FeedPosition = try IndexCheckpoint.resume(in: db, from: store)
-            else {
+            guard let position = try IndexCheckpoint.resume(in: db, from: store) else {
                 throw Outdated()
             }
             // Drop the tables that were still being filled when the process ended.

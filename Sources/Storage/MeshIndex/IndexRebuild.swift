@@ -86,7 +86,7 @@ package struct IndexRebuild {
                 else { return false }
                 try current.write { db in
                     try body(db)
-                    try IndexCheckpoint.noteRead(from: store, in: db)
+                    try IndexCheckpoint.saveReadPosition(from: store, in: db)
                 }
                 finish()
                 return true

@@ -41,7 +41,6 @@ package struct NamespacePolicy: Hashable, Sendable {
         /// A scope for every audience. Only built-in namespaces use this, so it has no encoding.
         case each
 
-        /// The name in commands and JSON.
         package var name: String {
             switch self {
             case .all: "all"
@@ -73,7 +72,6 @@ package struct NamespacePolicy: Hashable, Sendable {
         /// No node: the namespace is retired.
         case nobody = 4
 
-        /// The name in commands and JSON.
         package var name: String {
             switch self {
             case .central: "central"
@@ -111,12 +109,13 @@ package struct NamespacePolicy: Hashable, Sendable {
     /// For a site's client tokens, whose records can be neither changed nor deleted.
     package static let tokens = NamespacePolicy(audience: .site, writers: .site, merge: .log)
 
+    /// For the status reports that each site writes, and for inquiries.
     package static let status = NamespacePolicy(audience: .site, writers: .site, merge: .register)
 
-    /// For the centre's periodic heartbeat.
+    /// For the periodic heartbeat that central servers write.
     package static let fresh = NamespacePolicy(audience: .all, writers: .central, merge: .register)
 
-    /// For the centre's lists of the obsolete records that every server removes.
+    /// For the lists in which central servers name the obsolete records that every server removes.
     package static let purgeLists = NamespacePolicy(
         audience: .each, writers: .central, merge: .register)
 
@@ -124,8 +123,7 @@ package struct NamespacePolicy: Hashable, Sendable {
     package static let schemaNamespace = "_schemas"
     /// Holds the named SQL statements that clients may run.
     package static let statementNamespace = "_statements"
-    /// A pseudo-namespace without records. A token with a grant for it may run arbitrary SQL
-    /// queries.
+    /// A pseudo-namespace without records. A token with a grant for it may run any SQL query.
     package static let sqlGrant = "_sql"
     /// The policy of the index, schema and statement namespaces.
     package static let indexes = NamespacePolicy(
@@ -186,6 +184,7 @@ package struct NamespacePolicy: Hashable, Sendable {
         }
     }
 
+    /// Whether `scope` is one of the scopes into which this policy divides a namespace.
     package func has(_ scope: Scope) -> Bool {
         switch (audience, scope.audience) {
         case (.all, .all), (.site, .site), (.each, _): true
@@ -212,7 +211,8 @@ package struct NamespacePolicy: Hashable, Sendable {
         case .site: certificate.allows(.write, scope)
         case .any:
             certificate.ticket.grants.contains {
-                $0.verb == .write && ($0.namespace ?? scope.namespace) == scope.namespace
+                let coversAllNamespaces: Bool = $0.namespace == nil
+                return $0.verb == .write && (coversAllNamespaces || $0.namespace == scope.namespace)
             }
         case .nobody: false
         }

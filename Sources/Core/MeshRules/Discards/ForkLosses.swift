@@ -25,11 +25,10 @@ struct ForkLosses {
     ///
     /// Anti-entropy cannot detect a fork once both branches are superseded. We therefore send the
     /// commit header of `ownVersion` to the peer, which compares it with the peer's own copy. No
-    /// header is sent for an overwrite made just now, or for an old log that is marked deletable.
+    /// header is sent for an ordinary overwrite made just now, or for an old log awaiting deletion.
     mutating func trackSuperseded(
         _ ownVersion: RecordVersion, of scope: Scope, replacedBy successor: RecordVersion,
-        now: UInt64,
-        in work: Workspace
+        now: UInt64, in work: Workspace
     ) {
         if scope.isBuiltIn { return }
         let log: LogName = LogName(scope: scope, author: ownVersion.dot.author)
@@ -106,12 +105,13 @@ struct ForkLosses {
         let forkFoundAt: UInt64 = (try? reader.varint()) ?? now
         var archived: Set<UInt64> = []
         while let sequence = try? reader.varint() { archived.insert(sequence) }
-        let lost: [RecordVersion] = possiblyLost[log, default: []].filter {
+        let newlyLost: [RecordVersion] = possiblyLost[log, default: []].filter {
             Self.isLost($0, of: log, forkFoundAt: forkFoundAt, in: work)
                 && archived.insert($0.dot.sequence).inserted
         }
-        guard !lost.isEmpty || work.metadata(Self.metadataKey(of: log)) == nil else { return }
-        DiscardArchive.add(lost, of: log.scope, context: context, in: &work)
+        let isNewFork: Bool = work.metadata(Self.metadataKey(of: log)) == nil
+        guard !newlyLost.isEmpty || isNewFork else { return }
+        DiscardArchive.add(newlyLost, of: log.scope, context: context, in: &work)
         var writer: WireWriter = WireWriter()
         for number in [forkFoundAt] + archived.sorted() { writer.varint(number) }
         work.setMetadata(Self.metadataKey(of: log), to: writer.bytes)
@@ -127,20 +127,19 @@ struct ForkLosses {
         _ version: RecordVersion, of log: LogName, forkFoundAt: UInt64, in work: Workspace
     ) -> Bool {
         let successors: [RecordVersion] = work.liveVersions(version.record.key, in: log.scope)
-            .filter {
-                $0.record.part.isEmpty || $0.record.part == version.record.part
-            }
+            .filter { $0.record.part.isEmpty || $0.record.part == version.record.part }
         let isRewritten: Bool = successors.contains {
             $0.dot.author.node == log.author.node && $0.record.stamp >= version.record.stamp
         }
-        let isAfterForkPoint: Bool = version.dot.sequence >= work.head(log).forkStart ?? .max
-        return !isRewritten
-            && successors.contains {
-                $0.mergeInput.supersedes(
-                    version.mergeInput, generations: work.generations(in: log.scope))
-                    && $0.dot.author.node != log.author.node
-                    && ($0.record.stamp < version.record.stamp
-                        || (isAfterForkPoint && $0.record.stamp.milliseconds <= forkFoundAt))
-            }
+        if isRewritten { return false }
+        let isInForkedPart: Bool = version.dot.sequence >= (work.head(log).forkStart ?? .max)
+        return successors.contains { successor in
+            let hasOlderStamp: Bool = successor.record.stamp < version.record.stamp
+            let predatesDiscovery: Bool = successor.record.stamp.milliseconds <= forkFoundAt
+            let isSuspect: Bool = hasOlderStamp || (isInForkedPart && predatesDiscovery)
+            guard isSuspect, successor.dot.author.node != log.author.node else { return false }
+            return successor.mergeInput.supersedes(
+                version.mergeInput, generations: work.generations(in: log.scope))
+        }
     }
 }

@@ -104,12 +104,13 @@ struct DatabaseRebuild {
     ) throws {
         let tables = try tables(db)
         let scopes = Dictionary(grouping: try tables.logs(), by: \.key.scope)
-        let hasLostScope = expected.liveCounts?.contains { $0.value > 0 && scopes[$0.key] == nil }
-        if hasLostScope == true || scopes.isEmpty { report.isExtentUnknown = true }
+        let expectedCounts: [Int64: Int] = expected.liveCounts ?? [:]
+        let hasLostScope = expectedCounts.contains { $0.value > 0 && scopes[$0.key] == nil }
+        if hasLostScope || scopes.isEmpty { report.isExtentUnknown = true }
         for (id, logs) in scopes.sorted(by: { $0.key < $1.key }) {
             let live = try LiveCounts.live(in: id, db)
             report.salvagedRecords += live
-            let missingLive = expected.liveCounts?[id].map { $0 - live }
+            let missingLive = expectedCounts[id].map { $0 - live }
             if missingLive == 0 { continue }
             var (gapLength, ownGaps) = (0, [RecoveryReport.LogGaps]())
             for (key, log) in logs {
@@ -119,13 +120,11 @@ struct DatabaseRebuild {
                     ownGaps.append(.init(life: log.author.generation.value, ranges: gaps))
                 }
             }
-            if !expected.hasLogHeads || !(0...gapLength).contains(missingLive ?? 0) {
-                report.isExtentUnknown = true
-            }
+            let gapsExplainLoss: Bool = (0...gapLength).contains(missingLive ?? 0)
+            if !expected.hasLogHeads || !gapsExplainLoss { report.isExtentUnknown = true }
             // Without a gap, the count still shows when a whole log of the scope has vanished.
-            guard gapLength > 0 || missingLive ?? 0 > 0, let name = logs.first?.name.scope else {
-                continue
-            }
+            let hasLoss: Bool = gapLength > 0 || (missingLive ?? 0) > 0
+            guard hasLoss, let name = logs.first?.name.scope else { continue }
             report.add(
                 .init(scope: "\(name)", missing: max(0, missingLive ?? gapLength), ownLogs: ownGaps)
             )

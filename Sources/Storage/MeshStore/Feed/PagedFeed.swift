@@ -72,8 +72,8 @@ package struct PagedFeed: Sendable {
     package let epoch: [UInt8]
     /// The position up to which removals had been purged from the feed when the connection opened.
     private let horizonAtOpen: FeedPosition
-    /// Nil for a consumer that stores progress.
     private let cursorOnlyStart: ConsumerStart?
+    private var isCursorOnly: Bool { cursorOnlyStart != nil }
     private var skipsExisting: Bool = false
     private let pageSize: Int
     package private(set) var position: FeedPosition
@@ -119,9 +119,9 @@ package struct PagedFeed: Sendable {
         cursorOnlyStart = nil
         wantsErasures = subscription.wantsErasures
         wantsErasedKeys = subscription.wantsErasedKeys
+        let isNewConsumer: Bool = subscription.scopes.isEmpty && subscription.cursor == nil
         startsWithErasures =
-            subscription.wantsErasures && subscription.scopes.isEmpty && subscription.cursor == nil
-            && !subscription.skipsExisting
+            subscription.wantsErasures && isNewConsumer && !subscription.skipsExisting
         var cursorValidity: ScopeProgress.CursorValidity = .foreign
         position = store.lastPosition
         if let cursor = subscription.cursor {
@@ -137,8 +137,9 @@ package struct PagedFeed: Sendable {
         skipsExisting =
             subscription.skipsExisting && subscription.cursor == nil && !storedScopes.isEmpty
         for scope in Set(storedScopes).union(subscription.scopes.keys).sorted(by: >) {
-            let fingerprint = filter.includesScope(scope) ? filter.fingerprint(scope) : nil
-            var progress = subscription.scopes[scope] ?? ScopeProgress(filterHash: fingerprint ?? 0)
+            let isIncluded: Bool = filter.includesScope(scope)
+            let filterHash = isIncluded ? filter.fingerprint(scope) : nil
+            var progress = subscription.scopes[scope] ?? ScopeProgress(filterHash: filterHash ?? 0)
             // The consumer has no progress for this scope. Either the scope was created after the
             // cursor, or the consumer has widened its filter. Only the latter is an initial load.
             if let cursor = subscription.cursor, subscription.scopes[scope] == nil {
@@ -146,13 +147,13 @@ package struct PagedFeed: Sendable {
                     try cursorValidity != .valid
                     || !store.read { try $0.existed(scope, at: cursor.position) }
             }
-            progress.resume(with: cursorValidity, filterHash: fingerprint)
+            progress.resume(with: cursorValidity, filterHash: filterHash)
             if subscription.wantsReset { progress.requireReset() }
-            if fingerprint != nil, progress.erasures != ErasureProgress() {
+            if isIncluded, progress.erasures != ErasureProgress() {
                 progress.erasures.reconcile(
                     with: try store.read { try completedErasures(in: scope, $0) })
             }
-            if fingerprint != nil { scopesToPlan.append(scope) }
+            if isIncluded { scopesToPlan.append(scope) }
             followers[scope] = ScopeFollower(scope, progress)
             // The consumer must store each scope's progress together with the first cursor.
             scopesToReport.insert(scope)
@@ -165,7 +166,7 @@ package struct PagedFeed: Sendable {
     /// - Parameter now: The time on a monotonic clock.
     package mutating func nextPage(at now: Duration) throws -> Page {
         let previous: FeedPosition = position
-        let page = try store.read { snapshot in
+        let intactPage = try store.read { snapshot in
             var page = Page(itemsMax: pageSize)
             try fill(&page, from: snapshot, at: now)
             for log in page.advancedLogs {
@@ -174,14 +175,14 @@ package struct PagedFeed: Sendable {
             }
             for scope in scopesToReport { try countExpired(in: scope, from: snapshot) }
             // A cursor may pass a corrupt row, because the repaired record gets a new position.
-            return snapshot.corruptItems.isEmpty || cursorOnlyStart != nil ? page : nil
+            return (snapshot.corruptItems.isEmpty || isCursorOnly) ? page : nil
         }
         guard store.epoch == epoch else { throw Interruption.newEpoch }
         if store.purging.isBeforeHorizon(previous, since: horizonAtOpen) {
             throw Interruption.outrun
         }
-        guard let page else { throw Interruption.corruptRow }
-        return page
+        guard let intactPage else { throw Interruption.corruptRow }
+        return intactPage
     }
 
     /// Returns what the pages since the last call add to the consumer's progress.
@@ -212,7 +213,7 @@ package struct PagedFeed: Sendable {
     ) throws {
         while !page.isFull {
             if startsWithErasures {
-                startsWithErasures = try !sendErasures(into: &page, from: snapshot)
+                if try fitAllErasures(into: &page, from: snapshot) { startsWithErasures = false }
             } else if let scope = scopeBeingScanned {
                 try scan(scope, into: &page, from: snapshot)
             } else if let scope = scopesToPlan.popLast() {
@@ -221,8 +222,8 @@ package struct PagedFeed: Sendable {
                 if scopesToPlan.isEmpty { skipsExisting = false }
             } else if try stream(into: &page, from: snapshot, at: now) {
                 // Stop after one batch, so that the many cursor-only consumers share the threads.
-                if cursorOnlyStart != nil { return }
-            } else if let scope = waitingScopes.filter({ followers[$0]?.deadline ?? now <= now })
+                if isCursorOnly { return }
+            } else if let scope = waitingScopes.filter({ (followers[$0]?.deadline ?? now) <= now })
                 .min()
             {
                 try plan(scope, into: &page, from: snapshot, at: now)
@@ -300,7 +301,7 @@ package struct PagedFeed: Sendable {
                 scopesToPlan = followers.keys.filter(filter.includesScope).sorted(by: >)
             }
             if filter.includesScope(scope) {
-                if cursorOnlyStart == nil { addFollowerIfNeeded(for: scope) }
+                if !isCursorOnly { addFollowerIfNeeded(for: scope) }
                 if followers[scope]?.needsPlan(before: version?.dot) == true,
                     !page.plannedScopes.contains(scope)
                 {
@@ -362,7 +363,7 @@ package struct PagedFeed: Sendable {
             scopesCatchingUp.remove(scope)
             scopesToReport.insert(scope)
         }
-        if wantsErasures, try !sendErasures(into: &page, from: snapshot) { return }
+        if wantsErasures, try !fitAllErasures(into: &page, from: snapshot) { return }
         page.advancedLogs = page.advancedLogs.filter { waitingScopes.contains($0.scope) }
         page.isCaughtUp = true
     }
@@ -376,8 +377,8 @@ package struct PagedFeed: Sendable {
         }
     }
 
-    /// Returns false if the page is full before all are sent.
-    private mutating func sendErasures(
+    /// Adds the unsent erasures to the page. Returns false if the page fills up first.
+    private mutating func fitAllErasures(
         into page: inout Page, from snapshot: any RecordSnapshot
     ) throws -> Bool {
         let version: Int = store.purging.erasuresVersion.load(ordering: .acquiring)
@@ -408,6 +409,7 @@ package struct PagedFeed: Sendable {
         scopesToReport.insert(scope)
     }
 
+    /// Returns nil for a key that the consumer does not receive, and [] for a key without records.
     private func versions(
         of key: RecordKey, in scope: Scope, from snapshot: any RecordSnapshot
     ) throws -> [StoredVersion]? {

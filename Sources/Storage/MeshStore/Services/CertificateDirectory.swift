@@ -11,7 +11,6 @@ package struct CertificateDirectory: Sendable {
     let store: StoreReader
 
     final class Cache: Sendable {
-        /// This node's certificates; each enrolment adds one.
         fileprivate let own: Mutex<[Certificate]>
         /// Certificates that wait for disk space.
         fileprivate let deferred = Mutex<[Certificate]>([])
@@ -24,7 +23,7 @@ package struct CertificateDirectory: Sendable {
 
     private var cache: Cache { store.certificateCache }
 
-    /// This node's certificates, the newest first.
+    /// This node's certificates, the newest first. Each enrolment adds one.
     var own: [Certificate] { cache.own.withLock { $0 } }
 
     /// This grows after this process has stored a certificate.
@@ -57,7 +56,7 @@ package struct CertificateDirectory: Sendable {
             if try stored(of: certificate.node).contains(certificate) { return }
             throw refusal
         }
-        // Record the ticket's first user, so that a restart prefers the same node if two used it.
+        // If two nodes enrol with one ticket, only the first is accepted. Store which was first.
         store.attempt("record the use of a ticket") { try store.peers.recordTicketUse(certificate) }
         if try stored(of: certificate.node).contains(certificate) { return }
         try store.records.save(certificate)
@@ -70,8 +69,8 @@ package struct CertificateDirectory: Sendable {
         if certificate.node == store.identity.certificate.node { try reloadOwn() }
     }
 
-    /// Like `add`, but after a transient error such as a full disk it serves the certificate from
-    /// memory, because a node that joins meanwhile may know no other peer.
+    /// Like `add`, but keeps the certificate in memory after a transient error such as a full disk.
+    /// A new node may know no other peer, so it must be able to join through this server anyway.
     package func addOrDefer(_ certificate: Certificate) throws {
         do { try add(certificate) } catch {
             guard StoreError(error).isTransient else { throw error }
@@ -122,7 +121,7 @@ package struct CertificateDirectory: Sendable {
     /// Every stored certificate that the root document accepts.
     package func all() throws -> [Certificate] { try store.read { try $0.certificates() } }
 
-    /// Adds the certificates that retired keys have signed, which key rotation needs.
+    /// Like `all()`, plus the certificates that retired keys have signed. Key rotation needs both.
     package func allIncludingRetired() throws -> [Certificate] {
         try store.read { try $0.certificates() + $0.retiredCertificates() }
     }
