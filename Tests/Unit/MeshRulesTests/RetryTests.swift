@@ -237,10 +237,10 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     }
 
     /// A cell lists its last 64 increments, so 70 further ones make it forget the retry.
-    @Test(arguments: [0, 70])
-    func `counts once if a server loses its first attempt and applies the retry`(further: Int)
-        async throws
-    {
+    @Test(arguments: [(0, true), (70, true), (70, false)])
+    func `counts once if a server loses its first attempt and applies the retry`(
+        further: Int, isCatchingUp: Bool
+    ) async throws {
         var shop = try await Shop()
         let identity = shop.servers[1].reader.identity
         let path = shop.mesh.path(identity)
@@ -257,6 +257,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
             wallMilliseconds: { 1_700_000_002_000 })
         shop.servers[1].reader.accessScopes.start(isNewOrRestored: true, isEmpty: false)
         try await shop.sell(["retried"] + keys("further", further), at: 1)
+        if !isCatchingUp { shop.servers[1].reader.accessScopes.finish() }
         try await shop.expect(["{\"value\":\(-3 - further)}"], in: stock)
         // The server now merges its two cells, and the retry leaves both recent lists.
         shop.servers[1].reader.accessScopes.finish()

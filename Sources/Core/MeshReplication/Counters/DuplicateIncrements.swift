@@ -59,6 +59,8 @@ package struct DuplicateIncrements: Sendable {
         let toCancel = duplicates.filter {
             $0.otherNode < author.node && seen.insert($0.increment).inserted
         }
+        // This includes increments that this node applied twice, before and after it lost its
+        // database. Two writer generations then list the increment, so it counts once.
         let toKeep = duplicates.filter { seen.insert($0.increment).inserted }
         // Cancelling can wait while every duplicate is in this node's `recent` and a lower node
         // lists it too. Waiting is safer, because cancelling removes IDs from `recent`. If
@@ -70,7 +72,7 @@ package struct DuplicateIncrements: Sendable {
         // a duplicate in an older version of this node's cell.
         let unlisted = toKeep.filter { duplicate in
             (hasAllCells || duplicate.generation == author.generation)
-                && !ownCells.contains { $0.lists(duplicate.increment) }
+                && !isListed(duplicate.increment, by: duplicate.generation)
         }
         for start in stride(from: 0, to: unlisted.count, by: CounterSpecification.pinnedMax) {
             listAgain(Array(unlisted[start...].prefix(CounterSpecification.pinnedMax)))
@@ -79,6 +81,12 @@ package struct DuplicateIncrements: Sendable {
 
     private var ownCells: [CounterCell] {
         cells.filter { $0.author.node == author.node }.map(\.cell)
+    }
+
+    private func isListed(_ increment: Increment, by generation: WriterGeneration) -> Bool {
+        ownCells.flatMap(\.entries).contains {
+            $0.generation == generation && $0.listed.contains(increment)
+        }
     }
 
     /// Whether readers count `increment` once, because this node and a lower node both list it.
@@ -150,15 +158,20 @@ package struct DuplicateIncrements: Sendable {
     /// Pins the increments, evicting the oldest pins, so that the other nodes cancel their copies.
     private mutating func listAgain(_ duplicates: [Duplicate]) {
         var cell = incremented(by: adjustment(duplicates, amount: 0))
-        var excess = cell.entries.reduce(duplicates.count) { $0 + $1.pinned.count }
+        // Building the cell can push another generation's copy out of its list, so pin that too.
+        let newPins: [[Increment]] = cell.entries.map { entry in
+            let applied = duplicates.filter {
+                $0.generation == entry.generation || isListed($0.increment, by: entry.generation)
+            }
+            return applied.map(\.increment).filter { !entry.listed.contains($0) }
+        }
+        var excess = cell.entries.reduce(newPins.joined().count) { $0 + $1.pinned.count }
         excess -= CounterSpecification.pinnedMax
         for index in cell.entries.indices {
             let dropped = min(max(0, excess), cell.entries[index].pinned.count)
             excess -= dropped
             cell.entries[index].pinned.removeFirst(dropped)
-            let generation = cell.entries[index].generation
-            cell.entries[index].pinned += duplicates.filter { $0.generation == generation }.map(
-                \.increment)
+            cell.entries[index].pinned += newPins[index]
         }
         let missing = duplicates.count { !cell.lists($0.increment) }
         if missing == duplicates.count { return failureCount += missing }

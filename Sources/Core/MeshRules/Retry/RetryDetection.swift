@@ -117,7 +117,13 @@ struct RetryDetection {
                 previousVersions.filter { $0.cell.map { !cell.includes($0) } ?? false } + [version]
             // A duplicate is possible only if this node has written the counter too.
             let localVersions = live.filter { $0.dot.author.node == nextLocalDot.author.node }
-            guard commitNode != nextLocalDot.author.node, !localVersions.isEmpty else { continue }
+            if localVersions.isEmpty { continue }
+            if commitNode == nextLocalDot.author.node {
+                // A peer is returning a cell that this node lost in a rebuild or a restore. The
+                // node may have applied retries of its increments in the meantime.
+                repair.remoteIncrements[counter, default: []] += added
+                continue
+            }
             if isTooOldToCheck(version.record.stamp) { unverified += added.count }
             // Find the IDs that this node still lists but the neighbour has dropped. Readers no
             // longer see these IDs in both cells, and may count the increments twice.

@@ -182,10 +182,12 @@ struct RetryRepair {
             context.isNeighbour($0.node, in: work)
         }
         return ((remoteIncrements[name] ?? []) + stillListed).compactMap { remote in
-            generation(counting: remote.increment, of: name, work, context.node).map {
-                DuplicateIncrements.Duplicate(
-                    remote.increment, in: $0, otherNode: remote.node, otherCopy: remote.otherCopy)
-            }
+            let local = generation(counting: remote.increment, of: name, work, context.node)
+            // A peer may merely have returned this node's only copy.
+            guard let local, remote.node != context.node || remote.otherCopy.generation != local
+            else { return nil }
+            return DuplicateIncrements.Duplicate(
+                remote.increment, in: local, otherNode: remote.node, otherCopy: remote.otherCopy)
         }
     }
 
