@@ -245,15 +245,10 @@ package struct Engine {
                 bytes, age: age, isMetered: isMetered, on: link, links: links,
                 membership: membership, now: now, &out)
 
-        case .certificate(let bytes): credentials.receive(certificate: bytes, on: id, &out)
-        case .wantCertificate(let node): credentials.receive(requestFor: node, on: id, &out)
-        case .revocation(let bytes): credentials.receive(revocation: bytes, on: id, &out)
-        case .secret(let bytes): credentials.receive(secret: bytes, on: id, &out)
-        // A peer leaves its storage key here in escrow, confirms ours, or wants its own back.
-        case .deposit(let key): escrow.receive(keyToEscrow: key, on: link, own: links.own, &out)
-        case .deposited(let keyID):
-            escrow.receive(receipt: keyID, on: link, membership: membership, &out)
-        case .wantKey(let keyID): escrow.receive(requestFor: keyID, on: link, &out)
+        case .certificate, .wantCertificate, .revocation, .secret:
+            credentials.receive(message, on: id, &out)
+        case .deposit, .deposited, .wantKey:
+            escrow.receive(message, on: link, own: links.own, membership: membership, &out)
         // These belong to other phases, such as the handshake or `KeySearch` at startup.
         case .root, .key, .noKey, .referral, .relay, .unknown: out.count(.messageUnknown)
         }
@@ -359,8 +354,7 @@ package struct Engine {
         // This WAN link will be closed in favour of the gateway's, so skip anti-entropy on it.
         case .initiate where !link.isSameSite && reliesOnGateway(now): break
         case .initiate, .respond:
-            let opening: SyncMessage? =
-                if case .respond(let opening) = action { opening } else { nil }
+            let opening: SyncMessage? = if case .respond(let first) = action { first } else { nil }
             delivery.roundBegan(on: link, own: links.own)
             replicator.beginRound(on: link, answering: opening, links: links, now: now, &out)
         }

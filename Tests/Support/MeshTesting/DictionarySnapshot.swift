@@ -91,9 +91,7 @@ final class DictionarySnapshot: RecordSnapshot {
         facts.unsignedRecords = rows { log, sequence, row in
             row.superseded == nil && row.merge != .counter
                 && state.logs[log]?.holes.contains(sequence) == true
-        }.prefix(needs.unsignedRecordsMax).map {
-            ScopedVersion(scope: $0.log.scope, version: storedVersion($0.log, $0.sequence, $0.row))
-        }
+        }.prefix(needs.unsignedRecordsMax).map { scopedVersion($0.log, $0.sequence, $0.row) }
         for name in needs.metadata { facts.metadata[name] = metadata(name) }
         for name in needs.idempotencyEntries {
             facts.idempotencyEntries[name] = state.responses[name]
@@ -109,18 +107,12 @@ final class DictionarySnapshot: RecordSnapshot {
                 guard let by = entry.row.superseded?.by else { return false }
                 return entry.log.scope == log.scope && by.author == log.author
                     && range.contains(by.sequence)
-            }.map {
-                ScopedVersion(
-                    scope: $0.log.scope, version: storedVersion($0.log, $0.sequence, $0.row))
-            }
+            }.map { scopedVersion($0.log, $0.sequence, $0.row) }
         }
         for name in needs.supersededOfNode {
             facts.supersededOfNode[name] = retained.filter {
                 $0.log.scope == name.scope && $0.log.author.node == name.node
-            }.map {
-                ScopedVersion(
-                    scope: $0.log.scope, version: storedVersion($0.log, $0.sequence, $0.row))
-            }
+            }.map { scopedVersion($0.log, $0.sequence, $0.row) }
         }
         for entry in retained {
             guard let superseded = entry.row.superseded else { continue }
@@ -135,15 +127,20 @@ final class DictionarySnapshot: RecordSnapshot {
         let byAge = retained.sorted {
             ($0.row.superseded?.number ?? 0) < ($1.row.superseded?.number ?? 0)
         }
-        for (share, count) in needs.oldestSuperseded {
-            facts.oldestSuperseded += byAge.filter { $0.row.superseded?.undo == share }.prefix(
-                count
-            ).map {
+        for (bucket, count) in needs.oldestSuperseded {
+            let oldest = byAge.filter { $0.row.superseded?.undo == bucket }.prefix(count)
+            facts.oldestSuperseded += oldest.map {
                 SupersededRow(
-                    log: $0.log, sequence: $0.sequence, id: $0.row.id, bucket: share,
+                    log: $0.log, sequence: $0.sequence, id: $0.row.id, bucket: bucket,
                     byteCount: $0.row.bytes.count, stamp: $0.row.record.stamp)
             }
         }
+    }
+
+    private func scopedVersion(_ log: LogName, _ sequence: UInt64, _ row: DictionaryRecords.Row)
+        -> ScopedVersion
+    {
+        ScopedVersion(scope: log.scope, version: storedVersion(log, sequence, row))
     }
 
     func family(_ name: NodeLogsID) -> NodeLogs {

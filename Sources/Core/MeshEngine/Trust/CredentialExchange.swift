@@ -53,6 +53,16 @@ struct CredentialExchange {
         states[id]?.certificates.hasReceived(node) ?? false
     }
 
+    mutating func receive(_ message: LinkMessage, on id: LinkID, _ out: inout Output) {
+        switch message {
+        case .certificate(let bytes): receive(certificate: bytes, on: id, &out)
+        case .wantCertificate(let node): receive(requestFor: node, on: id, &out)
+        case .revocation(let bytes): receive(revocation: bytes, on: id, &out)
+        case .secret(let bytes): receive(secret: bytes, on: id, &out)
+        default: out.count(.messageUnknown)
+        }
+    }
+
     /// Only as many certificates are verified as were requested.
     mutating func receive(certificate bytes: [UInt8], on id: LinkID, _ out: inout Output) {
         guard states[id]?.certificates.beginVerification() == true else {

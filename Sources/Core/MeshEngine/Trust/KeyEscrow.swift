@@ -37,30 +37,32 @@ struct KeyEscrow {
     }
 
     mutating func receive(
-        keyToEscrow key: Bytes32, on link: Link, own: Certificate, _ out: inout Output
+        _ message: LinkMessage, on link: Link, own: Certificate, membership: Membership,
+        _ out: inout Output
     ) {
-        guard own.ticket.escrowsKey(of: link.certificate.ticket),
-            usage[link.id]?.deposits ?? 0 < EscrowState.perLinkMax
-        else { return out.count(.escrowRefused) }
-        usage[link.id, default: (0, 0)].deposits += 1
-        out.request(.escrowKey(link.id, link.node, key))
-    }
-
-    /// Handles a peer's confirmation that it holds this server's key, and saves the peer's address.
-    mutating func receive(
-        receipt keyID: Digest, on link: Link, membership: Membership, _ out: inout Output
-    ) {
-        guard keys.own?.keyID == keyID else { return out.count(.escrowReceiptUnsolicited) }
-        let address: Address? = link.origin.dialled ?? membership.member(link.node)?.address
-        if keys.escrowed(with: link.certificate, at: address) { out.emit(.saveKeyHolder(address)) }
-    }
-
-    mutating func receive(requestFor keyID: Digest, on link: Link, _ out: inout Output) {
-        guard usage[link.id]?.lookups ?? 0 < EscrowState.perLinkMax else {
-            return out.count(.keyRequestsOverLimit)
+        switch message {
+        case .deposit(let key):
+            // The peer leaves its key with this server.
+            guard own.ticket.escrowsKey(of: link.certificate.ticket),
+                (usage[link.id]?.deposits ?? 0) < EscrowState.perLinkMax
+            else { return out.count(.escrowRefused) }
+            usage[link.id, default: (0, 0)].deposits += 1
+            out.request(.escrowKey(link.id, link.node, key))
+        case .deposited(let keyID):
+            // The peer confirms that it holds this server's key, so save the peer's address.
+            guard keys.own?.keyID == keyID else { return out.count(.escrowReceiptUnsolicited) }
+            let address: Address? = link.origin.dialled ?? membership.member(link.node)?.address
+            guard keys.escrowed(with: link.certificate, at: address) else { return }
+            out.emit(.saveKeyHolder(address))
+        case .wantKey(let keyID):
+            // The peer asks for its key back.
+            guard (usage[link.id]?.lookups ?? 0) < EscrowState.perLinkMax else {
+                return out.count(.keyRequestsOverLimit)
+            }
+            usage[link.id, default: (0, 0)].lookups += 1
+            out.request(.findEscrowedKey(link.id, link.node, keyID))
+        default: out.count(.messageUnknown)
         }
-        usage[link.id, default: (0, 0)].lookups += 1
-        out.request(.findEscrowedKey(link.id, link.node, keyID))
     }
 
     mutating func unlock(_ node: NodeID, host: String, now: Instant) {

@@ -232,6 +232,13 @@ private struct NodeMetrics {
                 "store_waiting_total", "Commits that waited for a dependency.",
                 counts.commitsDeferred
             ),
+        ]
+        return all.map { .counter($0.name, $0.help, value: $0.count) } + reconciliationCounters()
+    }
+
+    private func reconciliationCounters() -> [Metric] {
+        let counts = store.statistics.counts
+        let all: [(name: String, help: String, count: Int)] = [
             // "Rights" are the amount by which one server may decrement a bounded counter.
             (
                 "store_transfers_total", "Transfers of counter rights to another server.",
