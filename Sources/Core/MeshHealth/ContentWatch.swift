@@ -79,6 +79,7 @@ package struct ContentWatch: Sendable {
             let status = channel.statuses[member.node]
             let pending = pending(in: channel, for: member, above: status?.active)
             guard status != nil || !pending.isEmpty else { return nil }
+            // Time the wait for the oldest due release or, if none is due, for the newest release.
             let awaited = pending.last(where: \.isDue) ?? pending.first
             let changeTimes = [awaited.flatMap { openedAt[$0] }, progressedAt[member.node]]
             let ages: [Duration?] = changeTimes.map { $0.map { now.since($0) } } + [upFor]
@@ -104,7 +105,7 @@ package struct ContentWatch: Sendable {
     private func stateByPhase(
         _ status: ChannelProgress, in channel: Channel, _ pending: [OpenRelease], idle: Duration?
     ) -> ChannelHealth.State? {
-        let due = pending.first(where: \.isDue)
+        let newestDue = pending.first(where: \.isDue)
         switch status.phase {
         case .failed, .refused: return .failed
         case .active: return pending.isEmpty ? .current : nil
@@ -115,14 +116,15 @@ package struct ContentWatch: Sendable {
             let startsLater: Bool = target.map { $0.release.activateAt > localTime } ?? false
             return startsLater ? .scheduled : .held
         case .fetching:
-            return idle != nil && status.reason.contains(Self.hoursSetting) ? .held : nil
+            let canProgress: Bool = idle != nil
+            return canProgress && status.reason.contains(Self.hoursSetting) ? .held : nil
         case .ready:
             // The files are downloaded. The server is waiting to activate the release, or for the
             // health check after activation. `status.reason` is set if that check could not start.
             let awaitsHealthCheck = status.target == status.active
             if awaitsHealthCheck, !status.reason.isEmpty { return nil }
-            if let due, status.target < due.number { return nil }
-            if due == nil, !awaitsHealthCheck { return .scheduled }
+            if let newestDue, status.target < newestDue.number { return nil }
+            if newestDue == nil, !awaitsHealthCheck { return .scheduled }
             guard let idle else { return .unknown }
             return idle < Self.readyLimit ? .updating : .behind
         }
@@ -139,7 +141,7 @@ package struct ContentWatch: Sendable {
         return now.since(opened) >= Self.readyLimit + .seconds(target.release.holdSeconds)
     }
 
-    /// The releases that are open to a server and newer than the one it serves, newest first.
+    /// The releases open to a server and newer than the one it serves (`active`), newest first.
     private func pending(
         in channel: Channel, for member: RolloutMember, above active: ReleaseNumber?
     ) -> [OpenRelease] {

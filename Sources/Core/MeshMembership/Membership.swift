@@ -8,7 +8,7 @@ package import MeshCrypto
 /// Members of the same site, called *neighbours*, monitor each other using SWIM with Lifeguard.
 /// SWIM's dead state is called `away`. A member of another site is not probed. That member is alive
 /// while this node has a connection (*link*) to it, or while a linked peer or a neighbour reports
-/// that the member is reachable.
+/// that the member is reachable. The *centre* means the central servers, to which sites connect.
 ///
 /// Two kinds of gossip are signed: a member's statement of its own status (`Presence`), and its
 /// statement that it reaches a member of another site (`Vouch`). All other gossip is a hint.
@@ -155,10 +155,11 @@ package struct Membership: Sendable {
     /// was retired. Otherwise its state remains `left` until its next presence.
     package mutating func reinstate(_ node: NodeID, now: Instant) {
         if node == table.own {
-            own.advance(past: presence.version)
+            own.advance(past: presence.version)  // Peers need a new version to mark us alive.
             return announcePresence()
         }
-        guard table.reinstate(node) else { return }
+        let isRunning: Bool = table.reinstate(node)
+        guard isRunning else { return }
         transition(node, to: .alive, now: now)
         reassessRemote(node, now: now)
     }
@@ -247,14 +248,15 @@ package struct Membership: Sendable {
     /// Records a member's response to this node, which shows that both directions work.
     package mutating func responded(_ node: NodeID, now: Instant) {
         detector.recordAuthenticContact(of: node, now: now)
-        recordContact(with: node, now: now)
+        markResponsive(node, now: now)
     }
 
     /// Records whether a ping to `node`, a linked member of another site, is overdue. An overdue
     /// ping also casts doubt on every member that is reached through `node`.
     package mutating func setSilence(_ node: NodeID, isSilent: Bool, now: Instant) {
-        guard let member = table[node], !table.isSameSite(member), remote.setSilent(node, isSilent)
-        else { return }
+        guard let member = table[node], !table.isSameSite(member) else { return }
+        let hasChanged: Bool = remote.setSilent(node, isSilent)
+        guard hasChanged else { return }
         for subject in [node] + remote.subjects(reportedBy: node) {
             reassessRemote(subject, now: now)
         }
@@ -262,6 +264,7 @@ package struct Membership: Sendable {
 
     // MARK: Failure detection
 
+    /// The failure detector's read-only view of the members.
     private var peers: FailureDetector.Peers { FailureDetector.Peers(table: table, keys: keys) }
 
     private func isProbedSuspect(_ node: NodeID) -> Bool {
@@ -326,7 +329,7 @@ package struct Membership: Sendable {
             case .transition(let node, let state): transition(node, to: state, now: now)
             case .acknowledged(let node, let roundTrip):
                 if let roundTrip { table.setRoundTrip(roundTrip, of: node) }
-                recordContact(with: node, now: now)
+                markResponsive(node, now: now)
             case .emit(let effect): effects.append(effect)
             case .count(let event): counters.add(event)
             }
@@ -341,10 +344,10 @@ package struct Membership: Sendable {
         effects.append(.datagram(address: address, datagram))
     }
 
-    /// Marks a member alive after a response. A relay may have forged the response, so this method
-    /// does not call `recordAuthenticContact`.
-    private mutating func recordContact(with node: NodeID, now: Instant) {
-        if table.updateLastHeard(with: node, now: now) { transition(node, to: .alive, now: now) }
+    /// A relay may have forged the response, so this does not call `recordAuthenticContact`.
+    private mutating func markResponsive(_ node: NodeID, now: Instant) {
+        let hasRecovered: Bool = table.updateLastHeard(with: node, now: now)
+        if hasRecovered { transition(node, to: .alive, now: now) }
     }
 
     // MARK: Gossip
@@ -506,9 +509,8 @@ package struct Membership: Sendable {
     /// Recomputes the state of a member of another site. If this node's own ability to reach the
     /// member has changed, sends the neighbours a new `Vouch`.
     private mutating func reassessRemote(_ node: NodeID, now: Instant) {
-        guard let member = table[node], !table.isSameSite(member), member.state != .revoked else {
-            return
-        }
+        guard let member = table[node], !table.isSameSite(member), member.state != .revoked
+        else { return }
         let verdict = remote.review(member, incarnation: presence.version.incarnation, table: table)
         table.setPaths(verdict.reachableVia, of: node, areAllSilent: verdict.areAllPathsSilent)
         if verdict.isNewlyReachable {

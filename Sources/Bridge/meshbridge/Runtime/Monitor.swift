@@ -6,7 +6,8 @@ import MeshClient
 import Synchronization
 
 /// The state, lag and counters of one connector, and operators' requests to it. The connector's
-/// runner updates it, and the `StatusReporter` and the metrics page read it.
+/// runner updates it, and the `StatusReporter` and the metrics page read it. A bridge process is a
+/// *standby* while another bridge holds the lock on the connector's target.
 final class Monitor: Sendable {
     private static let standbyInterval = Duration.seconds(2)
 
@@ -17,10 +18,9 @@ final class Monitor: Sendable {
         /// The statuses of the site's connectors. Only a standby reads them all.
         var site: [ConnectorStatus] = []
         /// Why the change feed omits some sites, if a shard of the centre is unavailable.
-        fileprivate var missing: String?
-        /// Why the server delays some events.
-        fileprivate var delay: String?
-        fileprivate var oldest: ContinuousClock.Instant?
+        fileprivate var missingShardReason: String?
+        fileprivate var serverDelayReason: String?
+        fileprivate var laggingSince: ContinuousClock.Instant?
         fileprivate var lastFailure: ContinuousClock.Instant?
         fileprivate var hasNewControls = false
 
@@ -46,7 +46,7 @@ final class Monitor: Sendable {
 
     var reading: Reading {
         var reading = state.withLock { $0 }
-        let age = reading.oldest.map { (ContinuousClock.now - $0) / .milliseconds(1) } ?? 0
+        let age = reading.laggingSince.map { (ContinuousClock.now - $0) / .milliseconds(1) } ?? 0
         reading.condition.reported.lagSeconds = age.rounded() / 1000
         reading.condition.reported.updatedMs = WallClock.milliseconds
         return reading
@@ -77,7 +77,7 @@ final class Monitor: Sendable {
         countFailure()
     }
 
-    /// Records that `open` has succeeded, so this process is not a standby.
+    /// Records that the source or sink has opened, so this process is not a standby.
     func markConnected() {
         update { condition in
             condition.role = .active
@@ -87,7 +87,7 @@ final class Monitor: Sendable {
 
     func markRunning(events: Int = 0) {
         state.withLock { $0.events += UInt64(events) }
-        let cause: String? = state.withLock { $0.missing ?? $0.delay }
+        let cause: String? = state.withLock { $0.missingShardReason ?? $0.serverDelayReason }
         enter(cause == nil ? .running : .retrying, as: .active, error: cause)
     }
 
@@ -102,16 +102,16 @@ final class Monitor: Sendable {
 
     /// A sink counts as retrying while the events of some shards are unavailable.
     func setMissing(_ ranges: [MissingRange]) {
-        state.withLock { $0.missing = ranges.first?.message }
+        state.withLock { $0.missingShardReason = ranges.first?.message }
     }
 
     /// A sink whose server delays events counts as retrying, from the next `markRunning`.
-    func setDelay(_ reason: String?) { state.withLock { $0.delay = reason } }
+    func setDelay(_ reason: String?) { state.withLock { $0.serverDelayReason = reason } }
 
     func setLag(events: UInt64, age: Duration?) {
         state.withLock {
             $0.condition.reported.lagEvents = events
-            $0.oldest = age.map { .now - $0 }
+            $0.laggingSince = age.map { .now - $0 }
         }
     }
 

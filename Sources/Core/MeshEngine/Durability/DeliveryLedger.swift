@@ -3,7 +3,7 @@
 package import MeshCore
 internal import MeshMembership
 
-/// How much of one log the centre had confirmed, as saved before this server's last restart.
+/// How much of one log a central server had confirmed, as saved before the last restart.
 package struct StoredDelivery: Sendable {
     let log: LogName
     let confirmed: UInt64
@@ -16,13 +16,13 @@ package struct StoredDelivery: Sendable {
     }
 }
 
-/// Tracks which records of this site's logs the centre has not confirmed, and since when.
+/// Tracks which records of this site's logs no central server has confirmed, and since when.
 ///
 /// The figures serve monitoring and routing. Nothing is deleted or acknowledged because of them.
 struct DeliveryLedger {
-    /// Consecutive records of a log, and when the first of them arrived.
+    /// Consecutive records of a log through sequence number `end`, and when the first arrived.
     private struct Segment {
-        var last: UInt64
+        var end: UInt64
         let since: Instant
     }
 
@@ -32,29 +32,29 @@ struct DeliveryLedger {
     private static let resolution = Duration.seconds(1)
 
     private(set) var confirmed: [LogName: UInt64] = [:]
-    private var unsent: [LogName: [Segment]] = [:]
+    private var unconfirmed: [LogName: [Segment]] = [:]
     private var unsaved: Set<LogName> = []
     /// False once a log was left out because of `logsMax`.
     private(set) var isComplete = true
 
-    var isEmpty: Bool { unsent.isEmpty }
+    var isEmpty: Bool { unconfirmed.isEmpty }
 
     /// The end of every log that has unconfirmed records.
-    var frontiers: [LogName: UInt64] { unsent.compactMapValues { $0.last?.last } }
+    var frontiers: [LogName: UInt64] { unconfirmed.compactMapValues { $0.last?.end } }
 
     /// When the oldest unconfirmed record arrived.
-    var oldest: Instant? { unsent.values.compactMap { $0.first?.since }.min() }
+    var oldest: Instant? { unconfirmed.values.compactMap { $0.first?.since }.min() }
 
     func logs(waiting age: Duration, now: Instant) -> [LogName] {
-        unsent.compactMap { log, segments in
+        unconfirmed.compactMap { log, segments in
             segments.first.flatMap { now.since($0.since) >= age ? log : nil }
         }
     }
 
     func backlog(now: Instant) -> [Scope: PendingRecords] {
         var backlog: [Scope: PendingRecords] = [:]
-        for (log, segments) in unsent {
-            guard let first = segments.first, let end = segments.last?.last else { continue }
+        for (log, segments) in unconfirmed {
+            guard let first = segments.first, let end = segments.last?.end else { continue }
             let count = end - min(end, confirmed[log] ?? 0)
             backlog[log.scope, default: .zero].add(
                 PendingRecords(count: count, age: now.since(first.since)))
@@ -64,8 +64,8 @@ struct DeliveryLedger {
 
     mutating func restore(_ stored: StoredDelivery, now: Instant) {
         let since = now.advanced(by: .zero - stored.age)
-        let end = max(stored.frontier, unsent[stored.log]?.last?.last ?? 0)
-        unsent[stored.log] = nil
+        let end = max(stored.frontier, unconfirmed[stored.log]?.last?.end ?? 0)
+        unconfirmed[stored.log] = nil
         extend(stored.log, to: end, now: since)
         _ = confirm(stored.log, through: stored.confirmed)
         unsaved.remove(stored.log)
@@ -73,59 +73,58 @@ struct DeliveryLedger {
 
     /// Records that this server now stores `log` up to `frontier`.
     mutating func extend(_ log: LogName, to frontier: UInt64, now: Instant) {
-        if let index = unsent.index(forKey: log), let newest = unsent.values[index].last {
-            guard frontier > newest.last else { return }
-            return Self.extend(&unsent.values[index], to: frontier, now: now)
+        if let index = unconfirmed.index(forKey: log), let newest = unconfirmed.values[index].last {
+            guard frontier > newest.end else { return }
+            return Self.extend(&unconfirmed.values[index], to: frontier, now: now)
         }
         guard confirmed[log] != nil || confirmed.count < Self.logsMax else {
             isComplete = false
             return
         }
-        let known = confirmed[log] ?? 0
-        confirmed[log] = known
-        if frontier > known { unsent[log] = [Segment(last: frontier, since: now)] }
+        let lastConfirmed = confirmed[log] ?? 0
+        confirmed[log] = lastConfirmed
+        if frontier > lastConfirmed { unconfirmed[log] = [Segment(end: frontier, since: now)] }
     }
 
     private static func extend(_ segments: inout [Segment], to frontier: UInt64, now: Instant) {
         if let newest = segments.last, now.since(newest.since) < resolution {
-            segments[segments.count - 1].last = frontier
+            segments[segments.count - 1].end = frontier
             return
         }
         if segments.count == segmentsMax {
             let all = segments
             segments = stride(from: 0, to: segmentsMax, by: 2).map {
-                Segment(last: all[$0 + 1].last, since: all[$0].since)
+                Segment(end: all[$0 + 1].end, since: all[$0].since)
             }
         }
-        segments.append(Segment(last: frontier, since: now))
+        segments.append(Segment(end: frontier, since: now))
     }
 
-    /// Marks `log` as stored at the centre up to `through`, but not beyond its local end.
+    /// Marks `log` as stored at a central server up to `through`, but not beyond its local end.
     ///
     /// - Returns: whether this confirmed any record.
     mutating func confirm(_ log: LogName, through: UInt64) -> Bool {
-        guard let segments = unsent[log], let end = segments.last?.last,
-            through > confirmed[log] ?? 0
+        guard let segments = unconfirmed[log], let end = segments.last?.end,
+            through > (confirmed[log] ?? 0)
         else { return false }
         confirmed[log] = min(through, end)
-        unsent[log] = through < end ? segments.filter { $0.last > through } : nil
+        unconfirmed[log] = through < end ? segments.filter { $0.end > through } : nil
         unsaved.insert(log)
         return true
     }
 
     /// A fork replaced the end of `log`, which may now be shorter.
     mutating func truncate(_ log: LogName, to frontier: UInt64) {
-        guard let segments = unsent[log], let split = segments.first(where: { $0.last > frontier })
-        else {
-            return
-        }
+        guard let segments = unconfirmed[log],
+            let split = segments.first(where: { $0.end > frontier })
+        else { return }
         let remaining =
-            segments.filter { $0.last < frontier } + [Segment(last: frontier, since: split.since)]
-        unsent[log] = frontier > confirmed[log] ?? 0 ? remaining : nil
+            segments.filter { $0.end < frontier } + [Segment(end: frontier, since: split.since)]
+        unconfirmed[log] = frontier > (confirmed[log] ?? 0) ? remaining : nil
     }
 
     mutating func abandon(where isAbandoned: (NodeID) -> Bool) {
-        for log in unsent.keys.filter({ isAbandoned($0.author.node) }) { unsent[log] = nil }
+        for log in unconfirmed.keys where isAbandoned(log.author.node) { unconfirmed[log] = nil }
     }
 
     /// The confirmations since the last call, to be stored for the next start.

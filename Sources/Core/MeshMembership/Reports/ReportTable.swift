@@ -69,9 +69,7 @@ package struct ReportTable: Sendable {
             var lag: UInt64 = 0
             for (scope, count) in audiences.flatMap({ counts[$0] ?? [:] }) where !scope.isBuiltIn {
                 guard let reported = content.recordCounts[scope] ?? (content.isComplete ? 0 : nil)
-                else {
-                    continue
-                }
+                else { continue }
                 let (sum, overflow) = lag.addingReportingOverflow(count - min(count, reported))
                 lag = overflow ? .max : sum
             }

@@ -132,8 +132,9 @@ package struct CounterCell: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         let count = try reader.count("lives", limit: CounterSpecification.generationsMax)
-        var (recent, pinned) = (CounterSpecification.recentMax, CounterSpecification.pinnedMax)
-        var transfers = CounterSpecification.transfersMax
+        var recentBudget = CounterSpecification.recentMax  // All entries share these limits.
+        var pinnedBudget = CounterSpecification.pinnedMax
+        var transfersBudget = CounterSpecification.transfersMax
         var generations: Set<WriterGeneration> = []
         entries = []
         for _ in 0..<count {
@@ -149,9 +150,9 @@ package struct CounterCell: Hashable, Sendable {
                 throw .invalid("increments")
             }
             entry.total = try Self.amount(&reader)
-            entry.recent = try Self.increments(&reader, atMost: &recent)
-            entry.pinned = try Self.increments(&reader, atMost: &pinned)
-            entry.transfers = try Self.transfers(&reader, atMost: &transfers)
+            entry.recent = try Self.increments(&reader, atMost: &recentBudget)
+            entry.pinned = try Self.increments(&reader, atMost: &pinnedBudget)
+            entry.transfers = try Self.transfers(&reader, atMost: &transfersBudget)
             guard entry.count > 0 || (entry.total == 0 && entry.transfers.isEmpty) else {
                 throw .invalid("total of nothing")
             }
@@ -221,15 +222,14 @@ package struct CounterCell: Hashable, Sendable {
         let mine = Dictionary(
             entries.map { ($0.generation, $0) }, uniquingKeysWith: { first, _ in first })
         return other.entries.allSatisfy { entry in
-            entry.count == 0 || mine[entry.generation]?.includes(entry) ?? false
+            entry.count == 0 || (mine[entry.generation]?.includes(entry) ?? false)
         }
     }
 
     /// Whether every generation has the same number of increments in both cells.
     func hasSameCounts(as other: CounterCell) -> Bool {
         if let last = entries.last, let otherLast = other.entries.last,
-            last.generation == otherLast.generation,
-            last.count != otherLast.count
+            last.generation == otherLast.generation, last.count != otherLast.count
         {
             return false
         }
@@ -270,19 +270,19 @@ extension CounterCell.Entry {
     /// lists can reveal such a difference, so older increments are assumed to be equal.
     package func subtracting(_ other: Self) -> Self? {
         var difference = Self(generation: generation)
-        let unlisted = count - UInt64(recent.count)
-        if unlisted >= other.count {
+        let olderCount = count - UInt64(recent.count)
+        if olderCount >= other.count {
             // The lists do not overlap, so assume that the other version is a prefix of this one.
             guard count > other.count else { return nil }
             difference.count = count - other.count
             (difference.total, difference.recent) = (total &- other.total, recent)
             return difference
         }
-        let otherUnlisted = other.count - UInt64(other.recent.count)
-        for (number, increment) in zip((unlisted + 1)..., recent) where number > otherUnlisted {
-            // Bounded: `number` exceeds `otherUnlisted`, so the index is not negative.
+        let otherOlderCount = other.count - UInt64(other.recent.count)
+        for (number, increment) in zip((olderCount + 1)..., recent) where number > otherOlderCount {
+            // Bounded: `number` exceeds `otherOlderCount`, so the index is not negative.
             // Both versions have the same increment at that number, unless they have forked.
-            if number <= other.count, other.recent[Int(number - otherUnlisted - 1)] == increment {
+            if number <= other.count, other.recent[Int(number - otherOlderCount - 1)] == increment {
                 continue
             }
             if other.recent.contains(increment) || other.pinned.contains(increment) { continue }

@@ -9,10 +9,14 @@ internal import MeshTrust
 
 /// Implements `RecordSnapshot`, which documents these reads, on one PostgreSQL transaction.
 ///
-/// A record is *live* until a newer record overwrites it. The overwritten row stays in the table,
-/// and two NULL columns get values: `gone` is the change feed position of the overwrite, and
-/// `share` is the row's space quota. So `gone IS NULL` and `share IS NULL` both select live
-/// records, but match different indexes. `arrival` is the feed position of the record itself.
+/// A record is *live* until a newer record overwrites it. The overwritten row is kept, so that the
+/// overwrite can be undone. The table `record` tracks this in three columns:
+/// - `arrival`: the record's position in the change feed.
+/// - `gone`: the feed position of the overwrite; NULL while the record is live.
+/// - `share` (`undoBucket` in Swift): the space quota that pays for the kept row; NULL while live.
+///
+/// To select live records, a query tests either `gone` or `share`, whichever its index requires.
+/// Many helpers return a `Deferred` query, whose `get()` waits for the rows.
 final class PostgresSnapshot: RecordSnapshot {
     private let session: Session
     private let revoked: RevokedLogs
@@ -38,6 +42,7 @@ final class PostgresSnapshot: RecordSnapshot {
     var corruptItems: Set<CorruptItem> { session.corruptItems }
     private var store: SQL { session.store }
 
+    /// Several stores share the tables. This selects our rows in one scope, or in all if nil.
     private func within(_ scope: Scope?) -> SQL {
         scope.map { "store = \(store) AND scope = \($0)" } ?? "store = \(store)"
     }
@@ -82,7 +87,7 @@ final class PostgresSnapshot: RecordSnapshot {
             AND \(condition)
             """
         ).map { $0.bytes(0) }
-        expectLookups(keys, in: scope)
+        planReadAhead(of: keys, in: scope)
         return keys
     }
 
@@ -96,18 +101,19 @@ final class PostgresSnapshot: RecordSnapshot {
             """)
         let page = rows.prefix(limit)
         let keys = page.filter { $0.int(1) > 1 }.map { $0.bytes(0) }
-        expectLookups(keys, in: scope)
+        planReadAhead(of: keys, in: scope)
         return (keys, rows.count > limit ? page.last?.bytes(0) : nil)
     }
 
-    private func expectLookups(_ keys: [[UInt8]], in scope: Scope) {
+    private func planReadAhead(of keys: [[UInt8]], in scope: Scope) {
         readAhead.expect(
             keys.compactMap { try? KeyName(scope: scope, key: RecordKey(validating: $0)) })
     }
 
     // MARK: Logs
 
-    /// Returns the head of each log in `scope`, newest log first.
+    /// Returns the head of each log in `scope`, newest log first. A head's *evidence* is signed
+    /// proof of the log's length, or of a fork (two commits at one position).
     ///
     /// A *summary* is a log without records that lists where a node's old logs end. The result
     /// omits summaries. The result also omits an old log that a summary covers, unless the old log
@@ -134,11 +140,11 @@ final class PostgresSnapshot: RecordSnapshot {
     }
 
     func head(of log: LogName) throws -> LogHead {
-        let evidence = logs.evidence(where: session.within(log))
+        let evidenceQuery = logs.evidence(where: session.within(log))
         guard var head = try logs.headRows(where: session.within(log)).get().first?.head else {
             return .none
         }
-        head.evidence = logs.forkEvidence(by: try evidence.get()[log])
+        head.evidence = logs.forkEvidence(by: try evidenceQuery.get()[log])
         return head
     }
 
@@ -254,6 +260,7 @@ final class PostgresSnapshot: RecordSnapshot {
     // MARK: Counts
 
     func liveCount(in scope: Scope) throws -> Int {
+        // While an overlay exists, it holds changes that have not yet reached the table `tally`.
         let liveCounts: SQL = session.overlay?.liveCounts ?? "holdfast.tally"
         return try session.rows("SELECT live FROM \(liveCounts) t WHERE \(within(scope))").first?
             .int(0) ?? 0
@@ -275,7 +282,6 @@ final class PostgresSnapshot: RecordSnapshot {
 
     // MARK: Forks and trust
 
-    /// The logs with signed proof of their length, or of a fork (two commits at one position).
     func logsWithEvidence(in scope: Scope?) throws -> [LogName] {
         try session.rows(
             "SELECT DISTINCT scope, author FROM holdfast.evidence WHERE \(within(scope))"

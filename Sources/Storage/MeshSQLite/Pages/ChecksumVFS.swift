@@ -36,7 +36,7 @@ package enum ChecksumVFS {
 
     /// Replaces the underlying VFS, for example with a simulated disk.
     package static func install(over name: String) {
-        _ = isRegistered
+        _ = isRegistered  // The first access registers this VFS.
         baseName.withLock { $0 = name }
     }
 
@@ -57,7 +57,7 @@ package enum ChecksumVFS {
 
     /// Whether the file's pages reserve that space. Without it, checksums would overwrite rows.
     static func hasChecksumSpace(_ connection: OpaquePointer?) -> Bool {
-        var count: Int32 = -1
+        var count: Int32 = -1  // A negative value reads the setting without changing it.
         sqlite3_file_control(connection, "main", SQLITE_FCNTL_RESERVE_BYTES, &count)
         return count == Int32(PageChecksum.byteCount)
     }
@@ -66,7 +66,7 @@ package enum ChecksumVFS {
     static func databaseFile(of connection: OpaquePointer?) -> PageFile? {
         var file: UnsafeMutablePointer<sqlite3_file>?
         sqlite3_file_control(connection, "main", SQLITE_FCNTL_FILE_POINTER, &file)
-        return UInt(bitPattern: file?.pointee.pMethods) == methods ? handle(file) : nil
+        return UInt(bitPattern: file?.pointee.pMethods) == methodsAddress ? pageFile(file) : nil
     }
 
     private static let isRegistered: Bool = {
@@ -81,7 +81,7 @@ package enum ChecksumVFS {
         return sqlite3_vfs_register(vfs, 1) == SQLITE_OK
     }()
 
-    fileprivate static let methods: UInt = {
+    fileprivate static let methodsAddress: UInt = {
         let methods = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
         methods.initialize(to: sqlite3_io_methods())
         // Version 3 adds memory mapping, which would bypass verification.
@@ -99,12 +99,12 @@ private var baseVFS: UnsafeMutablePointer<sqlite3_vfs>? {
 /// A C-style subclass of `sqlite3_file` that points to a retained `PageFile`.
 private struct OpenFile {
     var base: sqlite3_file
-    var handle: UnsafeMutableRawPointer?
+    var pageFile: UnsafeMutableRawPointer?
 }
 
-private func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> PageFile? {
+private func pageFile(_ file: UnsafeMutablePointer<sqlite3_file>?) -> PageFile? {
     guard let file else { return nil }
-    let raw = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self).pointee.handle
+    let raw = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self).pointee.pageFile
     return raw.map { Unmanaged<PageFile>.fromOpaque($0).takeUnretainedValue() }
 }
 
@@ -124,11 +124,11 @@ private func open(
         memory.deallocate()
         return code
     }
-    let handle = PageFile(
+    let wrapper = PageFile(
         inner, memory, kind: kind(name, flags), isReadOnly: flags & SQLITE_OPEN_READONLY != 0)
-    let open = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self)
-    open.pointee.handle = Unmanaged.passRetained(handle).toOpaque()
-    open.pointee.base.pMethods = UnsafePointer(bitPattern: ChecksumVFS.methods)
+    let openFile = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self)
+    openFile.pointee.pageFile = Unmanaged.passRetained(wrapper).toOpaque()
+    openFile.pointee.base.pMethods = UnsafePointer(bitPattern: ChecksumVFS.methodsAddress)
     return SQLITE_OK
 }
 
@@ -137,7 +137,7 @@ private func kind(_ name: UnsafePointer<CChar>?, _ flags: Int32) -> PageFile.Kin
         let monitor = PageMonitor.find(String(cString: sqlite3_filename_database(name)))
     else { return .other }
     if flags & SQLITE_OPEN_MAIN_DB != 0 { return .pages(monitor) }
-    let index: WALIndex? = handle(sqlite3_database_file_object(name))?.walIndex
+    let index: WALIndex? = pageFile(sqlite3_database_file_object(name))?.walIndex
     let frames = WALFrames(monitor, index: index)
     index?.log = frames
     return .log(frames)
@@ -173,75 +173,75 @@ private func setPathMethods(_ vfs: UnsafeMutablePointer<sqlite3_vfs>) {
 private func setFileMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>) {
     methods.pointee.xClose = { file in
         guard let file else { return SQLITE_OK }
-        let open = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self)
-        guard let raw = open.pointee.handle else { return SQLITE_OK }
-        open.pointee.handle = nil
+        let openFile = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self)
+        guard let raw = openFile.pointee.pageFile else { return SQLITE_OK }
+        openFile.pointee.pageFile = nil
         return Unmanaged<PageFile>.fromOpaque(raw).takeRetainedValue().close()
     }
     methods.pointee.xRead = { file, buffer, count, offset in
-        guard let handle = handle(file), let buffer else { return SQLITE_IOERR }
-        return handle.read(UnsafeMutableRawBufferPointer(start: buffer, count: Int(count)), offset)
+        guard let file = pageFile(file), let buffer else { return SQLITE_IOERR }
+        return file.read(UnsafeMutableRawBufferPointer(start: buffer, count: Int(count)), offset)
     }
     methods.pointee.xWrite = { file, buffer, count, offset in
-        guard let handle = handle(file), let buffer else { return SQLITE_IOERR }
-        return handle.write(UnsafeRawBufferPointer(start: buffer, count: Int(count)), offset)
+        guard let file = pageFile(file), let buffer else { return SQLITE_IOERR }
+        return file.write(UnsafeRawBufferPointer(start: buffer, count: Int(count)), offset)
     }
     methods.pointee.xTruncate = { file, size in
-        handle(file)?.truncate(to: size) ?? SQLITE_IOERR
+        pageFile(file)?.truncate(to: size) ?? SQLITE_IOERR
     }
     methods.pointee.xSync = { file, flags in
-        handle(file)?.sync(flags: flags) ?? SQLITE_IOERR
+        pageFile(file)?.sync(flags: flags) ?? SQLITE_IOERR
     }
     methods.pointee.xFileSize = { file, size in
-        handle(file)?.forward { $0.xFileSize?($1, size) } ?? SQLITE_IOERR
+        pageFile(file)?.forward { $0.xFileSize?($1, size) } ?? SQLITE_IOERR
     }
     methods.pointee.xFileControl = { file, code, argument in
-        handle(file)?.forward { $0.xFileControl?($1, code, argument) } ?? SQLITE_NOTFOUND
+        pageFile(file)?.forward { $0.xFileControl?($1, code, argument) } ?? SQLITE_NOTFOUND
     }
     methods.pointee.xSectorSize = { file in
-        handle(file)?.forward { $0.xSectorSize?($1) } ?? Int32(PageChecksum.pageByteCount)
+        pageFile(file)?.forward { $0.xSectorSize?($1) } ?? Int32(PageChecksum.pageByteCount)
     }
     methods.pointee.xDeviceCharacteristics = { file in
-        guard let handle = handle(file) else { return 0 }
-        if handle.isImmutable { return SQLITE_IOCAP_IMMUTABLE }
-        return handle.forward { $0.xDeviceCharacteristics?($1) } ?? 0
+        guard let file = pageFile(file) else { return 0 }
+        if file.isImmutable { return SQLITE_IOCAP_IMMUTABLE }
+        return file.forward { $0.xDeviceCharacteristics?($1) } ?? 0
     }
 }
 
 private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>) {
     methods.pointee.xLock = { file, level in
-        handle(file)?.forward { $0.xLock?($1, level) } ?? SQLITE_IOERR
+        pageFile(file)?.forward { $0.xLock?($1, level) } ?? SQLITE_IOERR
     }
     methods.pointee.xUnlock = { file, level in
-        handle(file)?.forward { $0.xUnlock?($1, level) } ?? SQLITE_IOERR
+        pageFile(file)?.forward { $0.xUnlock?($1, level) } ?? SQLITE_IOERR
     }
     methods.pointee.xCheckReservedLock = { file, out in
-        handle(file)?.forward { $0.xCheckReservedLock?($1, out) } ?? SQLITE_IOERR
+        pageFile(file)?.forward { $0.xCheckReservedLock?($1, out) } ?? SQLITE_IOERR
     }
     methods.pointee.xShmMap = { file, index, size, extends, out in
-        guard let handle = handle(file) else { return SQLITE_IOERR }
-        if handle.walIndex.mode == .unshared {
-            out?.pointee = handle.walIndex.region(Int(index), size: Int(size))
+        guard let file = pageFile(file) else { return SQLITE_IOERR }
+        if file.walIndex.mode == .unshared {
+            out?.pointee = file.walIndex.region(Int(index), size: Int(size))
             return SQLITE_OK
         }
-        let code: Int32? = handle.forward { $0.xShmMap?($1, index, size, extends, out) }
-        if index == 0, code == SQLITE_OK { handle.walIndex.header = UnsafeRawPointer(out?.pointee) }
+        let code: Int32? = file.forward { $0.xShmMap?($1, index, size, extends, out) }
+        if index == 0, code == SQLITE_OK { file.walIndex.header = UnsafeRawPointer(out?.pointee) }
         return code ?? SQLITE_IOERR
     }
     methods.pointee.xShmLock = { file, offset, count, flags in
-        guard let handle = handle(file) else { return SQLITE_IOERR }
-        return handle.walIndex.lock(offset..<offset + count, flags: flags) {
-            handle.forward { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
+        guard let file = pageFile(file) else { return SQLITE_IOERR }
+        return file.walIndex.lock(offset..<offset + count, flags: flags) {
+            file.forward { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
         }
     }
     methods.pointee.xShmBarrier = { file in
-        _ = handle(file)?.forward { methods, inner in
+        _ = pageFile(file)?.forward { methods, inner in
             methods.xShmBarrier?(inner)
             return SQLITE_OK
         }
     }
     methods.pointee.xShmUnmap = { file, deletes in
-        handle(file)?.walIndex.unmap()
-        return handle(file)?.forward { $0.xShmUnmap?($1, deletes) } ?? SQLITE_IOERR
+        pageFile(file)?.walIndex.unmap()
+        return pageFile(file)?.forward { $0.xShmUnmap?($1, deletes) } ?? SQLITE_IOERR
     }
 }

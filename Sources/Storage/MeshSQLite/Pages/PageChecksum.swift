@@ -46,6 +46,7 @@ enum PageChecksum {
         UInt64(littleEndian: page.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 
+    /// Also accepts the interim checksum that a page has while `PageGap` zeroes its unused space.
     static func matches(_ page: [UInt8], number: Int) -> Bool {
         page.withUnsafeBytes { stored(in: $0) == of($0, number: Int64(number)) }
             || PageGap.isBeingCleared(page, number: number)
@@ -62,18 +63,18 @@ enum PageChecksum {
                 UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: $0 * 8, as: UInt64.self))
             }
         }
-        let (laneWords, checksumWord) = (offset / 32 * 4, offset / 8)
+        let (laneWordCount, checksumIndex) = (offset / 32 * 4, offset / 8)
         // Compute the checksum as `of` does, but keep the inputs of both stages.
         let starts = [seeds.0, seeds.1, seeds.2, UInt64(number)]
-        let lanes = (0..<4).map { stride(from: $0, to: laneWords, by: 4).map { words[$0] } }
+        let lanes = (0..<4).map { stride(from: $0, to: laneWordCount, by: 4).map { words[$0] } }
         let ends = zip(starts, lanes).map { $1.reduce($0, mixed) }
-        let leftoverWords: ArraySlice<UInt64> = words[laneWords..<checksumWord]
+        let leftoverWords: ArraySlice<UInt64> = words[laneWordCount..<checksumIndex]
         let finalInputs = Array(ends[1...] + leftoverWords)
-        let finalErrors = errors(in: finalInputs, from: ends[0], to: words[checksumWord])
+        let finalErrors = errors(in: finalInputs, from: ends[0], to: words[checksumIndex])
         // `flips[i]` has the bits of word i to flip so that the checksum matches.
-        var flips = [UInt64](repeating: 0, count: laneWords)
+        var flips = [UInt64](repeating: 0, count: laneWordCount)
         flips += finalErrors.suffix(leftoverWords.count)
-        flips.append(finalInputs.reduce(ends[0], mixed) ^ words[checksumWord])
+        flips.append(finalInputs.reduce(ends[0], mixed) ^ words[checksumIndex])
         for lane in 0..<4 {
             // Find the result that this lane would need. The final pass begins by XORing lanes 0
             // and 1, so `finalErrors[0]` applies to both lanes.
@@ -93,6 +94,7 @@ enum PageChecksum {
     /// For each word, the bits to flip so that mixing all words leads from `start` to `end`.
     private static func errors(in words: [UInt64], from start: UInt64, to end: UInt64) -> [UInt64] {
         let inverseMultiplier: UInt64 = 0x939c_72e4_af1e_62cf
+        // A word's error is the XOR of the state before it, computed forwards and backwards.
         var (errors, forward, backward) = (words, start, end)
         for index in words.indices {
             errors[index] = forward

@@ -17,7 +17,7 @@ internal import MeshTrust
 ///    anything. Otherwise it waits for the next interval.
 ///
 /// A summary is a hash, so equal summaries prove that both ends are in sync. It covers a limited
-/// number of scopes, so with many scopes the proof takes several rounds in a row.
+/// number of scopes, so with many scopes the proof takes `subsetCount` equal rounds in a row.
 struct AntiEntropy {
     /// What the caller has to do next on a link.
     enum Action: Equatable {
@@ -138,15 +138,15 @@ struct AntiEntropy {
         guard var state = states[link.id] else { return }
         (state.pushed, state.isRoundStale) = (PushedRanges(), false)
         state.hasBegunRound = true
-        if message == nil {
+        let role: SyncSession.Role = message == nil ? .initiator : .responder
+        if role == .initiator {
             state.initiator?.begin(now: now)
             state.roundRequest.markServed(now: now)
         }
         states[link.id] = state
         let (own, peer) = (links.own, link.peer)
         var session = SyncSession(
-            role: message == nil ? .initiator : .responder, salt: peer.salt,
-            round: state.initiator?.roundsBegun ?? 0, paused: logs,
+            role: role, salt: peer.salt, round: state.initiator?.roundsBegun ?? 0, paused: logs,
             wasShared: links.everShared(on: link),
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
         session.comparesCounters = comparesCounters
@@ -267,7 +267,8 @@ struct AntiEntropy {
             states[id]?.initiator?.sentAll()
             out.send(.syncEnd, to: id)
         }
-        for _ in 0..<(states[id]?.responder?.sentAll() ?? 0) { out.send(.syncEnd, to: id) }
+        let endsDue: Int = states[id]?.responder?.sentAll() ?? 0
+        for _ in 0..<endsDue { out.send(.syncEnd, to: id) }
     }
 
     /// - Returns: false if the `syncEnd` belongs to no round in progress.

@@ -70,9 +70,8 @@ struct CommitSender {
             var queues: Outbox = exchange(&outbox, with: Outbox())
             defer { outbox = queues }
             if !window.hasCredit {
-                guard window.hasReserve, queues.moveToFront({ hasCredit(for: $0) }) else {
-                    return nil
-                }
+                guard window.hasReserve, queues.moveToFront({ hasCredit(for: $0) })
+                else { return nil }
             }
             let next = queues.next { request in
                 request.scope.map { !mayRead($0, as: peer) } ?? false
@@ -98,7 +97,7 @@ struct CommitSender {
                 let entry = DeferredLogs.Entry(
                     log: lastRead.log, after: lastRead.through, isPaced: lastRead.hasFileChunk)
                 if case .tail? = rest, entry.isPaced, deferred.add(entry) {
-                    // The stream has reached a file, so the rest of its log is deferred.
+                    // The stream reached a file, and `deferred` had room for the rest of the log.
                     rest = nil
                     needsAnotherRound = true
                 } else if rest == nil, isMultiplexed,
@@ -133,7 +132,7 @@ struct CommitSender {
 
     /// Whether no stream is queued or being read.
     func isDrained(_ id: LinkID) -> Bool {
-        hasSentQueued(id) && states[id]?.deferred.isEmpty != false
+        hasSentQueued(id) && (states[id]?.deferred.isEmpty ?? true)
     }
 
     func isDeferring(_ log: LogName, on id: LinkID) -> Bool {
@@ -199,9 +198,8 @@ struct CommitSender {
     {
         guard isFileChunk || states[id]?.deferred.isEmpty == false else { return false }
         let entry = DeferredLogs.Entry(log: message.log, after: message.after, isPaced: isFileChunk)
-        guard states[id]?.deferred.contains(entry.log) == true || states[id]?.maySend(entry) != true
-        else { return false }
-        return states[id]?.deferred.add(entry) ?? false
+        if !isDeferring(entry.log, on: id), states[id]?.maySend(entry) == true { return false }
+        return states[id]?.deferred.add(entry) ?? false  // `add` fails if the list is full.
     }
 
     /// The caller checks the credit first.
@@ -236,7 +234,7 @@ struct CommitSender {
                 states[id]?.deferred.reposition(LogName(scope: scope, author: author), after: after)
                     == true
             {
-                states[id]?.needsAnotherRound = true
+                states[id]?.needsAnotherRound = true  // The log was already deferred.
             } else {
                 others.append(stream)
             }
