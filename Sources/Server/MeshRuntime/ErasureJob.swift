@@ -32,7 +32,7 @@ package struct ErasureJob: Sendable {
         case removeRows
         case updateIndex(Batch, feedEnd: FeedPosition)
         case forgetKeys(Batch, feedEnd: FeedPosition)
-        case confirm(Batch)
+        case markDone(Batch)
         case publishReceipts
     }
 
@@ -46,13 +46,13 @@ package struct ErasureJob: Sendable {
     /// After this many runs, withheld receipts are reported once as a failure.
     private static let runsBeforeFailure: Int = 10
 
-    /// Set while this host's files may hold data that another host erased from a shared database.
+    /// The caller sets this while local files may hold data erased by another host of the database.
     package var withholdsReceipts: Bool = false
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     /// Set while the data is erased but the receipts are withheld. It counts the runs so far.
-    private var withheld: (goal: Goal, runs: Int)?
+    private var receiptWait: (goal: Goal, runs: Int)?
     private var running: (goal: Goal, phase: Phase)?
     private var completedGoal: Goal?
 
@@ -65,8 +65,8 @@ package struct ErasureJob: Sendable {
         let count: Int = store.purging.erasures.values.reduce(0) { $0 + $1.ids.count }
         guard count > 0 else { return false }
         let goal = Goal(count: count, outcome: outcome())
-        if withheld?.goal != goal { withheld = nil }
-        let phase: Phase = withheld == nil ? .removeRows : .publishReceipts
+        if receiptWait?.goal != goal { receiptWait = nil }
+        let phase: Phase = receiptWait == nil ? .removeRows : .publishReceipts
         running = goal == completedGoal ? nil : (goal, phase)
         return running != nil
     }
@@ -97,10 +97,10 @@ package struct ErasureJob: Sendable {
             return .updateIndex
         case .forgetKeys(let batch, let feedEnd):
             try store.purging.exclusively { try writer.purges.removeFeedNotices(through: feedEnd) }
-            running = (goal, .confirm(batch))
+            running = (goal, .markDone(batch))
             return .scrubFiles(batch)
-        case .confirm(let batch):
-            // The database stores the confirmation, so a restored backup repeats the erasure.
+        case .markDone(let batch):
+            // The database stores that the work is done, so a restored backup erases again.
             for (scope, erasures) in batch { try eraser.confirm(erasures, of: scope) }
             running = (goal, .publishReceipts)
             return .announce(batch.map(\.scope))
@@ -114,22 +114,23 @@ package struct ErasureJob: Sendable {
     /// A receipt also vouches for those indexes, so it is withheld until every standby has erased.
     private mutating func finish(_ goal: Goal) throws {
         running = nil
+        // `leasedStore` is nil if the database is not shared, and then there are no standbys.
         let mayPublish: Bool =
             try !withholdsReceipts && (store.leasedStore?.haveStandbysErased() ?? true)
         if mayPublish {
             for (scope, receipt) in try dueReceipts(goal.outcome) {
                 try receipts.publish(receipt, for: scope, using: writer)
             }
-        } else if try withheld != nil || !dueReceipts(goal.outcome).isEmpty {
-            let runs: Int = (withheld?.runs ?? 0) + 1
-            withheld = (goal, runs)
+        } else if try receiptWait != nil || !dueReceipts(goal.outcome).isEmpty {
+            let runs: Int = (receiptWait?.runs ?? 0) + 1
+            receiptWait = (goal, runs)
             guard runs == Self.runsBeforeFailure, !withholdsReceipts else { return }
             throw StoreError.unusable(
                 "the rows are deleted, but a standby is stopped or has not yet erased its query index; if it is gone for good, wipe its disk and lower store.standbys"
             )
         }
         completedGoal = goal
-        withheld = nil
+        receiptWait = nil
     }
 
     private var receipts: ErasureReceipts {

@@ -45,6 +45,7 @@ package final class StoreWriter: Sendable {
     package func write(
         _ request: WriteRequest, done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {
+        // After a rebuild, this refuses conditions on keys that peers may not have resent yet.
         reader.repairs.submitIfSafe(request, to: queue, done: done)
     }
 
@@ -137,6 +138,7 @@ package final class StoreWriter: Sendable {
     }
 
     private func perform(_ jobs: [StoreJob]) {
+        // A restored VM has forgotten its latest decrements, and could spend counter rights twice.
         reader.rights.blockIfVMRestored()
         var input = reader.process.beginTransaction(
             after: reader.lastPosition, rights: reader.rights)
@@ -144,22 +146,21 @@ package final class StoreWriter: Sendable {
         input.isNewOrRestored = reader.accessScopes.isNewOrRestored
         var context = RuleContext(
             root: reader.identity.root, key: reader.identity.nodeKey,
-            certificates: reader.certificates.own,
-            lineageLengthMax: lineageLengthMax, fleet: reader.fleetConfig.state,
-            cipher: reader.cipher)
+            certificates: reader.certificates.own, lineageLengthMax: lineageLengthMax,
+            fleet: reader.fleetConfig.state, cipher: reader.cipher)
         // Make the transaction refuse records that were erased or purged.
         reader.purging.addRemovals(&context)
         let transaction = RecordTransaction(jobs.flatMap(\.recordJobs), context, input: input)
         reader.caches.counts.beginTransaction()
         reader.records.perform(transaction, under: lease) { result in
             self.reader.caches.counts.endTransaction(result)
-            let unanswered: [StoreJob] = self.queue.takeRunning()
+            let runningJobs: [StoreJob] = self.queue.takeRunning()
             switch result {
-            case .success(let committed): self.didCommit(unanswered, committed)
+            case .success(let committed): self.didCommit(runningJobs, committed)
             case .failure(let error):
-                let observers = self.stopUnlessTransient(error)
-                for job in unanswered { job.fail(error) }
-                observers?.failed(error)
+                let observersIfStopped = self.stopUnlessTransient(error)
+                for job in runningJobs { job.fail(error) }
+                observersIfStopped?.failed(error)
             }
             self.performNext()
         }
@@ -169,8 +170,9 @@ package final class StoreWriter: Sendable {
         let outcome = committed.outcome
         let observers = reader.observers
         reader.statistics.addTransaction(outcome.counts)
-        reader.statistics.isDiskFull.store(
-            reader.statistics.isOutOfSpace.load(ordering: .relaxed), ordering: .relaxed)
+        // A commit can fit into preallocated space on a full disk, so rely on the last disk probe.
+        let isOutOfSpace: Bool = reader.statistics.isOutOfSpace.load(ordering: .relaxed)
+        reader.statistics.isDiskFull.store(isOutOfSpace, ordering: .relaxed)
         reader.process.didCommit(outcome)
         reader.revoked.insert(outcome.newRevocations)
         // A reader that sees the new position must not find an older record in a cache.
@@ -182,7 +184,7 @@ package final class StoreWriter: Sendable {
         // for lost configuration changes, and that check needs to know how many changes there are.
         let fleetChanges: FleetState? = reader.fleetConfig.refresh(after: outcome.touchedKeys)
         reader.rights.refresh(after: outcome.touchedKeys)
-        let permanentUpdate = Result { try reader.permanentRecords.didCommit(outcome) }
+        let permanentRecordsUpdate = Result { try reader.permanentRecords.didCommit(outcome) }
         let purgeUpdate = Result { try reader.purging.didCommit(outcome, in: reader.records) }
         var results = outcome.jobResults[...]
         observers.completing {
@@ -201,7 +203,7 @@ package final class StoreWriter: Sendable {
         if outcome.needsTrim { submit(.trim) }
         // The jobs are answered, so only the observers learn of these errors.
         do {
-            try permanentUpdate.flatMap { _ in purgeUpdate }.get()
+            try permanentRecordsUpdate.flatMap { _ in purgeUpdate }.get()
             try reader.records.runDeferredWork()
         } catch {
             let error = StoreError(error)

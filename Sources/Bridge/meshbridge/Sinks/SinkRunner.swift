@@ -22,7 +22,7 @@ final class SinkRunner: Sendable {
     private let monitor: Monitor
     private let feed: SinkFeed
     private let connection: SinkConnection
-    private let progress: ProgressStore
+    private let positions: ProgressStore
     private let destinations: DestinationStore
     private let deadLetters: SinkDeadLetters
     private let dispatcher: SinkDispatcher
@@ -31,8 +31,7 @@ final class SinkRunner: Sendable {
 
     init(
         _ sink: any Sink, filter: FeedFilter, destination: SinkDestination,
-        skippedOrigins: Set<String>, mesh: MeshSession,
-        monitor: Monitor
+        skippedOrigins: Set<String>, mesh: MeshSession, monitor: Monitor
     ) {
         namespaces = filter.namespaces
         self.skippedOrigins = skippedOrigins
@@ -40,18 +39,18 @@ final class SinkRunner: Sendable {
         self.monitor = monitor
         feed = SinkFeed(mesh: mesh, monitor: monitor)
         connection = SinkConnection(sink, monitor: monitor)
-        progress = ProgressStore(
+        positions = ProgressStore(
             filter: filter, destination: destination, connection: connection, mesh: mesh,
             monitor: monitor)
         destinations = DestinationStore(destination: destination, mesh: mesh, monitor: monitor)
-        lag = LagMeter(progress: progress, mesh: mesh, monitor: monitor)
+        lag = LagMeter(progress: positions, mesh: mesh, monitor: monitor)
         deadLetters = SinkDeadLetters(filter: filter, mesh: mesh, monitor: monitor)
         dispatcher = SinkDispatcher(
-            connection, deadLetters: deadLetters, progress: progress,
+            connection, deadLetters: deadLetters, progress: positions,
             erasures: RecentErasures(filter: filter, mesh: mesh, monitor: monitor),
             monitor: monitor)
         replayer = EventReplayer(
-            connection, letters: deadLetters, progress: progress, mesh: mesh, monitor: monitor)
+            connection, letters: deadLetters, progress: positions, mesh: mesh, monitor: monitor)
     }
 
     func run() async throws {
@@ -64,12 +63,12 @@ final class SinkRunner: Sendable {
                 do { try await attempt() } catch {
                     lag.setCaughtUp(false)
                     if error is Standby {
-                        await progress.forget()
+                        await positions.forget()
                         monitor.setWarning("reset", nil)
                     }
                     // The current task may have been cancelled, so clean up in a new task.
                     await Task {
-                        await progress.save()
+                        await positions.save()
                         await connection.close()
                     }.value
                     throw error
@@ -80,12 +79,14 @@ final class SinkRunner: Sendable {
 
     private func attempt() async throws {
         try await mesh.require(namespaces)
-        try await progress.prepare()
+        try await positions.prepare()
         try await deadLetters.store.load()
         try await dispatcher.connect()
+        // If the sink has moved, remember the old target, which later erasures must still reach.
         try await destinations.record()
-        try await progress.load()
-        while let start = await progress.current {
+        try await positions.load()
+        // `feed.follow` returns when it has to reconnect, so repeat it from the current position.
+        while let start = await positions.current {
             deadLetters.erasureReceipts.load(start.progress)
             var planner = DeliveryPlanner(skippedOrigins: skippedOrigins)
             var hasDeliveredBatch = false
@@ -95,12 +96,12 @@ final class SinkRunner: Sendable {
                 }
             }
             try await feed.follow(from: start) { batch, buffer in
-                // `progress` is nil if the feed has sent nothing since the previous batch.
+                // `batch.progress` is nil if the feed has sent nothing since the previous batch.
                 if batch.progress != nil {
                     try await deliver(batch, from: buffer, planner: &planner)
                     hasDeliveredBatch = true
                 }
-                await progress.saveIfDue()
+                await positions.saveIfDue()
                 try await retryingInPlace {
                     if batch.events.isEmpty { try await dispatcher.idle() }
                     try await replayer.serveRequests(planner)
@@ -118,7 +119,7 @@ final class SinkRunner: Sendable {
         var count = deliveries.count
         if count > 0 {
             lag.setCaughtUp(false)
-            await progress.saveIfDue(beforeSending: count)
+            await positions.saveIfDue(beforeSending: count)
             await dispatcher.load(deliveries)
             // Repeated refusals pause the dispatcher, and `drain` then returns false. Supply later
             // events, so that the dispatcher can test whether the target accepts any event at all.
@@ -137,6 +138,7 @@ final class SinkRunner: Sendable {
         -> [Delivery]
     {
         let deliveries = planner.deliveries(for: batch.events)
+        // Data that this batch erases or retracts must not survive in dead letters.
         for removal in planner.removals {
             try await retryingInPlace { try await deadLetters.store.erase(removal) }
         }
@@ -157,7 +159,7 @@ final class SinkRunner: Sendable {
     private func finish(_ batch: PageBatch, events: Int) async throws {
         guard let update = batch.progress else { return }
         if let gap = batch.gap { try await retryingInPlace { try await monitor.reportGap(gap) } }
-        try await progress.advance(by: update, events: events, isCaughtUp: batch.isCaughtUp)
+        try await positions.advance(by: update, events: events, isCaughtUp: batch.isCaughtUp)
         if events > 0 { try await retryingInPlace { try await dispatcher.finishBatch() } }
         deadLetters.erasureReceipts.advance(by: update)
         lag.setCaughtUp(batch.isCaughtUp)
@@ -167,12 +169,13 @@ final class SinkRunner: Sendable {
     }
 
     /// Retries `work` while the feed stays connected, because reconnecting would restart a reset.
+    /// A `Standby` error must not be retried here, so the closure returns that error as a value.
     private func retryingInPlace(_ work: () async throws -> Void) async throws {
         if connection.isCheckpointing { return try await work() }
         let standby: Standby? = try await monitor.retrying {
             do { try await work() } catch let standby as Standby { return standby } catch {
                 lag.setCaughtUp(false)
-                await progress.saveIfDue()
+                await positions.saveIfDue()
                 await deadLetters.maintain()
                 throw error
             }

@@ -8,9 +8,9 @@ internal import MeshTrust
 
 /// Chooses the addresses to dial, from seeds, beacons, gossip and earlier links.
 ///
-/// A beacon is a server's announcement on the LAN. A seed is a bootstrap address, usually of the
-/// centre, from the settings or from enrolment. An operator can announce new seeds to all servers.
-/// The new seeds are only `candidates` until a dial to one of them reaches the centre.
+/// A beacon is a server's announcement on the LAN. A seed is a bootstrap address, usually of a
+/// central server, from the settings or from enrolment. An operator can announce new seeds to all
+/// servers. The new seeds are only `candidates` until dialling one reaches a central server.
 /// `confirmSeed` then drops the old seeds, and reports the switch in a `FleetReceipt`.
 struct Dialler {
     /// Limits which servers of other sites are dialled.
@@ -25,7 +25,7 @@ struct Dialler {
     }
 
     private(set) var plan: DialPlan
-    private let own: Certificate
+    private let own: Certificate  // This server's certificate.
     private let limits: EngineLimits
     private let tuning: EngineTuning
     private var seeds: SeedSelection
@@ -48,11 +48,13 @@ struct Dialler {
         _ wan: WANPolicy, links: LinkTable, membership: Membership, isRevoked: (NodeID) -> Bool,
         now: Instant, _ out: inout Output
     ) {
+        // While we have no link within our site, announce our addresses again.
         addressExchange.repeatIfAlone(links: links, membership: membership, now: now, &out)
         let ownSite: String = own.ticket.site
         let linkedSites: Set<String> = Set(links.unordered.map(\.site))
         let hasFewLinks: Bool = links.unordered.count(where: \.isSameSite) < tuning.siteLinksMin
         let linked: Set<NodeID> = Set(links.unordered.map(\.node))
+        // After `.skip`, an address stays due. After `.postpone`, it waits for a short delay.
         let due: [Address] = plan.takeDue(
             now: now, linked: linked, bypassing: wan.bypassed, atMost: limits.dialsAtOnce
         ) { node in
@@ -104,8 +106,9 @@ struct Dialler {
             links.unordered.count(where: \.isSameSite) > MembershipSpecification.rings
         else { return }
         let surplus: [Link] = links.filter { link in
-            link.isSameSite && own.node < link.node && now.since(link.since) > tuning.linkAgeMin
-                && !isBusy(link.id) && !membership.isOverlayNeighbour(link.node)
+            let isOffOverlay: Bool = link.isSameSite && !membership.isOverlayNeighbour(link.node)
+            let isOldEnough: Bool = now.since(link.since) > tuning.linkAgeMin
+            return isOffOverlay && isOldEnough && own.node < link.node && !isBusy(link.id)
         }
         if let link = surplus.first { out.close(link, .notInOverlay) }
     }
@@ -149,6 +152,7 @@ struct Dialler {
         if let node = plan.failed(address, failure, now: now) {
             membership.dialFailed(node, hostAnswered: !failure.cause.isNetworkFailure, now: now)
         }
+        // If we are a central server and have dialled ourselves, the address is a working seed.
         guard failure.cause == .ownAddress, own.ticket.isCentral else { return }
         confirmSeed(address, links: links, membership: membership, now: now, &out)
     }
@@ -161,7 +165,7 @@ struct Dialler {
         backOff(from: node, origin: origin, reason: reason, now: now)
     }
 
-    /// Backs off from an address whose server belongs to another shard of the centre.
+    /// Backs off from an address whose server belongs to another shard of the central site.
     mutating func referred(by node: NodeID, origin: LinkOrigin, now: Instant) {
         let reason = "the server at this address does not serve this site, and referred it on"
         backOff(from: node, origin: origin, reason: reason, now: now)
@@ -250,9 +254,8 @@ struct Dialler {
             // DHCP may move an address between servers of this site. An address that is known to
             // belong to another site's server is not reassigned.
             let previousOwner: NodeID? = plan.known.first { $0.address == address }?.node
-            if let site = previousOwner.flatMap(membership.site), site != own.ticket.site {
-                continue
-            }
+            let previousSite: String? = previousOwner.flatMap(membership.site)
+            if let previousSite, previousSite != own.ticket.site { continue }
             plan.announced(node, at: address, now: now)
         }
     }
@@ -273,19 +276,19 @@ struct Dialler {
     }
 
     mutating func centresChanged(
-        to centres: [Certificate], links: LinkTable, membership: Membership, now: Instant,
+        to centralServers: [Certificate], links: LinkTable, membership: Membership, now: Instant,
         _ out: inout Output
     ) {
-        if links.fleet.seedChange != nil, seeds.isOnlyCentre != isOnlyCentre(membership) {
+        if links.fleet.seedChange != nil, seeds.isOnlyCentre != isOnlyCentralServer(membership) {
             adoptFleetSeeds(links: links, membership: membership, now: now)
             emitReceipt(for: links.fleet, &out)
         }
         // These addresses come from signed certificates, so the `networks` check does not apply.
-        for centre in centres where centre.node != own.node {
-            for address in centre.ticket.shard?.addresses ?? [] {
-                plan.add(centre.node, at: address, source: .remembered, now: now)
-                // The plan may still map this address to a server that `centre` has replaced.
-                plan.recordNode(centre.node, at: address)
+        for server in centralServers where server.node != own.node {
+            for address in server.ticket.shard?.addresses ?? [] {
+                plan.add(server.node, at: address, source: .remembered, now: now)
+                // The plan may still map this address to a node that `server` has replaced.
+                plan.recordNode(server.node, at: address)
             }
         }
     }
@@ -304,12 +307,12 @@ struct Dialler {
 
     /// Whether we are the only central server. We then ignore the announced seeds. Each seed would
     /// lead to a removed server or back to us, and would be reported as down.
-    private func isOnlyCentre(_ membership: Membership) -> Bool {
+    private func isOnlyCentralServer(_ membership: Membership) -> Bool {
         own.ticket.isCentral && !membership.members.contains { $0.isCentral && !$0.isFormer }
     }
 
     private mutating func adoptFleetSeeds(links: LinkTable, membership: Membership, now: Instant) {
-        seeds.isOnlyCentre = isOnlyCentre(membership)
+        seeds.isOnlyCentre = isOnlyCentralServer(membership)
         if !seeds.isOnlyCentre {
             seeds.announce(links.fleet.seeds)
             for link in links.unordered where link.isCentral {

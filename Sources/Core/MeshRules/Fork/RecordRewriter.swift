@@ -34,9 +34,7 @@ struct RecordRewriter {
         }
         let author: Author = writer.author.current
         let ownVersions: [RecordVersion] = work.liveVersions(rewrite.record.key, in: rewrite.scope)
-            .filter {
-                $0.dot.author.node == author.node
-            }
+            .filter { $0.dot.author.node == author.node }
         guard !ownVersions.contains(where: { $0.record.isSameWrite(as: rewrite.record) }),
             replacement(for: rewrite, by: author, ownVersions: ownVersions, in: work) != nil
         else { return }
@@ -49,13 +47,13 @@ struct RecordRewriter {
         if !writer.author.isInRescueGeneration || wouldSupersede {
             writer.beginRescueGeneration(in: &work)
         }
+        // Build the record again, because a counter record names the generation, which may be new.
         guard
             let record = replacement(
                 for: rewrite, by: writer.author.current, ownVersions: ownVersions, in: work)
         else { return }
-        writer.reserve(
-            records: 1, bytes: record.encoded.count + 4, of: rewrite.scope, under: rewrite.policy,
-            in: &work)
+        let size: Int = record.encoded.count + 4  // A commit prefixes each record with its length.
+        writer.reserve(records: 1, bytes: size, of: rewrite.scope, under: rewrite.policy, in: &work)
         let dot: Dot = writer.nextDot(
             of: rewrite.scope, under: rewrite.policy, merge: rewrite.merge, in: &work,
             followUps: &followUps)
@@ -99,11 +97,13 @@ struct RecordRewriter {
         // Sequence numbers inside a fork are ambiguous, so the version vector stops before the
         // fork. If the commit was corrupt, the vector also covers the original record. The rewrite
         // then supersedes any intact copy of the original that a peer returns later.
+        // If the record lost a fork whose start is unknown, the whole log counts as ambiguous.
         let lastUnambiguous: UInt64 =
             rewrite.hasCorruptCommit
             ? min(rewrite.originalDot.sequence, (head.forkStart ?? .max) - 1)
             : min(rewrite.originalDot.sequence, head.forkStart ?? 1) - 1
         if lastUnambiguous > 0 { seen.append(Dot(author: author, sequence: lastUnambiguous)) }
+        // If the vector exceeds its size limit, the original record's entries take priority.
         return Context(seen).truncated(keeping: Set(rewrite.record.context.dots))
     }
 }

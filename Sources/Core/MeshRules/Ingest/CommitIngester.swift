@@ -102,19 +102,19 @@ struct CommitIngester {
         do throws(Refusal) {
             try process(
                 received, records: records, localAuthor: &localAuthor, in: &work,
-                followUps: &followUps,
-                outcome: &outcome)
+                followUps: &followUps, outcome: &outcome)
         } catch {
             outcome.refusal = error
         }
         // The peer knows records of our current log that we do not. Either we have lost our latest
         // writes, or a clone of this machine is running. In both cases, appending to the log could
         // reuse sequence numbers, so we start new logs.
-        if log.author == localAuthor.initial,
+        let peerKnowsMore: Bool =
             outcome.stored > 0 || outcome.hasGap || outcome.isFork || outcome.hasAdvanced
-        {
+        if log.author == localAuthor.initial, peerKnowsMore {
             localAuthor.ensureNewGeneration(in: &work)
         }
+        // Reply with evidence of forks. If our own log forked, queue a search for lost writes.
         followUps.forkLosses.finish(received.message, at: ruleContext.node, outcome: &outcome)
         let head: LogHead = work.head(log)
         outcome.frontier = head.frontier
@@ -152,7 +152,8 @@ struct CommitIngester {
             // signed header. The exception is a message that continues a log we have never seen. We
             // need that log's first commit, which may never arrive, to tell what the waiting
             // records supersede.
-            if !message.advancesLog || head.signedThrough > 0 {
+            let hasSeenLog: Bool = head.signedThrough > 0
+            if !message.advancesLog || hasSeenLog {
                 storeProofOfLength(of: received, certificates, in: &work, outcome: &outcome)
             }
             return
@@ -165,8 +166,7 @@ struct CommitIngester {
         }
         let last: Commit? = apply(
             admitted, advancesLog: message.advancesLog, localAuthor: &localAuthor, in: &work,
-            followUps: &followUps,
-            outcome: &outcome)
+            followUps: &followUps, outcome: &outcome)
         work.counts.ingested += outcome.stored
         guard message.advancesLog, let last, last.header.last > head.frontier else { return }
         outcome.hasAdvanced = true
@@ -240,7 +240,8 @@ struct CommitIngester {
                 switch error {
                 case .waits(let dependency): outcome.waitsFor = dependency
                 case .refused(let refusal):
-                    // A forgery proves nothing about the log that it claims to belong to.
+                    // `blocksLog` means that every peer's copy of the commit would fail. Other
+                    // refusals, such as a forgery, prove nothing about the log, so store nothing.
                     guard refusal.blocksLog else { throw refusal }
                     outcome.refusal = refusal
                 }
@@ -274,6 +275,7 @@ struct CommitIngester {
     }
 
     /// Records a fork if the next commit does not carry the hash of our last stored commit.
+    /// If the hash matches, tells the merger that the commits are not from another branch.
     private mutating func checkChain(
         of commits: [AdmittedCommit], after head: LogHead, in work: inout Workspace,
         followUps: inout FollowUps, outcome: inout IngestOutcome
@@ -331,18 +333,18 @@ struct CommitIngester {
                     work.records(of: header.log, in: rival.header.range).filter { !$0.isLive }.map(
                         \.version)
             }
-            if !rivals.isEmpty,
-                !forkResolver.resolve(
+            let isAccepted: Bool =
+                rivals.isEmpty
+                || forkResolver.resolve(
                     admitted, against: rivals, author: &localAuthor, in: &work,
                     followUps: &followUps, outcome: &outcome)
-            {
+            if !isAccepted {
                 if advancesLog { break }
                 continue
             }
-            // The commit is accepted. Look for requests that were applied twice, and then merge it.
+            // Look for requests that were applied twice, and then merge the commit.
             RetryInspector(author: localAuthor).inspect(
-                admitted, isFromNeighbour: sharesClients, in: &work,
-                retries: &followUps.retries)
+                admitted, isFromNeighbour: sharesClients, in: &work, retries: &followUps.retries)
             let stored: StoredCommit? = overlapping.first { $0.header == header }
             if stored == nil, header.author.node == ruleContext.node {
                 // If we lost a commit to corruption, its records may still use these numbers.
@@ -353,8 +355,7 @@ struct CommitIngester {
             let storedBefore: Int = outcome.stored
             merger.merge(
                 admitted, into: stored, isBehindFrontier: isBehindFrontier, in: &work,
-                followUps: &followUps,
-                outcome: &outcome)
+                followUps: &followUps, outcome: &outcome)
             if !isBehindFrontier, outcome.stored > storedBefore {
                 incidentDetector.inspect(new: admitted, in: &work)
             }

@@ -36,7 +36,7 @@ struct RetryCorrector {
                 key, IdempotencyEntry(requestHash: .zero, receipts: [], attempts: attempts))
         }
         let admission = WriteAdmission(context)
-        let affectedKeys: Set<KeyName> = repair.keys.union(repair.counters)
+        let affectedKeys: Set<KeyName> = repair.valueKeys.union(repair.counters)
         for key in affectedKeys.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
             // If this node may no longer write, correction is left to the other server.
             guard let policy = admission.policy(for: key.scope, in: &work) else { continue }

@@ -81,7 +81,7 @@ struct RetryDetection {
         for record in admitted.records where !duplicateIDs.isEmpty {
             guard let request = RequestInfo(record.extensions), duplicateIDs.contains(request.id)
             else { continue }
-            repair.keys.insert(KeyName(scope: header.scope, key: record.key))
+            repair.valueKeys.insert(KeyName(scope: header.scope, key: record.key))
         }
         return unverified
     }

@@ -31,7 +31,7 @@ struct RetryInspector {
         // When a late retry overwrites a value, the value's author writes the value again as a
         // `Reassertion`. The reassertion may overwrite a newer local value, so check the key.
         for record in admitted.records where record.extensions[Reassertion.tag] != nil {
-            retries.keys.insert(KeyName(scope: scope, key: record.key))
+            retries.valueKeys.insert(KeyName(scope: scope, key: record.key))
         }
         guard isFromNeighbour, !scope.isBuiltIn else { return }
         guard

@@ -47,7 +47,7 @@ struct RetryRepair {
     /// *attempt* is one server's execution of a request.
     var attempts: [String: RequestAttempts] = [:]
     /// The keys, other than counters, for which a duplicate of a write has arrived.
-    var keys: Set<KeyName> = []
+    var valueKeys: Set<KeyName> = []
     var remoteIncrements: [KeyName: [RemoteIncrement]] = [:]
     /// The counters that may contain a duplicate increment.
     var counters: Set<KeyName> = []
@@ -57,14 +57,15 @@ struct RetryRepair {
     private var rounds = 0
 
     var isEmpty: Bool {
-        keys.isEmpty && remoteIncrements.isEmpty && counters.isEmpty && missedIncrements.isEmpty
+        valueKeys.isEmpty && remoteIncrements.isEmpty && counters.isEmpty
+            && missedIncrements.isEmpty
     }
 
     mutating func nextQuery(_ work: Workspace, _ context: RuleContext) -> ReadSet? {
-        let before = readsExtent
+        let previousExtent = readsExtent
         if rounds == 0 {
             reads.idempotencyEntries = Set(attempts.keys)
-            // `unverifiedCount` needs the oldest superseded record that this node retains.
+            // Read one record for `unverifiedCount`: this node's oldest superseded record.
             if !missedIncrements.isEmpty {
                 reads.oldestSuperseded[UndoBucket(ownOf: context.node)] = 1
             }
@@ -80,7 +81,7 @@ struct RetryRepair {
             reads.idempotencyEntries.formUnion(entryKeys)
         }
         // For the keys that the previous query loaded, read what their versions refer to.
-        for name in keys where reads.keys.contains(name) { addVersionReads(name, work) }
+        for name in valueKeys where reads.keys.contains(name) { addVersionReads(name, work) }
         for name in counters where reads.keys.contains(name) {
             for remote in duplicatesAtLowerNodes(of: name, work, context.node) {
                 reads.certificates.insert(remote.node)
@@ -89,12 +90,13 @@ struct RetryRepair {
             }
         }
         // Writing a correction needs the key's versions, this node's logs and the policy.
-        for name in keys.union(counters) {
+        for name in valueKeys.union(counters) {
             reads.keys.insert(name)
             WriteAdmission.addReads(of: name.scope, at: context.node, to: &reads)
         }
         rounds += 1
-        return rounds == 1 || (readsExtent != before && rounds <= Self.roundsMax) ? reads : nil
+        let hasGrown: Bool = readsExtent != previousExtent
+        return rounds == 1 || (hasGrown && rounds <= Self.roundsMax) ? reads : nil
     }
 
     /// The counts and range bounds of `reads`, which are compared to detect that it has grown.
@@ -127,7 +129,6 @@ struct RetryRepair {
         }
     }
 
-    /// Combines a request's stored attempts with the attempts found in this transaction.
     func mergedAttempts(_ entryKey: String, _ work: Workspace) -> RequestAttempts? {
         guard let stored = work.idempotencyEntry(entryKey)?.attempts else {
             return attempts[entryKey]
@@ -149,10 +150,9 @@ struct RetryRepair {
         let superseded = work.supersededByRange.values.joined()
             .filter { $0.version.record.key == name.key && $0.scope == name.scope }.map(\.version)
             .sorted { ($0.record.stamp, $0.dot) > ($1.record.stamp, $1.dot) }
+        let live = work.liveVersions(name).sorted { $0.dot < $1.dot }
         let all =
-            work.liveVersions(name).sorted { $0.dot < $1.dot }.map {
-                withAttempts($0, isLive: true)
-            }
+            live.map { withAttempts($0, isLive: true) }
             + superseded.prefix(Self.supersededMax).map { withAttempts($0, isLive: false) }
         return all.filter { $0.stored.merge == .register || $0.stored.merge == .fields }
     }
@@ -174,7 +174,7 @@ struct RetryRepair {
         }
     }
 
-    /// The uncancelled increments of a counter that both this node and a neighbour have applied.
+    /// The uncancelled increments that this node and a neighbour (a failover peer) both applied.
     func duplicates(
         of name: KeyName, _ work: Workspace, _ context: RuleContext
     ) -> [DuplicateIncrements.Duplicate] {
@@ -211,7 +211,8 @@ struct RetryRepair {
 
     /// Counts the missed increments that neither server can check for duplicates. Normally the
     /// other server does the check, using old versions of this node's cell. This node has limited
-    /// space for old versions. Once the space is 90% full, assume that some were evicted.
+    /// space for old versions. Once the space is 90% full, assume that some were evicted, so
+    /// that increments from before the oldest retained version can no longer be checked.
     func unverifiedCount(_ work: Workspace) -> Int {
         guard let oldest = work.oldestSuperseded.first, let usage = work.undoClassUsage[.own] else {
             return 0

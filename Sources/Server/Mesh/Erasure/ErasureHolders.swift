@@ -18,7 +18,7 @@ internal import MeshTrust
 struct ErasureHolders {
     struct Server {
         let certificate: Certificate
-        /// False if the server has left the mesh, or was replaced or revoked.
+        /// False for a `former` server: one that has left the mesh, or was replaced or revoked.
         let isMember: Bool
         /// Whether the server's software is too old to replicate erasures.
         let cannotErase: Bool
@@ -57,7 +57,7 @@ struct ErasureHolders {
     struct Progress {
         fileprivate struct Entry {
             let server: Server
-            let confirmed: Set<String>
+            let confirmedIDs: Set<String>
             let stateIfConfirmed: State
             let stateIfUnconfirmed: State
         }
@@ -73,8 +73,8 @@ struct ErasureHolders {
             view.prefixes = erasure.targets.count - view.keys
             view.servers = listsServers ? [] : nil
             for entry in entries {
-                let state =
-                    entry.confirmed.contains(id) ? entry.stateIfConfirmed : entry.stateIfUnconfirmed
+                let isConfirmed: Bool = entry.confirmedIDs.contains(id)
+                let state = isConfirmed ? entry.stateIfConfirmed : entry.stateIfUnconfirmed
                 view.servers?.append(entry.server.view(in: state))
                 guard entry.server.isMember else { continue }
                 view.holders += 1
@@ -109,19 +109,17 @@ struct ErasureHolders {
         servers = fleet.servers.map { server in
             let report = fleet.engineState.reports.all[server.facts.id]?.report
             // Old servers omit the wire version from their health reports, so assume version 1.
-            let version = server.link?.wireVersion ?? report.map { $0.content.wireVersion ?? 1 }
+            let wireVersion = server.link?.wireVersion ?? report.map { $0.content.wireVersion ?? 1 }
             let software: String? = server.link?.version ?? report?.content.softwareVersion
             return Server(
                 certificate: server.certificate, isMember: server.facts.isMember,
-                cannotErase: version ?? Self.wireVersionMin < Self.wireVersionMin,
+                cannotErase: (wireVersion ?? Self.wireVersionMin) < Self.wireVersionMin,
                 erasesPartially: software == Self.partiallyErasingVersion)
         }
         certificatesByNode = Dictionary(grouping: try store.certificates.all(), by: \.node)
     }
 
-    func current(of scope: Scope) -> [Server] {
-        holders(of: scope).filter(\.isMember)
-    }
+    func current(of scope: Scope) -> [Server] { holders(of: scope).filter(\.isMember) }
 
     /// The servers that replicate the scope, or did so until their site left the scope's group.
     private func holders(of scope: Scope) -> [Server] {
@@ -129,9 +127,7 @@ struct ErasureHolders {
         let all: [Server] = servers.filter { server in
             if server.certificate.allows(.read, scope) { return true }
             guard scope.hasGroupAudience, let history = certificatesByNode[server.certificate.node]
-            else {
-                return false
-            }
+            else { return false }
             return fleet.hasLostAccess(scope, history: Certificate.newestFirst(history))
         }
         // The central servers may be divided into shards. If `soleSite` is nil, every shard stores
@@ -141,10 +137,11 @@ struct ErasureHolders {
             return all
         }
         let (map, ownShard) = (shards.map, shards.localShard)
-        let shardSites = Set(map.ownedRanges.compactMap(\.owner))
+        let centralSites = Set(map.ownedRanges.compactMap(\.owner))
         return all.filter { server in
             let site = server.certificate.ticket.site
-            return (shardSites.contains(site) ? site : map.ownedRange(of: site).owner) == ownShard
+            let shard = centralSites.contains(site) ? site : map.ownedRange(of: site).owner
+            return shard == ownShard
         }
     }
 
@@ -154,12 +151,12 @@ struct ErasureHolders {
         let set = ErasureSet(erasures, of: scope, mesh: store.identity.root.meshID)
         let (ids, holders) = (set.ids, holders(of: scope))
         // Cache the erasures that each receipt confirms, because most servers' receipts are equal.
-        var confirmed: [ErasureReceipt?: Set<String>] = [nil: []]
+        var cachedIDs: [ErasureReceipt?: Set<String>] = [nil: []]
         let hasFiles: Bool = try Eraser.concernsFiles(scope, in: store)
         let entries = try holders.map { server in
             let receipts = ErasureReceipts(of: server.certificate, in: store)
             let receipt = try receipts.receipt(for: scope)
-            if confirmed[receipt] == nil { confirmed[receipt] = receipt?.confirmed(among: ids) }
+            if cachedIDs[receipt] == nil { cachedIDs[receipt] = receipt?.confirmed(among: ids) }
             // If the holder's receipts do not replicate to this server, the state is unknown.
             let unconfirmedState: State =
                 if !server.isMember { .former } else if server.isTooOld(for: scope) { .tooOld } else
@@ -167,17 +164,16 @@ struct ErasureHolders {
                     store.fleetConfig.certificate.allows(.read, receipts.statusScope)
                         ? .pending : .unknown
                 }
-            let outcome: State =
+            let confirmedState: State =
                 hasFiles && server.erasesPartially ? .tooOld : State(receipt?.outcome ?? .scrubbed)
             return Progress.Entry(
-                server: server, confirmed: confirmed[receipt] ?? [],
-                stateIfConfirmed: outcome, stateIfUnconfirmed: unconfirmedState)
+                server: server, confirmedIDs: cachedIDs[receipt] ?? [],
+                stateIfConfirmed: confirmedState, stateIfUnconfirmed: unconfirmedState)
         }
-        let sinkStates: [ErasureSinks.SinkProgress] = try sites(of: holders, holding: scope).flatMap
-        {
+        let states: [ErasureSinks.SinkProgress] = try sites(of: holders, holding: scope).flatMap {
             try sinks.progress(of: scope, erasures: set, at: $0.key, siteHasScope: $0.value)
         }
-        return Progress(entries: entries, sinks: sinkStates.sorted { $0.name < $1.name })
+        return Progress(entries: entries, sinks: states.sorted { $0.name < $1.name })
     }
 
     /// Maps each site whose sinks are counted to whether the site still replicates `scope`.

@@ -50,8 +50,8 @@ package struct Standby: Sendable {
         let task = Task(executorPreference: ReaderPool(count: 4)) {
             try await withThrowingTaskGroup(of: Void.self, returning: ObservedLease.self) { tasks in
                 defer { tasks.cancelAll() }
-                return try await watch(locator, reader) { obstacle in
-                    if obstacle == .leaseHeld, tasks.isEmpty {
+                return try await pollLease(locator, reader) { obstacle in
+                    if obstacle == .leaseHeld, tasks.isEmpty {  // Start `following` only once.
                         tasks.addTask { await following(reader) }
                     }
                     await waiting(obstacle)
@@ -61,22 +61,23 @@ package struct Standby: Sendable {
         return PostgresBackend(settings, replacing: try await task.value, warn: warn)
     }
 
-    private func watch(
+    private func pollLease(
         _ locator: StoreLocator, _ reader: StandbyReader, waiting: (Obstacle) async -> Void
     ) async throws -> ObservedLease {
         var (watch, heartbeat) = (LeaseWatch(), StandbyHeartbeat())
         var reported: Obstacle?
-        var hasCheckedStatistics: Bool = false
+        var hasCheckedStats: Bool = false
         while true {
             var obstacle = Obstacle.leaseHeld
             do {
+                // Migrate the schema and load any restored tables, at first and after each failure.
                 if reported != .leaseHeld { try locator.prepare() }
                 let observed: ObservedLease = try locator.readLease()
-                if !hasCheckedStatistics, let problem = try PlannerStatistics.exclude(locator.pool)
-                {
+                // Keep samples of the stored data out of the query planner's statistics.
+                if !hasCheckedStats, let problem = try PlannerStatistics.exclude(locator.pool) {
                     warn(problem)
                 }
-                hasCheckedStatistics = true
+                hasCheckedStats = true
                 if watch.mayTake(observed, at: .now) {
                     try evictHolder(of: observed, locator.pool)
                     return observed
@@ -88,7 +89,8 @@ package struct Standby: Sendable {
                 watch.reset()
                 obstacle = .database(failure.message)
                 if failure.kind == .missing {
-                    (obstacle, hasCheckedStatistics) = (.storeMissing(failure.message), false)
+                    (obstacle, hasCheckedStats) = (.storeMissing(failure.message), false)
+                    // A backup may replace the store, so distrust it until a peer has confirmed it.
                     try locator.expectRestore()
                 }
             }

@@ -14,7 +14,7 @@ final class PageFile {
     }
 
     private let inner: UnsafeMutablePointer<sqlite3_file>
-    private let memory: UnsafeMutableRawPointer
+    private let allocation: UnsafeMutableRawPointer
     private let kind: Kind
     /// Counts the reads and writes in progress, so that a hung disk is noticed.
     private let diskActivity: DiskCalls?
@@ -24,11 +24,11 @@ final class PageFile {
 
     /// Takes ownership of an open file and of its allocation.
     init(
-        _ inner: UnsafeMutablePointer<sqlite3_file>, _ memory: UnsafeMutableRawPointer, kind: Kind,
-        isReadOnly: Bool
+        _ inner: UnsafeMutablePointer<sqlite3_file>, _ allocation: UnsafeMutableRawPointer,
+        kind: Kind, isReadOnly: Bool
     ) {
         self.inner = inner
-        self.memory = memory
+        self.allocation = allocation
         self.kind = kind
         switch kind {
         case .pages(let monitor):
@@ -46,7 +46,7 @@ final class PageFile {
 
     func close() -> Int32 {
         let code = forward { $0.xClose?($1) } ?? SQLITE_OK
-        memory.deallocate()
+        allocation.deallocate()
         return code
     }
 
@@ -57,7 +57,7 @@ final class PageFile {
     }
 
     func read(_ target: UnsafeMutableRawBufferPointer, _ offset: Int64) -> Int32 {
-        // SQLite 3.45 and later read overflow pages in parts, bypassing their page cache. The
+        // SQLite 3.45 and later read overflow pages in parts, bypassing the page cache. The
         // header on page 1 is exempt because it is read without a lock.
         if case .pages = kind, target.count < PageChecksum.pageByteCount,
             Self.pageNumber(offset) > 1
@@ -94,7 +94,7 @@ final class PageFile {
     func write(_ source: UnsafeRawBufferPointer, _ offset: Int64) -> Int32 {
         willChange(Int(offset)..<Int(offset) + source.count)
         switch kind {
-        // A fenced database refuses writes, so that its files stay unchanged until their salvage.
+        // A corrupt database is *fenced*: writes fail, to preserve the files for data recovery.
         case .pages(let monitor) where monitor.isFenced: return SQLITE_IOERR
         case .log(let frames) where frames.monitor.isFenced: return SQLITE_IOERR
         case .pages where source.count == PageChecksum.pageByteCount:

@@ -14,11 +14,11 @@ struct SQLiteDigests {
     /// Recomputing this many tree nodes costs less than a transaction that stores them.
     private static let unsavedNodesMax: Int = 16
 
-    private(set) var scopes: [Int64: ComparedLogs] = [:]
+    private(set) var logsByScopeID: [Int64: ComparedLogs] = [:]
     /// The recomputed Merkle leaves that the table `dirty` lists, and their ancestors.
     private(set) var unsaved = DigestRefresh()
     /// How many rows the writing connection had changed when `unsaved` was computed.
-    private var changesSeen: Int?
+    private var lastChangeCount: Int?
     private(set) var areBuilt = false
     /// Every scope that has a row, including those that hold nothing.
     private(set) var directory = ScopeDirectory()
@@ -31,7 +31,7 @@ struct SQLiteDigests {
         if !areBuilt { try pool.read { try build($0) } }
         guard dirtyCount > 0 else { return false }
         let changes: Int = try pool.withWriter { $0.totalChangesCount }
-        guard changes != changesSeen else { return false }
+        guard changes != lastChangeCount else { return false }
         try pool.read { db in
             unsaved = try DigestRefresh(db)
             try apply(unsaved, db)
@@ -39,7 +39,7 @@ struct SQLiteDigests {
         // A few new hashes can stay in memory. The first update is always stored, because it covers
         // the leaves that the previous process left. The removal of a log is stored too, because
         // the log's row in `author` cannot be deleted while `dirty` refers to that row.
-        let isFirst: Bool = exchange(&changesSeen, with: changes) == nil
+        let isFirst: Bool = exchange(&lastChangeCount, with: changes) == nil
         let isLarge: Bool = max(dirtyCount, unsaved.hashes.count) > Self.unsavedNodesMax
         let hasRemovedLog: Bool = unsaved.logs.values.contains { $0 == nil }
         guard isFirst || isLarge || hasRemovedLog else { return false }
@@ -68,7 +68,7 @@ struct SQLiteDigests {
             let key = LogKey(scope: row.int(0), author: row.int(1))
             // Leave out a log with a corrupt head, so that a peer sends it again.
             guard let node: NodeID = row.fixed(2), Checksums.isIntactHead(key, row, from: 7) else {
-                return true
+                return true  // Continue with the next row.
             }
             let root: Digest? = row.fixed(5)
             if root.map({ Checksums.root(key, $0) }) != row.bits(6) { invalidRoots.append(key) }
@@ -77,12 +77,12 @@ struct SQLiteDigests {
                 LogState(author: author, frontier: row.sequence(4), root: root ?? .zero))
             return true
         }
-        scopes = states.mapValues { ComparedLogs($0) }
+        logsByScopeID = states.mapValues { ComparedLogs($0) }
         // A summary is a special log that lists a server's finished logs. The trie must omit each
         // finished log that has no live records, because peers may have deleted that log.
         for (scope, logs) in states where logs.contains(where: \.author.generation.isSummary) {
             for summary in try SQLiteLogs.summaries(in: scope, db) {
-                scopes[scope]?.set(summary: summary)
+                logsByScopeID[scope]?.set(summary: summary)
             }
         }
         try addNewScopes(db)
@@ -106,18 +106,17 @@ struct SQLiteDigests {
         for (key, log) in refresh.logs {
             guard let author = try caches.author(db, key.author) else { continue }
             if author.generation.isSummary, let summary = try SQLiteLogs.lastHeader(of: key, db) {
-                scopes[key.scope, default: ComparedLogs()].set(summary: summary)
+                logsByScopeID[key.scope, default: ComparedLogs()].set(summary: summary)
             } else if let log, !author.generation.isSummary {
-                scopes[key.scope, default: ComparedLogs()].set(
+                logsByScopeID[key.scope, default: ComparedLogs()].set(
                     LogState(author: author, frontier: log.frontier, root: log.root))
             } else {
-                scopes[key.scope]?.remove(author)
+                logsByScopeID[key.scope]?.remove(author)
             }
         }
     }
 }
 
-/// The queries of anti-entropy.
 extension SQLiteSnapshot {
     private static let usedScopes = """
         SELECT name FROM scope WHERE (EXISTS (SELECT 1 FROM log WHERE log.scope = scope.id)
@@ -138,7 +137,7 @@ extension SQLiteSnapshot {
 
     func trie(of scope: Scope) throws -> AuthorTrie {
         guard let id = try caches.scopeID(db, scope) else { return AuthorTrie() }
-        return digests.scopes[id]?.trie ?? AuthorTrie()
+        return digests.logsByScopeID[id]?.trie ?? AuthorTrie()
     }
 
     func children(

@@ -11,7 +11,7 @@ internal import MeshRules
 ///
 /// - 0: the `Progress`, which changes in the same transaction as the timers.
 /// - 1, then the hash of a record key: that key's timer.
-/// - 2 or 3, then a big-endian time and a timer's `ID`: an index entry.
+/// - 2 or 3, then a big-endian time and a timer's `ID`: an index entry. Its value is unused.
 struct ExpiryQueue {
     /// The name of a timer's entry.
     typealias ID = [UInt8]
@@ -52,8 +52,8 @@ struct ExpiryQueue {
     private static let checksumLength: Int = 8
 
     private let localState: any LocalStateStore
-    /// A lower bound of the times in each index that has entries.
-    private var earliest: [Index: UInt64] = [:]
+    /// A lower bound of the times in each index. It is empty only if there are no timers.
+    private var earliestTimes: [Index: UInt64] = [:]
 
     init(_ localState: any LocalStateStore) { self.localState = localState }
 
@@ -65,10 +65,10 @@ struct ExpiryQueue {
     }
 
     /// No timer needs a check before this uptime. It is nil if there are no timers.
-    var nextCheck: UInt64? { earliest[.uptime] }
+    var nextCheck: UInt64? { earliestTimes[.uptime] }
 
     func mayHaveDueTimers(at time: ExpiryTime) -> Bool {
-        earliest.contains { index, first in index.now(time).map { first <= $0 } ?? false }
+        earliestTimes.contains { index, first in index.now(time).map { first <= $0 } ?? false }
     }
 
     mutating func open() throws -> Progress {
@@ -76,7 +76,7 @@ struct ExpiryQueue {
             try removeAll()
             return Progress()
         }
-        for index in Index.allCases { earliest[index] = try firstPage(of: index).first?.time }
+        for index in Index.allCases { earliestTimes[index] = try firstPage(of: index).first?.time }
         var reader = WireReader(try Self.verified(row.value))
         let (uptime, feedEpoch, text) = (try reader.u64(), try reader.short(), try reader.short())
         guard let position = FeedPosition(String(decoding: text, as: UTF8.self)) else {
@@ -85,18 +85,18 @@ struct ExpiryQueue {
         return Progress(totalUptime: uptime, position: position, feedEpoch: feedEpoch)
     }
 
-    /// Deletes the progress first. If `open` finds the progress missing, it finishes the removal.
+    /// The progress sorts first and is deleted first. If it is missing, `open` resumes the removal.
     mutating func removeAll() throws {
         while case let page = try localState.page(.expiry, from: Self.progressName, limit: 4096),
             !page.isEmpty
         {
             try localState.update(.expiry, removing: page.map(\.name), putting: [])
         }
-        earliest = [:]
+        earliestTimes = [:]
     }
 
     func timers(_ ids: [ID]) throws -> [ID: ExpiryTimer] {
-        guard !ids.isEmpty, !earliest.isEmpty else { return [:] }
+        guard !ids.isEmpty, !earliestTimes.isEmpty else { return [:] }
         var timers: [ID: ExpiryTimer] = [:]
         for (id, value) in try localState.all(.expiry, named: ids) {
             timers[id] = try ExpiryTimer(decoding: Self.verified(value))
@@ -107,9 +107,9 @@ struct ExpiryQueue {
     /// Returns a page of the timers whose time has come. They stay until they are updated.
     mutating func dueTimers(at time: ExpiryTime) throws -> [ID: ExpiryTimer] {
         for index in Index.allCases {
-            guard let now = index.now(time), earliest[index] ?? .max <= now else { continue }
+            guard let now = index.now(time), (earliestTimes[index] ?? .max) <= now else { continue }
             let entries: [(time: UInt64, id: ID)] = try firstPage(of: index)
-            earliest[index] = entries.first?.time
+            earliestTimes[index] = entries.first?.time
             let due: [(time: UInt64, id: ID)] = entries.filter { $0.time <= now }
             let timersByID: [ID: ExpiryTimer] = try timers(due.map(\.id))
             guard due.allSatisfy({ index.time(of: timersByID[$0.id]) == $0.time }) else {
@@ -139,7 +139,7 @@ struct ExpiryQueue {
                 if let time = index.time(of: old) { removed.append(index.name(id, at: time)) }
                 guard let time = index.time(of: new) else { continue }
                 written.append((index.name(id, at: time), [0]))
-                earliest[index] = min(earliest[index] ?? time, time)
+                earliestTimes[index] = min(earliestTimes[index] ?? time, time)
             }
         }
         try localState.update(.expiry, removing: removed, putting: written)
