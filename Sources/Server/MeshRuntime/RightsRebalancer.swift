@@ -24,11 +24,11 @@ final class RightsRebalancer: Sendable {
         var dueBySite: [String: Instant] = [:]
         var scanStack: [Scan] = []
         /// When the next page may begin; nil while one is being processed.
-        var next: Instant? = Instant(nanoseconds: 0)
+        var nextPageAt: Instant? = Instant(nanoseconds: 0)
     }
 
     /// The servers of a site tend to appear together, and one scan should cover them all.
-    private static let delay: Duration = .seconds(2)
+    private static let scanDelay: Duration = .seconds(2)
     private static let retryDelay: Duration = .seconds(30)
     private static let pageSize: Int = 256
 
@@ -40,7 +40,7 @@ final class RightsRebalancer: Sendable {
 
     func directoryChanged(_ update: RightsDirectory.Update, now: Instant) {
         let own: Certificate = store.identity.certificate
-        let due: Instant = now.advanced(by: Self.delay)
+        let due: Instant = now.advanced(by: Self.scanDelay)
         state.withLock { state in
             switch update {
             case .site(let site, let servers)
@@ -51,7 +51,8 @@ final class RightsRebalancer: Sendable {
                 // The centre gives rights to offline servers too, so it rescans only for new ones.
                 state.seenServers[site] = site == own.ticket.site ? alive : seen.union(alive)
             case .shardMap where own.ticket.isCentral:
-                // This server may have taken over the rights of another central server.
+                // This server may have taken over the rights of another central server, so rescan
+                // each site that has a server to receive them. `seen` also counts this server.
                 for (site, seen) in state.seenServers where seen.count > 1 {
                     state.dueBySite[site] = due
                 }
@@ -63,10 +64,10 @@ final class RightsRebalancer: Sendable {
     /// Returns the next blocking step, if one is due.
     func nextPass(now: Instant) -> (@Sendable () -> Void)? {
         let isDue: Bool = state.withLock { state in
-            guard let next = state.next, next <= now,
+            guard let nextPageAt = state.nextPageAt, nextPageAt <= now,
                 !state.scanStack.isEmpty || state.dueBySite.values.contains(where: { $0 <= now })
             else { return false }
-            state.next = nil
+            state.nextPageAt = nil
             return true
         }
         guard isDue else { return nil }
@@ -105,14 +106,14 @@ final class RightsRebalancer: Sendable {
         // or if the last decrements of a server that was removed from the site may be missing.
         guard let scan = state.withLock({ $0.scanStack.last }), !directory.areRightsSuspended,
             !directory.awaitsFormerServers, store.writeRefusal == nil
-        else { return state.withLock { $0.next = now } }
+        else { return state.withLock { $0.nextPageAt = now } }
         // Postpone a scope that may lack records, because it could show rights that are used up.
         guard !store.accessScopes.missingRecords.mayAffect(scan.scope),
             !directory.isCatchingUp(on: scan.scope)
         else {
             return state.withLock { state in
                 state.scanStack = [scan] + state.scanStack.dropLast()
-                state.next = now
+                state.nextPageAt = now
             }
         }
         guard let policy = try store.policies.current(of: scan.scope.namespace) else {
@@ -127,11 +128,11 @@ final class RightsRebalancer: Sendable {
             let ownRights: Int64 = rights.of(store.identity.certificate.node)
             return !spread.rebalancing(ownRights, of: rights, key: counter.key).isEmpty
         }
-        let last: RecordKey? = page.count < Self.pageSize ? nil : page.last?.key
-        if uneven.isEmpty { return advance(to: last, now: now) }
+        let resumeAfter: RecordKey? = page.count < Self.pageSize ? nil : page.last?.key
+        if uneven.isEmpty { return advance(to: resumeAfter, now: now) }
         writer.rebalanceRights(uneven.map { KeyName(scope: scan.scope, key: $0.key) }) { [self] in
             switch $0 {
-            case .success: advance(to: last, now: now)
+            case .success: advance(to: resumeAfter, now: now)
             case .failure(let error): fail(error, now: now)
             }
         }
@@ -143,12 +144,12 @@ final class RightsRebalancer: Sendable {
             if let scan = state.scanStack.popLast(), let key {
                 state.scanStack.append(Scan(scope: scan.scope, after: key))
             }
-            state.next = now
+            state.nextPageAt = now
         }
     }
 
     private func fail(_ error: any Error, now: Instant) {
         store.report(operation: "spread counter rights", error: error)
-        state.withLock { $0.next = now.advanced(by: Self.retryDelay) }
+        state.withLock { $0.nextPageAt = now.advanced(by: Self.retryDelay) }
     }
 }

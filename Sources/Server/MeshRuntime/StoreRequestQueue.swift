@@ -13,8 +13,8 @@ internal import Synchronization
 /// take turns, so one busy peer cannot delay the other peers. Commits that wait together share a
 /// transaction, and are verified while the previous transaction is being written.
 ///
-/// Normally each link's flow control bounds the queue. While the disk is stalled, new links could
-/// add work without end, so fixed limits apply.
+/// Normally each link's flow control bounds the queue. While a stalled disk keeps the store
+/// suspended, new links could add work without end, so fixed limits apply.
 final class StoreRequestQueue: Sendable {
     private struct Ingest {
         let link: LinkID
@@ -28,27 +28,28 @@ final class StoreRequestQueue: Sendable {
     }
 
     private struct State {
-        /// The work whose order is decided. It precedes `waiting`.
-        var next: [Work] = []
+        /// The head of the queue, whose order is decided. It precedes `waiting`.
+        var head: [Work] = []
         var waiting = FairQueue<LinkID?, Work>()
         /// The number of items that have not begun, including those that are being verified ahead.
         var count: Int = 0
+        /// Predicts where each log will end, so that duplicate commits are not verified.
         var verification = VerificationPlan()
         var isBusy: Bool = false
         var isStopped: Bool = false
 
         /// Removes the commits at the front that fit into one transaction.
         mutating func takeIngests() -> [Ingest] {
-            if !waiting.isEmpty { next += waiting.take(atMost: batchSize - next.count) }
+            if !waiting.isEmpty { head += waiting.take(atMost: batchSize - head.count) }
             var (ingests, bytes): ([Ingest], Int) = ([], 0)
-            for work in next {
+            for work in head {
                 guard bytes < transactionBytes, case .ingest(let ingest) = work else { break }
                 ingests.append(ingest)
                 for commit in ingest.incoming.message.commits {
                     bytes += commit.records.reduce(0) { $0 + $1.count }
                 }
             }
-            next.removeFirst(ingests.count)
+            head.removeFirst(ingests.count)
             return ingests
         }
 
@@ -59,11 +60,11 @@ final class StoreRequestQueue: Sendable {
                 count -= ingests.count
                 return .ingest(ingests)
             }
-            guard case .request(let request)? = next.first else {
+            guard case .request(let request)? = head.first else {
                 isBusy = false
                 return nil
             }
-            next.removeFirst()
+            head.removeFirst()
             count -= 1
             return .request(request)
         }
@@ -97,7 +98,8 @@ final class StoreRequestQueue: Sendable {
             return
         }
         let work: Work = .ingest(Ingest(link: link, incoming: incoming))
-        guard enqueue(work, for: link, limit: .max) else { return }
+        let wasIdle: Bool = enqueue(work, for: link, limit: .max)
+        guard wasIdle else { return }
         // The queue was empty, so this only verifies and submits this one message.
         let isLarge: Bool =
             incoming.message.commits.count > Self.inlineMax.commits
@@ -108,15 +110,15 @@ final class StoreRequestQueue: Sendable {
     func add(_ request: StoreRequest) {
         let suspendedLimit: Int = request.isPeriodic ? Self.batchSize : Self.suspendedBacklogLimit
         let limit: Int = store.suspension == nil ? .max : suspendedLimit
-        guard enqueue(.request(request), for: request.link, limit: limit) else { return }
-        scheduler.runStoreWork(mayBlock: true) { self.run() }
+        let wasIdle: Bool = enqueue(.request(request), for: request.link, limit: limit)
+        if wasIdle { scheduler.runStoreWork(mayBlock: true) { self.run() } }
     }
 
     /// Drops what has not begun. None of it was acknowledged, so peers will send it again.
     func stop() {
         state.withLock { state in
             state.isStopped = true
-            state.next = []
+            state.head = []
             state.waiting.removeAll()
         }
     }
@@ -125,7 +127,7 @@ final class StoreRequestQueue: Sendable {
     private func enqueue(_ work: Work, for link: LinkID?, limit: Int) -> Bool {
         state.withLock { state in
             guard !state.isStopped, state.count < limit else { return false }
-            if state.isBusy { state.waiting.add(work, for: link) } else { state.next.append(work) }
+            if state.isBusy { state.waiting.add(work, for: link) } else { state.head.append(work) }
             state.count += 1
             return !exchange(&state.isBusy, with: true)
         }
@@ -142,12 +144,12 @@ final class StoreRequestQueue: Sendable {
                 let current: [Ingest] = verified(ingests)
                 // Verify `following` while `current` is being written. `count` still includes
                 // `following`, so the queue stays busy. The next `run` is on the same serial
-                // dispatch queue, so that call cannot start before `following` is back in `next`.
+                // dispatch queue, so that call cannot start before `following` is back in `head`.
                 let following: [Ingest] = state.withLock { $0.takeIngests() }
                 submit(current)
                 if following.isEmpty { return }
                 let ready: [Work] = verified(following).map(Work.ingest)
-                return state.withLock { if !$0.isStopped { $0.next = ready + $0.next } }
+                return state.withLock { if !$0.isStopped { $0.head = ready + $0.head } }
             }
         }
     }
@@ -155,11 +157,11 @@ final class StoreRequestQueue: Sendable {
     private func verified(_ ingests: [Ingest]) -> [Ingest] {
         ingests.map { ingest in
             if ingest.isVerified { return ingest }
-            let start: UInt64 = state.withLock {
+            let predictedEnd: UInt64 = state.withLock {
                 $0.verification.start(of: ingest.incoming.message)
             }
             var incoming: IngestRequest = ingest.incoming
-            incoming.received.verifyAhead(after: start, in: store.identity.root.meshID)
+            incoming.received.verifyAhead(after: predictedEnd, in: store.identity.root.meshID)
             return Ingest(link: ingest.link, incoming: incoming, isVerified: true)
         }
     }

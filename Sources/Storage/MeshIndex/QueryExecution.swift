@@ -11,8 +11,8 @@ extension FieldIndex {
     /// - Parameter timeout: how long to wait for an index that is being built.
     package func execute(_ query: Query, timeout: Duration = .seconds(1)) throws -> ResultPage {
         var query = query
-        if query.text.map({ TextSearch.words(of: $0).isEmpty }) ?? false { query.text = nil }
-        return try translatingErrors(in: query.namespace) { try find(query, timeout) }
+        if let text = query.text, TextSearch.words(of: text).isEmpty { query.text = nil }
+        return try translatingErrors(in: query.namespace) { try runIndexed(query, timeout) }
     }
 
     /// Runs a query from an index if one fits, and otherwise scans records for one time slice.
@@ -57,9 +57,7 @@ extension FieldIndex {
     /// Starts building the indexes that a query needs, and waits briefly for them.
     package func prepare(for query: Query) throws {
         try query.check { try definition(of: $0) }
-        for name in query.namespaces {
-            _ = try follower.index(name)
-        }
+        for name in query.namespaces { _ = try follower.index(name) }
     }
 
     /// Counts the kinds of values in each indexed field.
@@ -78,7 +76,7 @@ extension FieldIndex {
             throw IndexIncomplete(namespace: namespace, count: 0)
         } catch let error as SQLError {
             let message = error.message
-            let limits = [
+            let complexityErrors = [
                 "parser stack", "Expression tree", "too many", "variable number", "LIKE or",
             ]
             switch error.primaryCode {
@@ -87,7 +85,7 @@ extension FieldIndex {
             case SQLITE_CORRUPT, SQLITE_NOTADB:
                 follower.discard()
                 throw IndexIncomplete(namespace: namespace, count: 0)
-            case SQLITE_ERROR where limits.contains(where: message.hasPrefix):
+            case SQLITE_ERROR where complexityErrors.contains(where: message.hasPrefix):
                 throw QueryError("the query is too complex (\(message)); use fewer conditions")
             // The definition was replaced, or the index discarded, after the tables were chosen.
             case SQLITE_ERROR where message.hasPrefix("no such table"),
@@ -98,11 +96,13 @@ extension FieldIndex {
         }
     }
 
-    private func find(_ query: Query, _ timeout: Duration) throws -> ResultPage {
+    private func runIndexed(_ query: Query, _ timeout: Duration) throws -> ResultPage {
         try query.check { try definition(of: $0) }
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
         try store.repairs.requireComplete(namespaces: query.namespaces, site: site)
-        // Catch up before choosing tables, because a new feed epoch discards the indexes.
+        // `catchUp` makes `follower` apply the store's change feed to the indexes. It discards them
+        // if the feed has restarted, so it must run before the tables are chosen. The second call
+        // applies the changes that arrived during the wait for the tables.
         try catchUp()
         let (index, database) = try follower.index(query.namespace, timeout)
         let joined = try query.join.map { try follower.index($0.namespace, timeout).0.tables }
@@ -113,6 +113,7 @@ extension FieldIndex {
                     .execute(meter)
             }
         }
+        // Build a composite index once queries have wasted enough work for lack of it.
         if let key: IndexKey = result.indexUse.flatMap(index.composites.note) {
             follower.build(key, in: query.namespace, for: index.composites)
         }

@@ -18,21 +18,21 @@ actor DeadLetters<Payload: Codable & Sendable> {
     typealias Replay = @Sendable (Payload, DeadLetterIndex.Entry) async throws -> String?
 
     private static var pollInterval: Duration { .seconds(2) }
-    private static var reviewInterval: Duration { .seconds(15) }
+    private static var cleanUpInterval: Duration { .seconds(15) }
     /// How long requests may keep the connector from its other work.
     private static var timeSlice: Duration { .seconds(1) }
     private static var textLengthMax: Int { 700 }
 
     nonisolated let store: DeadLetterStore
     private let monitor: Monitor
-    private let change: @Sendable (Payload) -> DeadLetterChange?
+    private let changeInPayload: @Sendable (Payload) -> DeadLetterChange?
     private var index = DeadLetterIndex() { didSet { monitor.setDeadLetters(index.entries.count) } }
     /// The ids with a request, in arrival order.
     private var queue: ArraySlice<String> = []
     /// The erasures that every letter in the index has been compared with.
     private var appliedErasures: Set<String> = []
     private var nextPoll = ContinuousClock.now
-    private var nextReview = ContinuousClock.now
+    private var nextCleanUp = ContinuousClock.now
     private var nextLog = ContinuousClock.now
 
     /// - Parameter change: finds the record that a payload concerns. It runs again at each start,
@@ -43,7 +43,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
     ) {
         store = DeadLetterStore(mesh: mesh, keys: monitor.keys, ack: ack)
         self.monitor = monitor
-        self.change = change
+        changeInPayload = change
     }
 
     var isDue: Bool { !queue.isEmpty || .now >= nextPoll }
@@ -53,13 +53,14 @@ actor DeadLetters<Payload: Codable & Sendable> {
     /// Reads the letters, and applies erasures and discards, which need no connection to a target.
     func load() async throws {
         try await refresh()
-        (queue, nextReview) = ([], .now)
-        let reading = monitor.reading
-        if reading.condition.role == .standby {
+        (queue, nextCleanUp) = ([], .now)
+        let state = monitor.reading
+        if state.condition.role == .standby {
             // An active process of the same name has the same letters, and looks after them. Such a
             // process writes the primary status record, so a secondary one does not count.
-            let own: ConnectorStatus = reading.status
-            let hasActivePeer: Bool = reading.site.contains {
+            let own: ConnectorStatus = state.status
+            let siteConnectors: [ConnectorStatus] = state.site
+            let hasActivePeer: Bool = siteConnectors.contains {
                 $0.name == own.name && $0.instance != own.instance && $0.secondary != true
                     && [.running, .retrying].contains($0.state)
                     && !$0.isStale(nowMs: WallClock.milliseconds)
@@ -82,6 +83,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
             failedMs: WallClock.milliseconds, parts: parts.count)
         letter.sequence = index.nextSequence
         guard index.hasCapacity(for: letter) else { throw DeadLettersFull() }
+        // Replacing a letter changes the arrival order, so the next poll must rebuild the queue.
         if contains(id) { queue = [] }
         try await store.add(letter, parts: parts, replacing: index.entries[id]?.letter)
         try await insert(letter, payload: payload)
@@ -131,13 +133,14 @@ actor DeadLetters<Payload: Codable & Sendable> {
     }
 
     private func runTimeSlice(replay: Replay) async throws {
-        if .now >= nextReview { try await review() }
+        if .now >= nextCleanUp { try await cleanUp() }
         if queue.isEmpty, let requests = try await store.requests() {
             if !requests.keys.allSatisfy({ contains($0) }) { try await refresh() }
             queue = index.inArrivalOrder(Array(requests.keys))[...]
         }
         if queue.isEmpty { return }
-        guard try await applyErasures() else { return queue.removeAll() }
+        let mayReplay: Bool = try await applyErasures()
+        guard mayReplay else { return queue.removeAll() }
         let end = ContinuousClock.now + Self.timeSlice
         while let id = queue.first, .now < end {
             try await serveRequest(for: id, replay: replay)
@@ -165,11 +168,11 @@ actor DeadLetters<Payload: Codable & Sendable> {
         try await store.removeRequest(for: id, etag: request.etag)
     }
 
-    private func review() async throws {
+    private func cleanUp() async throws {
         try await refresh()
         try await applyErasures()
         try await store.removeHistories(except: index.records)
-        nextReview = .now + Self.reviewInterval
+        nextCleanUp = .now + Self.cleanUpInterval
     }
 
     /// Updates the index with changes made by operators or by another process of this bridge.
@@ -207,10 +210,11 @@ actor DeadLetters<Payload: Codable & Sendable> {
         }
     }
 
-    /// Returns false if the erasures cannot be fetched now, in which case replays must wait.
+    /// Removes the letters of erased records, outside the system namespaces (prefix `_`). Returns
+    /// false if a temporary error hid some erasures, in which case replays must wait.
     @discardableResult
     private func applyErasures() async throws -> Bool {
-        var (erasures, isCurrent) = ([FeedEvent](), true)
+        var (erasures, mayReplay) = ([FeedEvent](), true)
         var failure: String?
         for name in Set(index.records.map(\.namespace)) where !name.hasPrefix("_") {
             do {
@@ -219,7 +223,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
             } catch {
                 try Task.checkCancellation()
                 failure = "erasures in '\(name)' do not reach the dead letters: \(describe(error))"
-                if (error as? Problem)?.refusesRequest != true { isCurrent = false }
+                if (error as? Problem)?.refusesRequest != true { mayReplay = false }
             }
         }
         monitor.setWarning("letter_erasures", failure)
@@ -227,7 +231,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
             try await erase(erasure)
             appliedErasures.insert(erasure.id)
         }
-        return isCurrent
+        return mayReplay
     }
 
     private func insert(_ letter: DeadLetter, payload: Payload?) async throws {
@@ -236,8 +240,8 @@ actor DeadLetters<Payload: Codable & Sendable> {
     }
 
     private func insert(_ letter: DeadLetter, payload: Payload?, storedMs: UInt64) {
-        index.insert(
-            DeadLetterIndex.Entry(letter, storedMs: storedMs, change: payload.flatMap(change)))
+        let change: DeadLetterChange? = payload.flatMap(changeInPayload)
+        index.insert(DeadLetterIndex.Entry(letter, storedMs: storedMs, change: change))
         appliedErasures = []
     }
 

@@ -17,13 +17,13 @@ package struct ChannelRollout: Sendable {
         let release: Release
         /// False for a scheduled release that is downloaded ahead of its time.
         var isDue: Bool
-        var readySince: Instant?
+        var downloadedAt: Instant?
     }
 
     private struct Download {
         let manifest: Digest
         var bytes: UInt64 = 0
-        var stall: String?
+        var stallReason: String?
     }
 
     /// A failed download or activation.
@@ -54,9 +54,7 @@ package struct ChannelRollout: Sendable {
     private var isStarting = true
 
     init(_ name: String, _ disk: StoredChannel, server: RolloutMember, settings: RolloutSettings) {
-        self.name = name
-        self.server = server
-        self.settings = settings
+        (self.name, self.server, self.settings) = (name, server, settings)
         stored = disk.manifests
         damage = disk.damage
         serving = ServingState(name, disk, hasProbe: settings.hasProbe)
@@ -83,7 +81,7 @@ package struct ChannelRollout: Sendable {
 
     mutating func downloadProgressed(_ manifest: Digest, bytes: UInt64, stall: String?) {
         guard download?.manifest == manifest else { return }
-        download = Download(manifest: manifest, bytes: bytes, stall: stall)
+        download = Download(manifest: manifest, bytes: bytes, stallReason: stall)
     }
 
     mutating func filesStored(_ manifest: Digest) {
@@ -137,7 +135,8 @@ package struct ChannelRollout: Sendable {
         {
             return effects + serving.revert(to: fallback)
         }
-        if let target, let since = target.readySince, canActivate(target.release),
+        // A release with an empty `activateAt` has no schedule, so it needs no reliable clock.
+        if let target, let since = target.downloadedAt, canActivate(target.release),
             time.mayActivate || target.release.activateAt.isEmpty,
             Activation.isDue(
                 target.release, readyFor: now.since(since), timeout: settings.peerTimeout,
@@ -162,8 +161,9 @@ package struct ChannelRollout: Sendable {
     /// signing key was retired, or if the release is for a group that this server is not in.
     private var releaseMin: ReleaseNumber {
         let numbers: [ReleaseNumber] = [serving.active, serving.failedRelease].compactMap { $0 }
-        return numbers.filter {
-            !catalog.hasRetiredSigner($0) && release($0).map(server.isOutsideGroup) != true
+        return numbers.filter { number in
+            let isForOtherGroup: Bool = release(number).map(server.isOutsideGroup) ?? false
+            return !catalog.hasRetiredSigner(number) && !isForOtherGroup
         }.max() ?? .zero
     }
 
@@ -231,31 +231,31 @@ package struct ChannelRollout: Sendable {
                 && (release.number > releaseMin || needsReload(release))
         }
         let timeline = ReleaseTimeline(newestFirst: candidates, at: time.local)
-        let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
+        let missingUpcoming: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
         let due: Release? =
             timeline.current ?? earlyRelease.flatMap { dueRelease(before: $0, at: time) }
-        let next: Release? = due ?? missing ?? timeline.upcoming.first
-        if next != target?.release {
-            target = next.map { Target(release: $0, isDue: false) }
+        let newTarget: Release? = due ?? missingUpcoming ?? timeline.upcoming.first
+        if newTarget != target?.release {
+            target = newTarget.map { Target(release: $0, isDue: false) }
             failure = nil
         }
         target?.isDue = due != nil
-        if let next, stored.contains(next.manifest), target?.readySince == nil {
-            target?.readySince = time.monotonic
+        if let newTarget, stored.contains(newTarget.manifest), target?.downloadedAt == nil {
+            target?.downloadedAt = time.monotonic
         }
 
         var effects: [RolloutEffect] = []
         // Download the target. If this server lacks nothing itself, prefetch for the sites.
-        var needed: Release? = next.flatMap { stored.contains($0.manifest) ? nil : $0 }
-        if needed == nil, missing == nil { needed = neededBySites(above: releaseMin) }
+        var toFetch: Release? = newTarget.flatMap { stored.contains($0.manifest) ? nil : $0 }
+        if toFetch == nil, missingUpcoming == nil { toFetch = neededBySites(above: releaseMin) }
         // One download at a time: partial files take space that the needed release may require.
-        if let running = download?.manifest, running != (needed ?? missing)?.manifest {
+        if let running = download?.manifest, running != (toFetch ?? missingUpcoming)?.manifest {
             download = nil
             if !uploads.contains(running) { effects.append(.cancelDownload(running)) }
         }
-        if let needed, download == nil, failure?.manifest != needed.manifest {
-            download = Download(manifest: needed.manifest)
-            effects.append(.download(needed, base: serving.manifest))
+        if let toFetch, download == nil, failure?.manifest != toFetch.manifest {
+            download = Download(manifest: toFetch.manifest)
+            effects.append(.download(toFetch, base: serving.manifest))
         }
         return effects
     }
@@ -294,6 +294,7 @@ package struct ChannelRollout: Sendable {
         return keep(known.subtracting(evicted), keepsPartial: true)
     }
 
+    /// - Parameter keepsPartial: whether incomplete files stay, so that an upload can resume.
     private mutating func prune(keepsPartial: Bool, at time: RolloutTime) -> RolloutEffect {
         keep(retention(at: time).retained(count: settings.keep), keepsPartial: keepsPartial)
     }
@@ -332,9 +333,7 @@ package struct ChannelRollout: Sendable {
                 return status(target.release.number, .failed, reason: reason)
             }
         }
-        if let active, let fault {
-            return status(active, .failed, reason: fault)
-        }
+        if let active, let servingProblem { return status(active, .failed, reason: servingProblem) }
         if let failure {
             let number = target?.release.number ?? active ?? latest.number
             return status(number, .failed, reason: failure.reason)
@@ -344,15 +343,17 @@ package struct ChannelRollout: Sendable {
                 return status(release.number, .ready)
             }
             return status(
-                release.number, .fetching, bytes: download.bytes, reason: download.stall ?? "")
+                release.number, .fetching, bytes: download.bytes, reason: download.stallReason ?? ""
+            )
         }
         if let active, latest.number <= releaseMin { return status(active, .active) }
         return status(latest.number, .held)
     }
 
-    private var fault: String? {
+    private var servingProblem: String? {
         if let earlyRelease {
-            let cause = failure?.reason ?? download?.stall ?? "returning to the release that is due"
+            let cause =
+                failure?.reason ?? download?.stallReason ?? "returning to the release that is due"
             return "activated before \(earlyRelease.activateAt) by a wrong clock; \(cause)"
         }
         guard let damage = serving.manifest.flatMap({ self.damage[$0] }) else { return nil }

@@ -39,10 +39,11 @@ struct AckResponder {
         do { request = try AckRequest(decoding: bytes) } catch { throw .malformed(error) }
         let log: LogName = request.log
         // A server asks about its own writes, and a gateway also about its neighbours'.
-        guard !isRevoked,
-            link.node == log.author.node || membership.member(log.author.node)?.site == link.site,
-            links.own.allows(.read, log.scope), link.peer.replicates(log.scope)
-        else { return out.count(.ackRequestRefused) }
+        let mayAsk: Bool =
+            link.node == log.author.node || membership.member(log.author.node)?.site == link.site
+        let sharesScope: Bool =
+            links.own.allows(.read, log.scope) && link.peer.replicates(log.scope)
+        guard !isRevoked, mayAsk, sharesScope else { return out.count(.ackRequestRefused) }
         // A request asks either for its receiver's own acknowledgement or for the centre's.
         guard request.target == .receiver || links.own.ticket.isCentral else {
             return relay(request, from: link.id, links: links, &out)
@@ -85,16 +86,15 @@ struct AckResponder {
         _ out: inout Output
     ) {
         guard message.advancesLog, outcome.hasAdvanced, outcome.frontier > outcome.previousFrontier
-        else {
-            return
-        }
+        else { return }
         let log: LogName = message.log
-        var next: UInt64 = outcome.previousFrontier + 1
+        var nextSequence: UInt64 = outcome.previousFrontier + 1
         let isComplete: Bool = message.commits.allSatisfy { commit in
             let header = commit.header
-            if header.last < next { return true }
-            defer { next = header.last + 1 }
-            return header.first <= next && (isFromAuthor || commit.records.count == header.count)
+            if header.last < nextSequence { return true }
+            defer { nextSequence = header.last + 1 }
+            return header.first <= nextSequence
+                && (isFromAuthor || commit.records.count == header.count)
         }
         guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
             // The cached range cannot be extended. The particular commit that a request awaits may
@@ -104,11 +104,12 @@ struct AckResponder {
             }
             return
         }
-        let start: UInt64? = storedRanges[log].flatMap {
+        let cachedStart: UInt64? = storedRanges[log].flatMap {
             $0.through == outcome.previousFrontier ? $0.after : nil
         }
         let range = StoredRange(
-            after: start ?? outcome.previousFrontier, through: outcome.frontier, commit: commit)
+            after: cachedStart ?? outcome.previousFrontier, through: outcome.frontier,
+            commit: commit)
         storedRanges[log] = range
         if !isDraining { acknowledge(range, of: log, &out) }
     }
@@ -129,15 +130,15 @@ struct AckResponder {
     private mutating func relay(
         _ request: AckRequest, from id: LinkID, links: LinkTable, _ out: inout Output
     ) {
-        let centres: [Link] = links.filter {
+        let centralLinks: [Link] = links.filter {
             $0.isCentral && $0.id != id && $0.peer.replicates(request.log.scope)
         }
-        guard !centres.isEmpty else { return out.count(.ackRequestRefused) }
+        guard !centralLinks.isEmpty else { return out.count(.ackRequestRefused) }
         guard relayedRequests.add(request.log, through: request.through, by: id) else {
             return out.count(.ackRequestsOverLimit)
         }
         let forwarded = AckRequest(request.log, through: request.through, .receiver)
-        for centre in centres { out.send(.ackRequest(forwarded.encoded), to: centre.id) }
+        for link in centralLinks { out.send(.ackRequest(forwarded.encoded), to: link.id) }
     }
 
     /// Passes the centre's acknowledgement of a neighbour's log to those who asked for it.

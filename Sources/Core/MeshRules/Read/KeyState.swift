@@ -76,6 +76,7 @@ package struct KeyState: Sendable {
             self.versions = versions
             return
         }
+        // A concurrent write or deletion hides the tombstone that an expiry wrote.
         let distinct = Self.distinct(versions.withoutOverruledExpiries)
         var shown = distinct.filter { [.register, .log].contains($0.merge) }
         shown += Self.value(of: distinct.filter { $0.merge == .counter })
@@ -83,9 +84,7 @@ package struct KeyState: Sendable {
         // Fields keep the order that `object(of:)` gave them.
         self.versions = shown.enumerated().sorted { lhs, rhs in
             let (left, right) = (lhs.element, rhs.element)
-            if left.merge == right.merge, left.merge == .fields {
-                return lhs.offset < rhs.offset
-            }
+            if left.merge == right.merge, left.merge == .fields { return lhs.offset < rhs.offset }
             return left.precedes(right)
         }.map(\.element)
     }
@@ -107,10 +106,10 @@ package struct KeyState: Sendable {
     /// The merged object under the dot of its latest field, followed by the fields' siblings.
     private static func object(of parts: [StoredVersion]) -> [StoredVersion] {
         let set = FieldSet(parts.map { ($0.record, $0.dot) })
-        let shown = set.fields.values.map { parts[$0.winner] }
-        guard let latest = shown.first(where: { field in shown.allSatisfy { !$0.precedes(field) } })
+        let winners = set.fields.values.map { parts[$0.winner] }
+        guard let latest = winners.first(where: { one in winners.allSatisfy { !$0.precedes(one) } })
         else { return [] }
-        // Creating the same key concurrently is not a conflict.
+        // The empty field name stands for the whole key, whose concurrent creation is no conflict.
         let disputed = set.fields.filter { !$0.key.isEmpty }.values.flatMap(\.siblings)
         let siblings = disputed.map { parts[$0] }.sorted {
             $0.record.part == $1.record.part
@@ -136,10 +135,9 @@ package struct KeyState: Sendable {
         let writes = versions.map { IdempotentWrite($0.record, $0.merge) }
         for (write, version) in zip(writes, versions) {
             guard let write else { continue }
-            // Entries of a log are shown oldest first, and everything else newest first.
-            if let earliest = first[write], version.precedes(earliest) != (version.merge == .log) {
-                continue
-            }
+            // Skip a later attempt. `precedes` means "is older" in a log, and "is newer" elsewhere.
+            let isOldestFirst: Bool = version.merge == .log
+            if let kept = first[write], version.precedes(kept) != isOldestFirst { continue }
             first[write] = version
         }
         if first.isEmpty { return versions }

@@ -7,7 +7,7 @@ internal import MeshReplication
 /// without changing anything.
 ///
 /// A counter is the sum of *cells*, the records with each node's subtotal. To keep a counter from
-/// going below zero, each node may subtract only its own share of the value (its *rights*).
+/// going below zero (its *floor*), each node may subtract only its own share (its *rights*).
 struct WritePlanner {
     private let author: Author
     private let merge: MergeKind
@@ -24,10 +24,8 @@ struct WritePlanner {
         author: Author, merge: MergeKind, replays: ReplayLookup, succession: RightsSuccession,
         spread: RightsSpread = RightsSpread()
     ) {
+        (self.author, self.merge, self.replays) = (author, merge, replays)
         (self.succession, self.spread) = (succession, spread)
-        self.author = author
-        self.merge = merge
-        self.replays = replays
         counterLimits = CounterLimits(author: author, succession: succession)
     }
 
@@ -103,7 +101,8 @@ struct WritePlanner {
         where shortage.laterNeeds.count < RightsSearch.laterNeedsMax
             && seen.insert(write.key).inserted
         {
-            guard case .increment(let amount, true) = write.effect else { continue }
+            guard case .increment(let amount, let hasFloor) = write.effect, hasFloor
+            else { continue }
             let name = KeyName(scope: part.scope, key: write.key)
             let view: CounterView = work.counter(name, writer: author.generation)
             do throws(WriteRefusal) {
@@ -122,10 +121,11 @@ struct WritePlanner {
 
     private func state(of name: KeyName, in work: Workspace) -> PlannedKey {
         let live: [RecordVersion] = work.liveVersions(name)
-        let entries: Int = live.reduce(live.count) { $0 + $1.record.context.dots.count }
+        // The next record's causal context names at most the live versions and their contexts.
+        let dotCount: Int = live.reduce(live.count) { $0 + $1.record.context.dots.count }
         var key = PlannedKey(
             stored: live, hasValue: live.contains { $0.record.kind == .put },
-            contextCount: min(entries, Context.entriesMax))
+            contextCount: min(dotCount, Context.entriesMax))
         switch merge {
         case .counter:
             // Estimate the size of the next cell, plus 64 spare bytes. The next cell combines this
@@ -203,7 +203,7 @@ struct WritePlanner {
         case .delete where !key.hasValue: return .nothing
         case .delete:
             key.fields?.delete()
-            return .record(RecordContent(.delete).with(nil, isAutomatic: write.isExpiry))
+            return .record(RecordContent(.delete).with(Lifetime?.none, isAutomatic: write.isExpiry))
         case .put(let type, let body) where merge != .fields:
             return .record(RecordContent(.put, contentType: type, body: body).with(lifetime))
         case .put(_, let body), .patch(let body):
@@ -224,6 +224,7 @@ struct WritePlanner {
                 || write.condition.isMet(by: key.entityTag, hasValue: key.hasValue)
         else { throw .preconditionFailed(current: key.entityTag) }
         guard merge == .log, key.lastWriteDot != nil || !key.stored.isEmpty else { return }
+        // All policies of a namespace share one key, so that key may be written again.
         let isPolicy: Bool =
             scope == NamespacePolicy.scope && DocumentAdmission.isPolicyKey(write.key)
         guard isPolicy else { throw .exists(write.key) }
@@ -247,12 +248,13 @@ struct WritePlanner {
         case .increment: return record(body: key.cellBytes, context: 0)
         case .fields(let contents):
             return contents.reduce(0) { size, content in
-                let entries: Int? =
+                // A record with an empty field name applies to the whole key.
+                let dots: Int? =
                     content.field.isEmpty
                     ? key.contextCount : key.fields?.contextSize(of: content.field)
                 return size
                     + record(
-                        body: content.body.count, field: content.field.count, context: entries ?? 0)
+                        body: content.body.count, field: content.field.count, context: dots ?? 0)
             }
         }
     }

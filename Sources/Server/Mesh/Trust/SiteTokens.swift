@@ -30,13 +30,12 @@ struct SiteTokens {
             recordCount: Int
         ) {
             // A session ends with its parent, even if the revoking server never saw the session.
-            let keys: Set<String> = Set(unrevoked.map { $0.token.key })
+            let unrevokedKeys: Set<String> = Set(unrevoked.map { $0.token.key })
             tokens = unrevoked.filter { entry in
-                SessionMark(of: entry.token)?.parentKey.map { keys.contains($0) } ?? true
+                guard let parent = SessionMark(of: entry.token)?.parentKey else { return true }
+                return unrevokedKeys.contains(parent)
             }
-            self.revoked = revoked
-            self.issued = issued
-            self.recordCount = recordCount
+            (self.revoked, self.issued, self.recordCount) = (revoked, issued, recordCount)
         }
     }
 
@@ -76,10 +75,11 @@ struct SiteTokens {
                 ).prefix { $0.key.starts(with: AppToken.prefix) }
                 for (key, versions) in page {
                     issued[String(decoding: key, as: UTF8.self)] =
-                        versions.first?.0.record.stamp.milliseconds
-                    entries += versions.compactMap { held, _ in
-                        held.record.key.utf8 == key
-                            ? (held.dot.author.node, held.record.key, held.record.body) : nil
+                        versions.first?.version.record.stamp.milliseconds
+                    entries += versions.compactMap { version, _ in
+                        version.record.key.utf8 == key
+                            ? (version.dot.author.node, version.record.key, version.record.body)
+                            : nil
                     }
                 }
                 guard page.count == 256, let last = page.last?.key else { break }
@@ -107,15 +107,12 @@ struct SiteTokens {
         let hash = Blake2b.hash(Array(secret.utf8))
         var found: Entry?
         let cached: Cached = try cached()
-        for entry in cached.tokens
-        where Sodium.equal(entry.token.hash.array, hash.array) {
+        for entry in cached.tokens where Sodium.equal(entry.token.hash.array, hash.array) {
             found = entry
         }
         guard let found, found.token.isValid(at: store.nowMs),
             try isTrusted(found.author, in: cached)
-        else {
-            return nil
-        }
+        else { return nil }
         return found.token
     }
 
@@ -146,13 +143,13 @@ struct SiteTokens {
         if author == own.node { return true }
         if cached.trustedAuthors.withLock({ $0.contains(author) }) { return true }
         let certificates = try store.certificates.all(of: author)
-        let isCovered = certificates.contains {
+        let hasEnoughGrants = certificates.contains {
             // Any shard of the centre is trusted, because shards serve each other's requests.
             $0.ticket.hasGrants(of: own.ticket)
                 || (own.ticket.isCentral && $0.ticket.shard != nil)
         }
-        if isCovered { cached.trustedAuthors.withLock { _ = $0.insert(author) } }
-        return isCovered
+        if hasEnoughGrants { cached.trustedAuthors.withLock { _ = $0.insert(author) } }
+        return hasEnoughGrants
     }
 
     /// Whether a token that was accepted earlier has neither expired nor been revoked.
@@ -174,14 +171,14 @@ struct SiteTokens {
         _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String,
         using writer: StoreWriter
     ) async throws -> String {
-        let known = try all(of: site).filter { $0.token.isValid(at: store.nowMs) }
-        guard !known.contains(where: { $0.token.name == name }) else {
+        let valid = try all(of: site).filter { $0.token.isValid(at: store.nowMs) }
+        guard !valid.contains(where: { $0.token.name == name }) else {
             throw StoreError.limit(
                 "a token named '\(name)' already exists; revoke it or choose another name")
         }
-        guard known.count < Self.validMax else {
+        guard valid.count < Self.validMax else {
             throw StoreError.limit(
-                "the site already has \(known.count) tokens, which is the limit; revoke unused ones"
+                "the site already has \(valid.count) tokens, which is the limit; revoke unused ones"
             )
         }
         let secret = Base32.encode(Sodium.random(32))
@@ -200,9 +197,9 @@ struct SiteTokens {
         let found: [AppToken] = tokens.filter { $0.name == name }
         if found.isEmpty { return false }
         // Revoke the sessions explicitly, because older servers do not end them with their parent.
-        let keys: [String?] = found.map { $0.key }
+        let parentKeys: [String?] = found.map { $0.key }
         let sessions: [AppToken] = tokens.filter {
-            $0.isValid(at: store.nowMs) && keys.contains(SessionMark(of: $0)?.parentKey)
+            $0.isValid(at: store.nowMs) && parentKeys.contains(SessionMark(of: $0)?.parentKey)
         }
         try await write((found + sessions).map { ($0.revocationKey, []) }, of: site, using: writer)
         return true

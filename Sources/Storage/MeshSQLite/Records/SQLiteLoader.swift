@@ -14,7 +14,7 @@ internal import MeshStore
 struct SQLiteLoader {
     private let snapshot: SQLiteSnapshot
     private let idempotency: IdempotencyTable
-    private let rows: VerifiedRows
+    private let rowCache: VerifiedRows
     private var db: Database { snapshot.db }
 
     /// The writer passes the caches that it keeps between transactions.
@@ -22,7 +22,7 @@ struct SQLiteLoader {
         _ snapshot: SQLiteSnapshot, idempotency: IdempotencyTable = IdempotencyTable(),
         rows: VerifiedRows = VerifiedRows()
     ) {
-        (self.snapshot, self.idempotency, self.rows) = (snapshot, idempotency, rows)
+        (self.snapshot, self.idempotency, self.rowCache) = (snapshot, idempotency, rows)
     }
 
     func load(_ reads: ReadSet) throws -> ReadResults {
@@ -52,12 +52,10 @@ struct SQLiteLoader {
             loaded.oldestSuperseded += try oldestSuperseded(bucket, count)
         }
         if reads.unsignedRecordsMax > 0 {
-            loaded.unsignedRecords = try recordsWithLostCommit(reads.unsignedRecordsMax)
+            loaded.unsignedRecords = try unsignedRecords(reads.unsignedRecordsMax)
         }
         for name in reads.idempotencyEntries {
-            if let entry = try idempotency.entry(forKey: name, db) {
-                loaded.idempotencyEntries[name] = entry
-            }
+            loaded.idempotencyEntries[name] = try idempotency.entry(forKey: name, db)
         }
         for name in reads.metadata { loaded.metadata[name] = try snapshot.metadata(name) }
         if reads.oldestIdempotencyEntry {
@@ -88,18 +86,19 @@ struct SQLiteLoader {
         }
     }
 
+    /// Loads the keys' live versions, and the log heads of every node that a version refers to.
     private func addVersions(of names: ArraySlice<KeyName>, _ loaded: inout ReadResults) throws {
         for name in names {
-            let versions: [RecordVersion] = try rows.versions(of: name, in: snapshot)
+            let versions: [RecordVersion] = try rowCache.versions(of: name, in: snapshot)
             loaded.keys[name] = versions
-            var last: NodeID?
-            func add(_ node: NodeID) throws {
-                if node != last { try addNodeLogs(name.scope, node, loaded: &loaded) }
-                last = node
+            var previousNode: NodeID?
+            func addLogs(_ node: NodeID) throws {
+                if node != previousNode { try addNodeLogs(name.scope, node, loaded: &loaded) }
+                previousNode = node
             }
             for version in versions {
-                try add(version.dot.author.node)
-                for dot in version.record.context.dots { try add(dot.author.node) }
+                try addLogs(version.dot.author.node)
+                for dot in version.record.context.dots { try addLogs(dot.author.node) }
             }
         }
     }
@@ -155,7 +154,8 @@ struct SQLiteLoader {
     private static func merged(_ ranges: [ClosedRange<UInt64>]) -> [ClosedRange<UInt64>] {
         var all: [ClosedRange<UInt64>] = []
         for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
-            if let last = all.last, last.upperBound >= max(range.lowerBound, 1) - 1 {
+            let precedingSequence: UInt64 = max(range.lowerBound, 1) - 1
+            if let last = all.last, last.upperBound >= precedingSequence {
                 all[all.count - 1] = last.lowerBound...max(last.upperBound, range.upperBound)
             } else {
                 all.append(range)
@@ -167,15 +167,15 @@ struct SQLiteLoader {
     private func commits(
         of log: LogName, _ ranges: [ClosedRange<UInt64>], withRows: Bool
     ) throws -> [StoredCommit] {
-        guard let key = try snapshot.caches.key(db, log) else { return [] }
+        guard let logKey = try snapshot.caches.key(db, log) else { return [] }
         var all: [UInt64: StoredCommit] = [:]
         // Each commit is read once, however many of its records are asked for.
         var covered: UInt64 = 0
         for range in Self.merged(ranges) where range.upperBound > covered {
-            for commit in try snapshot.verifier.commits(of: log, key, overlapping: range)
+            for commit in try snapshot.verifier.commits(of: log, logKey, overlapping: range)
             where all[commit.header.first] == nil {
                 all[commit.header.first] =
-                    withRows ? try snapshot.verifier.withRows(commit, key) : commit
+                    withRows ? try snapshot.verifier.withRows(commit, logKey) : commit
                 covered = max(covered, commit.header.last)
             }
         }
@@ -200,11 +200,11 @@ struct SQLiteLoader {
 
     private func superseded(by log: LogName, _ range: ClosedRange<UInt64>) throws -> [ScopedVersion]
     {
-        guard let key = try snapshot.caches.key(db, log) else { return [] }
+        guard let logKey = try snapshot.caches.key(db, log) else { return [] }
         return try snapshot.verifier.records(
             """
             WHERE by_author = ? AND scope = ? AND by_sequence BETWEEN ? AND ? AND gone IS NOT NULL
-            """, .int(key.author), .int(key.scope), .sequence(range.lowerBound),
+            """, .int(logKey.author), .int(logKey.scope), .sequence(range.lowerBound),
             .sequence(range.upperBound)
         ).map { ScopedVersion(scope: $0.log.scope, version: $0.version) }
     }
@@ -214,10 +214,10 @@ struct SQLiteLoader {
         for generation in try snapshot.nodeLogs(name).heads.all.keys.sorted() {
             let log = LogName(
                 scope: name.scope, author: Author(node: name.node, generation: generation))
-            guard let key = try snapshot.caches.key(db, log) else { continue }
+            guard let logKey = try snapshot.caches.key(db, log) else { continue }
             all += try snapshot.verifier.records(
-                "WHERE scope = ? AND author = ? AND gone IS NOT NULL", .int(key.scope),
-                .int(key.author)
+                "WHERE scope = ? AND author = ? AND gone IS NOT NULL", .int(logKey.scope),
+                .int(logKey.author)
             ).map { ScopedVersion(scope: $0.log.scope, version: $0.version) }
         }
         return all
@@ -264,8 +264,8 @@ struct SQLiteLoader {
         return all
     }
 
-    /// Finds live records, other than counters, that the table `damage` lists for refetching.
-    private func recordsWithLostCommit(_ limit: Int) throws -> [ScopedVersion] {
+    /// Finds live records, other than counters, whose signed commit is lost (table `damage`).
+    private func unsignedRecords(_ limit: Int) throws -> [ScopedVersion] {
         try snapshot.verifier.records(
             """
             WHERE gone IS NULL AND merge <> ? AND (scope, author, sequence) IN

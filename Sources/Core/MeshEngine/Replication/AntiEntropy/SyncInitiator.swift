@@ -29,28 +29,28 @@ struct SyncInitiator {
         /// Begin another round at once.
         case begin
         case send(SyncMessage)
-        /// Call `scheduleNext`.
+        /// The round is over. The caller must call `scheduleNext`, which makes the phase idle.
         case idle
     }
 
     enum Arrival {
         case response(to: SyncSession)
-        /// It belongs to an abandoned round.
+        /// The response belongs to an abandoned round.
         case late
         case unsolicited
     }
 
     private var phase: Phase
     /// How many rounds have run back to back without finding both ends in sync.
-    private var rounds = 0
+    private var consecutiveRounds = 0
     /// Since when rounds have failed to bring both ends in sync; nil while they succeed.
-    private var fruitlessSince: Instant?
+    private var failingSince: Instant?
     private var hasTransferred = false
     /// Whether this round skipped a log because the end that lacks it has paused its transfer.
     private var hasPausedLogs = false
     /// The responses and `syncEnd` messages still due for abandoned rounds. Counting them is
     /// enough, because the peer responds to each message once and in order.
-    private var late = (responses: 0, ends: 0)
+    private var abandoned = (responses: 0, ends: 0)
     private var lastProgress: Instant
     private(set) var roundsBegun = 0
 
@@ -82,8 +82,8 @@ struct SyncInitiator {
     mutating func receivedNewRecords() { hasTransferred = true }
 
     mutating func receiveResponse(now: Instant) -> Arrival {
-        if late.responses > 0 {
-            late.responses -= 1
+        if abandoned.responses > 0 {
+            abandoned.responses -= 1
             return .late
         }
         guard case .awaitingResponse(let session) = phase else { return .unsolicited }
@@ -103,10 +103,10 @@ struct SyncInitiator {
         if !outcome.streams.isEmpty { hasTransferred = true }
         if outcome.pausedCount > 0 { hasPausedLogs = true }
         if outcome.isInSync {
-            rounds = 0
-            fruitlessSince = nil
+            consecutiveRounds = 0
+            failingSince = nil
             // The other subsets follow at once.
-            return areAllEqual ? .idle : endRound(.begin)
+            return areAllEqual ? .idle : continueWithNewRound()
         }
         guard !outcome.reply.parts.isEmpty else {
             phase = .sending
@@ -129,8 +129,8 @@ struct SyncInitiator {
 
     /// Takes the peer's `syncEnd`, and returns whether it belongs to the current round.
     mutating func receiveEnd() -> Bool {
-        if late.ends > 0 {
-            late.ends -= 1
+        if abandoned.ends > 0 {
+            abandoned.ends -= 1
             return false
         }
         guard case .awaitingEnd = phase else { return false }
@@ -141,11 +141,11 @@ struct SyncInitiator {
     /// Call this when the store has processed everything that the peer has sent.
     mutating func ingestedAll(_ tuning: EngineTuning) -> Next {
         guard case .ingesting = phase else { return .wait }
-        rounds += 1
-        if hasTransferred, rounds < tuning.roundsMax { return endRound(.begin) }
-        rounds = 0
+        consecutiveRounds += 1
+        if hasTransferred, consecutiveRounds < tuning.roundsMax { return continueWithNewRound() }
+        consecutiveRounds = 0
         // Paused logs have their own back-off, and must not delay the rounds for other logs.
-        fruitlessSince = hasPausedLogs ? nil : fruitlessSince ?? lastProgress
+        failingSince = hasPausedLogs ? nil : (failingSince ?? lastProgress)
         return .idle
     }
 
@@ -153,12 +153,12 @@ struct SyncInitiator {
     mutating func giveUp(after silence: Duration, now: Instant) -> Bool {
         guard now.since(lastProgress) > silence else { return false }
         switch phase {
-        case .awaitingResponse: late.responses += 1
-        case .awaitingEnd: late.ends += 1
+        case .awaitingResponse: abandoned.responses += 1
+        case .awaitingEnd: abandoned.ends += 1
         case .idle, .reading, .sending, .ingesting: return false
         }
-        rounds = 0
-        fruitlessSince = fruitlessSince ?? lastProgress
+        consecutiveRounds = 0
+        failingSince = failingSince ?? lastProgress
         return true
     }
 
@@ -168,15 +168,15 @@ struct SyncInitiator {
     mutating func scheduleNext(
         _ tuning: EngineTuning, _ random: inout SeededGenerator, now: Instant
     ) {
-        let fruitless = now.since(fruitlessSince ?? now)
-        let pause = min(tuning.syncInterval + fruitless, tuning.syncIntervalMax)
+        let failingFor = now.since(failingSince ?? now)
+        let pause = min(tuning.syncInterval + failingFor, tuning.syncIntervalMax)
         phase = .idle(until: now.advanced(by: random.jittered(pause, by: 0.3)))
     }
 
     private var isReading: Bool { if case .reading = phase { true } else { false } }
 
-    private mutating func endRound(_ next: Next) -> Next {
+    private mutating func continueWithNewRound() -> Next {
         phase = .idle(until: lastProgress)
-        return next
+        return .begin
     }
 }
