@@ -39,7 +39,7 @@ package final class StoreReader: Sendable {
     /// The data directory stays locked as long as any part of the store is in use.
     private let lock: DataDirectory.Lock?
     private let queue: WriterQueue
-    private let listeners: Mutex<StoreObservers> = Mutex(StoreObservers())
+    private let lockedObservers: Mutex<StoreObservers> = Mutex(StoreObservers())
     private let feedEnd: Mutex<FeedTail>
 
     init(
@@ -125,8 +125,8 @@ package final class StoreReader: Sendable {
     package var lastPosition: FeedPosition { feedEnd.withLock { $0.position } }
 
     var observers: StoreObservers {
-        get { listeners.withLock { $0 } }
-        set { listeners.withLock { $0 = newValue } }
+        get { lockedObservers.withLock { $0 } }
+        set { lockedObservers.withLock { $0 = newValue } }
     }
 
     package func lastChange(in namespace: String) -> FeedPosition {
@@ -137,20 +137,21 @@ package final class StoreReader: Sendable {
         feedEnd.withLock { $0.advance(to: position, touching: touched) }
     }
 
-    /// Reloads everything after another process that shares the database has committed.
+    /// Reloads everything after another process that shares the database has committed. The
+    /// keys that the other process changed are `.unknown`.
     func reload(after notice: CommitNotifier.Notice) {
         caches.invalidateAll()
-        // After a failure, the next notice reads them all again.
-        let all = attempt("read the revocations", allRevocations) ?? []
+        // A failed read can be skipped, because the next reload reads all revocations again.
+        let revocations = attempt("read the revocations", allRevocations) ?? []
         process.setEpoch(notice.epoch)
-        let new = revoked.insert(all)
-        if !new.isEmpty { observers.revoked(new) }
+        let newlyRevoked = revoked.insert(revocations)
+        if !newlyRevoked.isEmpty { observers.revoked(newlyRevoked) }
         if let changes = fleetConfig.refresh(after: .unknown) { observers.fleetChanged(changes) }
         rights.refresh(after: .unknown)
         observers.changed(advance(to: notice.feedEnd, touching: .unknown))
     }
 
-    /// Makes reads go to the database, so that none is answered without it.
+    /// Call this when the database or the lease is lost, so that no read returns stale cached data.
     package func dropCaches() { caches.invalidateAll() }
 
     /// Queues the removal of corrupt rows, which are then fetched from peers again.

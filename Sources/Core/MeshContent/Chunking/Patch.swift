@@ -23,14 +23,14 @@ package struct Patch: Hashable, Sendable {
     package var newByteCount: Int { steps.reduce(0) { $0 + $1.literal.count } }
 
     package init(from base: [UInt8], to new: [UInt8]) {
-        var blocks: [UInt64: Int] = [:]
+        var startByHash: [UInt64: Int] = [:]
         for start in stride(from: 0, through: base.count - Self.blockSize, by: Self.blockSize) {
             let hash = RollingHash(base, start: start, count: Self.blockSize).value
-            if blocks[hash] == nil { blocks[hash] = start }
+            if startByHash[hash] == nil { startByHash[hash] = start }
         }
         var steps: [Step] = []
-        var covered = 0
-        var at = 0
+        var covered = 0  // `steps` produces `new[..<covered]`.
+        var cursor = 0
         var rolling =
             new.count >= Self.blockSize ? RollingHash(new, start: 0, count: Self.blockSize) : nil
         // Copy the common prefix, even if it is shorter than a block.
@@ -39,25 +39,26 @@ package struct Patch: Hashable, Sendable {
             steps.append(Step(literal: [], copied: 0..<prefixLength))
             covered = prefixLength
         }
-        while var hash = rolling, at + Self.blockSize <= new.count {
-            if at >= covered, let start = blocks[hash.value],
-                base[start..<(start + Self.blockSize)] == new[at..<(at + Self.blockSize)]
+        while var hash = rolling, cursor + Self.blockSize <= new.count {
+            if cursor >= covered, let start = startByHash[hash.value],
+                base[start..<(start + Self.blockSize)] == new[cursor..<(cursor + Self.blockSize)]
             {
-                let match = Self.extendMatch(base, start, new: new, at: at, from: covered)
-                steps.append(Step(literal: Array(new[covered..<match.at]), copied: match.old))
-                covered = match.at + match.old.count
+                let match = Self.extendMatch(base, start, new: new, at: cursor, from: covered)
+                steps.append(
+                    Step(literal: Array(new[covered..<match.newStart]), copied: match.inBase))
+                covered = match.newStart + match.inBase.count
             }
-            let next = max(at + 1, covered)
+            let next = max(cursor + 1, covered)
+            // Stop short of the step limit, to leave room for the final step below.
             guard next + Self.blockSize <= new.count, steps.count < Self.stepsMax - 2 else { break }
-            if next == at + 1 {
-                hash.roll(out: new[at], in: new[at + Self.blockSize])
+            if next == cursor + 1 {
+                hash.roll(out: new[cursor], in: new[cursor + Self.blockSize])
             } else {
                 hash = RollingHash(new, start: next, count: Self.blockSize)
             }
             rolling = hash
-            at = next
+            cursor = next
         }
-        // Copy the common suffix too.
         var suffixLength = 0
         while suffixLength < min(new.count - covered, base.count),
             base[base.count - 1 - suffixLength] == new[new.count - 1 - suffixLength]
@@ -65,23 +66,21 @@ package struct Patch: Hashable, Sendable {
             suffixLength += 1
         }
         if covered < new.count {
-            steps.append(
-                Step(
-                    literal: Array(new[covered..<(new.count - suffixLength)]),
-                    copied: (base.count - suffixLength)..<base.count))
+            let literal = Array(new[covered..<(new.count - suffixLength)])
+            steps.append(Step(literal: literal, copied: (base.count - suffixLength)..<base.count))
         }
         self.steps = steps
     }
 
     private static func extendMatch(
-        _ base: [UInt8], _ start: Int, new: [UInt8], at: Int, from covered: Int
-    ) -> (at: Int, old: Range<Int>) {
-        var (baseStart, newStart) = (start, at)
+        _ base: [UInt8], _ start: Int, new: [UInt8], at cursor: Int, from covered: Int
+    ) -> (newStart: Int, inBase: Range<Int>) {
+        var (baseStart, newStart) = (start, cursor)
         while baseStart > 0, newStart > covered, base[baseStart - 1] == new[newStart - 1] {
             baseStart -= 1
             newStart -= 1
         }
-        var (baseEnd, newEnd) = (start + blockSize, at + blockSize)
+        var (baseEnd, newEnd) = (start + blockSize, cursor + blockSize)
         while baseEnd < base.count, newEnd < new.count, base[baseEnd] == new[newEnd] {
             baseEnd += 1
             newEnd += 1
@@ -96,12 +95,12 @@ package struct Patch: Hashable, Sendable {
         var total = 0
         for _ in 0..<count {
             let length = try reader.count("new", limit: limit)
-            let new = try reader.take(length)
+            let literal = try reader.take(length)
             let start = try reader.count("start", limit: limit)
             let copiedCount = try reader.count("length", limit: limit)
             total += length + copiedCount
             guard total <= limit else { throw .tooLong("patch", total, limit: limit) }
-            steps.append(Step(literal: new, copied: start..<(start + copiedCount)))
+            steps.append(Step(literal: literal, copied: start..<(start + copiedCount)))
         }
         self.steps = steps
     }

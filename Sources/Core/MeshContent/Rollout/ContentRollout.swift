@@ -6,6 +6,8 @@ package import MeshCore
 ///
 /// Content is published to named channels as releases, which are signed, numbered sets of files. A
 /// server serves at most one release of each channel, and activates it only once it is complete.
+/// A release may reach the fleet in *stages*. A central server, the *coordinator*, opens each stage
+/// once the previous stage has proved healthy.
 ///
 /// This is a pure state machine: the server performs its effects on disk and on the network, and
 /// the simulator performs them in virtual time. The article `ContentProtocol` specifies it.
@@ -30,7 +32,7 @@ package struct ContentRollout: Sendable {
         }
     }
 
-    /// Whether an activation or a probe is imminent, so ticks should be frequent.
+    /// Whether an activation or a health check (probe) is imminent, so ticks should be frequent.
     package var isBusy: Bool { channels.values.contains { $0.isBusy } }
 
     /// Whether the next tick must list the fleet, because this server has a stage to open.
@@ -54,10 +56,10 @@ package struct ContentRollout: Sendable {
         var effects = apply(input, at: time)
         let names = channels.keys.sorted()
         for name in names {
-            let peers: [ChannelProgress?] = sitePeers.map { peer in
+            let peerReports: [ChannelProgress?] = sitePeers.map { peer in
                 statuses[peer]?.first { $0.channel == name }
             }
-            effects += self[name].advance(at: time, peers: peers)
+            effects += self[name].advance(at: time, peers: peerReports)
         }
         // The result of an activation follows at once, so the state in between is not reported.
         guard !channels.values.contains(where: { $0.isSwitching }) else { return effects }
@@ -83,7 +85,7 @@ package struct ContentRollout: Sendable {
         case .regrouped(let member):
             server = member
             for name in Array(channels.keys) { self[name].server = member }
-        case .owns(let ranges): coordinator.owned = ranges
+        case .owns(let sitesOfOwnShard): coordinator.owned = sitesOfOwnShard
         case .uploads(let name, let manifests): self[name].uploads = manifests
         case .downloadProgress(let name, let manifest, let bytes, let stall):
             self[name].downloadProgressed(manifest, bytes: bytes, stall: stall)
@@ -107,9 +109,8 @@ package struct ContentRollout: Sendable {
             let time = Int64(clamping: signed.release.created / 1000)
             let known = signingTimes ?? time...time
             signingTimes = min(known.lowerBound, time)...max(known.upperBound, time)
-            if self[name].catalog.insert(signed) {
-                return [.notice(channel: name, number, .duplicateNumber)]
-            }
+            let wasNumberTaken = self[name].catalog.insert(signed)
+            if wasNumberTaken { return [.notice(channel: name, number, .duplicateNumber)] }
         case .retired(let name, let number): self[name].catalog.retire(number)
         case .decision(let decision): self[decision.channel].catalog.decisions.insert(decision)
         case .status(let node, let progress): statuses[node] = progress

@@ -48,9 +48,10 @@ struct DeliveryPolling {
 
 /// Learns how much of this site's logs the centre holds. The protocol is in `ServerReports`.
 ///
-/// A *confirmation* gives the sequence number (*position*) up to which the centre has a log. One
-/// server, the *gateway*, links this site to the centre. The gateway relays each confirmation to
-/// its *neighbours*, the other servers of the site.
+/// The *centre* is the central site. A *confirmation* gives the sequence number (*position*) up to
+/// which the centre has a log. A log is delivered once that position reaches the log's local end
+/// (*frontier*). One server, the *gateway*, links this site to the centre. The gateway relays each
+/// confirmation to its *neighbours*, the other servers of the site.
 struct DeliveryTracker {
     /// Keeps a poll across a WAN link to about a kilobyte.
     private static let logsPerWANPoll: Int = 16
@@ -66,8 +67,7 @@ struct DeliveryTracker {
     private(set) var ledger: DeliveryLedger = DeliveryLedger()
     private var polling: DeliveryPolling = DeliveryPolling()
     private var lastSave: Instant?
-    /// The ends of the unconfirmed logs when the current rounds with a central server began.
-    private var frontiersAtRound: [LinkID: [LogName: UInt64]] = [:]
+    private var frontiersAtRoundStart: [LinkID: [LogName: UInt64]] = [:]
 
     /// Whether confirmations reach this server. A central server gets none, and a gateway with wire
     /// version 1 relays none.
@@ -77,13 +77,14 @@ struct DeliveryTracker {
         guard !links.own.ticket.isCentral else { return false }
         if links.unordered.contains(where: \.isCentral) { return true }
         if let link = links.link(to: gateway) { return link.peer.wireVersion != 1 }
+        // A report omits the wire version before version 3, so such a gateway may have version 1.
         return reports.all[gateway].map { $0.report.content.wireVersion != nil } ?? true
     }
 
     /// Polls at the next tick, as a new neighbour may have confirmations that we lost in a crash.
     mutating func add(_ link: Link) { if link.isSameSite { polling.expedite() } }
 
-    mutating func remove(_ id: LinkID) { frontiersAtRound[id] = nil }
+    mutating func remove(_ id: LinkID) { frontiersAtRoundStart[id] = nil }
 
     mutating func restore(_ logs: [StoredDelivery], now: Instant) {
         for log in logs { ledger.restore(log, now: now) }
@@ -120,6 +121,7 @@ struct DeliveryTracker {
             let isFromCentre: Bool = links[id]?.isCentral == true
             extend(log, to: outcome.frontier, isFromCentre: isFromCentre, own: links.own, now: now)
         }
+        // An accepted fork replaces the end of the log, so stop waiting for the replaced records.
         if outcome.isFork, outcome.refusal == nil { ledger.truncate(log, to: outcome.frontier) }
     }
 
@@ -145,9 +147,9 @@ struct DeliveryTracker {
             let limit: Int = link.isSameSite ? LinkMessage.deliveredMax : Self.logsPerWANPoll
             sendPositions(of: polling.page(of: logs, limit: limit), to: link, links: links, &out)
         }
-        let centres: [Link] = links.filter(\.isCentral)
-        guard !centres.isEmpty, polling.needsSync(oldest: oldest, now: now) else { return }
-        for link in centres {
+        let centralLinks: [Link] = links.filter(\.isCentral)
+        guard !centralLinks.isEmpty, polling.needsSync(oldest: oldest, now: now) else { return }
+        for link in centralLinks {
             replicator.requestRound(link.id)
             // An idle metered link would otherwise notice its own death only at the next ping.
             keepAlive.expedite(link.id, now: now)
@@ -186,11 +188,11 @@ struct DeliveryTracker {
             return []
         }
         guard link.isCentral || link.isSameSite else { return [] }
-        // In a small site the gateway reaches every server itself.
+        // In a small site the gateway reaches every server itself, so no other server relays.
         let isRelayed: Bool = link.isCentral || isLargeSite
         let advanced = confirm(positions, from: link.id, isRelayed: isRelayed, links: links, &out)
         if !link.isCentral {
-            let behind = positions.filter { ledger.confirmed[$0.key] ?? 0 > $0.value }
+            let behind = positions.filter { (ledger.confirmed[$0.key] ?? 0) > $0.value }
             sendPositions(of: behind.map(\.key), to: link, links: links, &out)
         }
         return advanced
@@ -199,13 +201,13 @@ struct DeliveryTracker {
     /// Remembers where each log ends as an anti-entropy round begins. If the centre then turns out
     /// to be in sync, `provenInSync` confirms the logs up to these positions.
     mutating func roundBegan(on link: Link, own: Certificate) {
-        guard link.isCentral, frontiersAtRound[link.id] == nil else { return }
-        frontiersAtRound[link.id] = ledger.frontiers.filter { own.allows(.read, $0.key.scope) }
+        guard link.isCentral, frontiersAtRoundStart[link.id] == nil else { return }
+        frontiersAtRoundStart[link.id] = ledger.frontiers.filter { own.allows(.read, $0.key.scope) }
     }
 
     /// - Returns: the logs whose confirmed position has advanced.
     mutating func provenInSync(_ id: LinkID, links: LinkTable, _ out: inout Output) -> [LogName] {
-        guard let frontiers = frontiersAtRound.removeValue(forKey: id) else { return [] }
+        guard let frontiers = frontiersAtRoundStart.removeValue(forKey: id) else { return [] }
         // A round does not cover a group that this site has left.
         let covered = frontiers.filter { links.own.allows(.read, $0.key.scope) }
         return confirm(covered, from: id, isRelayed: true, links: links, &out)

@@ -35,19 +35,18 @@ package struct ObservedServer: Sendable {
     /// - Parameters:
     ///   - syncState: the results of anti-entropy with the server; nil if it was never linked.
     ///   - peer: the status of our link to the server; nil if there is none.
-    ///   - isRevoked: overrides `member`, which is nil for a revoked server that was never
-    ///     admitted.
+    ///   - isRevoked: overrides `member`, which is nil if the server was never admitted.
     ///   - overdue: the linked nodes that leave a ping unanswered.
     ///   - unconfirmed: for a central server, this site's records that it has not confirmed.
     package init(
         name: String, site: String, _ member: Member?, _ syncState: PeerSyncState?,
-        peer: PeerStatus?,
-        reports: ReportTable, node: NodeID, isRevoked: Bool = false, overdue: Set<NodeID> = [],
-        unconfirmed: PendingRecords? = nil, now: Instant
+        peer: PeerStatus?, reports: ReportTable, node: NodeID, isRevoked: Bool = false,
+        overdue: Set<NodeID> = [], unconfirmed: PendingRecords? = nil, now: Instant
     ) {
         self.name = name
         self.site = site
-        let memberState = isRevoked ? .revoked : member?.state ?? (peer == nil ? .away : .alive)
+        let isLinked = peer != nil
+        let memberState = isRevoked ? .revoked : (member?.state ?? (isLinked ? .alive : .away))
         let isDoubtful = overdue.contains(node) || member?.areAllPathsSilent == true
         state = memberState == .alive && isDoubtful ? .suspect : memberState
         let entry = reports.all[node]
@@ -55,9 +54,10 @@ package struct ObservedServer: Sendable {
         reportAge = entry.map { max(.zero, now.since($0.issuedAt)) }
         let isFresh = entry?.isFresh(now: now) ?? false
         isReportFresh = isFresh
-        healthCodes = isFresh ? entry?.report.content.healthCodes ?? [] : []
+        healthCodes = isFresh ? (entry?.report.content.healthCodes ?? []) : []
         let since = member?.inStateSince ?? peer?.since
-        let wasSeenSinceStart = member?.presence != nil || peer != nil
+        let hasAnnouncedItself = member?.presence != nil
+        let wasSeenSinceStart = hasAnnouncedItself || isLinked
         inStateFor =
             state == .away && !wasSeenSinceStart
             ? reportAge : since.map { max(.zero, now.since($0)) }
@@ -65,12 +65,13 @@ package struct ObservedServer: Sendable {
         // A central server's report omits the scopes of individual edge sites, so it understates
         // the lag. That server lacks at least our records that are stuck awaiting its confirmation.
         let isUploadStuck: Bool =
-            state == .alive ? unconfirmed?.isStalled == true : state == .away || state == .suspect
-        let minimum: UInt64 = isUploadStuck ? unconfirmed?.count ?? 0 : 0
+            state == .alive ? unconfirmed?.isStalled == true : (state == .away || state == .suspect)
+        let minimumLag: UInt64 = isUploadStuck ? (unconfirmed?.count ?? 0) : 0
         func atLeastMinimum(_ reported: RecordLag) -> RecordLag {
-            reported.count < minimum ? RecordLag(count: minimum, age: .zero) : reported
+            reported.count < minimumLag ? RecordLag(count: minimumLag, age: .zero) : reported
         }
-        if peer != nil, reportsStall || (isFresh && syncState?.behind == nil),
+        let lacksOwnCount = syncState?.behind == nil
+        if isLinked, reportsStall || (isFresh && lacksOwnCount),
             let reported = entry.flatMap({ Self.lag($0, now) })
         {
             // Linked, but it may have refused what we sent, or we have no count: trust its report.

@@ -33,30 +33,29 @@ extension CounterCell {
         by increment: Increment, of author: Author, liveCells cells: [WithAuthor],
         hasAllCells: Bool = true
     ) -> CounterCell {
-        var (result, separate) = (CounterCell([]), cells.filter { $0.author.node != author.node })
+        var result = CounterCell([])
+        var unmergedCells = cells.filter { $0.author.node != author.node }
         // Merge the current generation's cell first. Continue with the cell that has the most
         // increments, because that cell probably includes the remaining cells.
         let ownCells = cells.filter { $0.author.node == author.node }.sorted {
             $0.mergeOrder(for: author) > $1.mergeOrder(for: author)
         }
         for candidate in ownCells {
-            guard hasAllCells || candidate.author.generation == author.generation else {
-                separate.append(candidate)
+            let isCurrentGeneration = candidate.author.generation == author.generation
+            guard hasAllCells || isCurrentGeneration else {
+                unmergedCells.append(candidate)
                 continue
             }
             let merged = result.merging(candidate, current: author.generation)
-            let earlierCount = merged.entries.count { $0.generation != author.generation }
-            // Keep `candidate` separate if `merged` is too large or has lost an increment. A merge
-            // can lose increments after a fork, when two clones wrote in the same generation.
-            if earlierCount < CounterTuning.generationsMax, merged.isWithinTransferLimit,
-                merged.includes(result),
-                merged.includes(candidate.cell),
-                candidate.author.generation == author.generation
-                    || merged.claims.count <= RightsClaim.mergedCountMax
-            {
+            let earlierGenerations = merged.entries.count { $0.generation != author.generation }
+            let isWithinLimits: Bool =
+                earlierGenerations < CounterTuning.generationsMax && merged.isWithinTransferLimit
+                && (isCurrentGeneration || merged.claims.count <= RightsClaim.mergedCountMax)
+            // If two clones wrote in the same generation, a merge can lose increments of either.
+            if isWithinLimits, merged.includes(result), merged.includes(candidate.cell) {
                 result = merged
             } else {
-                separate.append(candidate)
+                unmergedCells.append(candidate)
             }
         }
         // Apply the increment to the current generation's entry, which must come last.
@@ -69,7 +68,7 @@ extension CounterCell {
         entry.total += increment.amount
         entry.recent.append(increment)
         result.entries.append(entry)
-        result.trimLists(otherCells: separate)
+        result.trimLists(otherCells: unmergedCells)
         result.cancellations = Cancellation.compacted(result.cancellations)
         return result
     }
@@ -109,16 +108,16 @@ extension CounterCell {
                 continue
             }
             let shifted = index + inserted
-            var (later, earlier) = (merged.entries[shifted], entry)
-            if (earlier.count, earlier.recent.count) > (later.count, later.recent.count) {
-                swap(&later, &earlier)
+            var (kept, discarded) = (merged.entries[shifted], entry)
+            if (discarded.count, discarded.recent.count) > (kept.count, kept.recent.count) {
+                swap(&kept, &discarded)
             }
             // Combine both `pinned` lists. A valid entry lists at most `count` increments.
-            let listed = Set(later.listed)
-            let unlistedCount = later.count - min(later.count, UInt64(later.listed.count))
-            later.pinned += earlier.pinned.filter { !listed.contains($0) }
+            let listed = Set(kept.listed)
+            let unlistedCount = kept.count - min(kept.count, UInt64(kept.listed.count))
+            kept.pinned += discarded.pinned.filter { !listed.contains($0) }
                 .prefix(Int(clamping: unlistedCount))
-            merged.entries[shifted] = later
+            merged.entries[shifted] = kept
         }
         return merged
     }

@@ -115,7 +115,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
             writer = Writer(term: granted.number)
             self.revoked.withLock { $0 = revoked }
             digests.reset()
-            digests.update(logDigests, of: [])
+            digests.update(logDigests, of: [])  // No scope was refreshed; these are as stored.
             digests.markDirty(dirtyLeaves)
             return granted
         }
@@ -145,12 +145,14 @@ package final class PostgresRecords: RecordStore, LeasedStore {
                 let outcome = try lease.write(feedEnd: \Outcome.state.feedEnd.column) {
                     transaction in
                     attempts += 1
-                    if attempts > 1 { trust.forgetRevocations() }
+                    let isRetry = attempts > 1
+                    // A rollback may have undone a revocation that `trust` has already cached.
+                    if isRetry { trust.forgetRevocations() }
                     let session = session(transaction)
                     let changes = ChangeWriter(
                         session, state: try state.take() ?? WriterState(loading: session),
                         wallMs: recordTransaction.input.wallMilliseconds,
-                        replacesCorruptRows: attempts > 1)
+                        replacesCorruptRows: isRetry)
                     return try run(recordTransaction, changes, in: session)
                 }
                 writer.state = outcome.state
@@ -204,9 +206,8 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         session.corruptItems = []
         var loaded = try ReadSetLoader(session, liveRecords: state.liveRecords)
             .load(reads, logsByNode: &state.logsByNode)
-        if state.overlayPrefix != nil, session.corruptItems.isEmpty {
-            state.liveRecords.remember(loaded.keys)
-        }
+        let isOverlayActive = state.overlayPrefix != nil
+        if isOverlayActive, session.corruptItems.isEmpty { state.liveRecords.remember(loaded.keys) }
         loaded.revokedLogs = try trust.revokedLogs(rows)
         for node in reads.certificates {
             loaded.certificates[node] = try trust.certificates(of: node, rows)
@@ -253,6 +254,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         guard availability == .available, writer.withLock({ $0.overlayPolicy.isCheckDue }) else {
             return
         }
+        // The horizon is the oldest transaction still needed. `check` returns nil for "no change".
         let horizon: Int? = try lease.read { try $0.rows(OverlayPolicy.horizonQuery).first?.int(0) }
         if let isActive: Bool = writer.withLock({ $0.overlayPolicy.check(horizon: horizon) }) {
             try resetOverlay(isActive: isActive)

@@ -27,23 +27,25 @@ struct ReadSetLoader {
 
     /// Leaves out what callers add themselves: certificates, revocations, inventories, quota usage.
     ///
-    /// - Parameter logsByNode: The cache of log heads. Receives those that were read.
-    func load(_ reads: ReadSet, logsByNode: inout [NodeLogsID: NodeLogs]) throws -> ReadResults {
+    /// - Parameter cache: The known log heads. Heads that had to be read are added to it.
+    func load(_ reads: ReadSet, logsByNode cache: inout [NodeLogsID: NodeLogs]) throws
+        -> ReadResults
+    {
         var loaded = ReadResults()
-        let requestedHeads = logs.logsByNode(reads.logsByNode.filter { logsByNode[$0] == nil })
+        let requestedHeads = logs.logsByNode(reads.logsByNode.filter { cache[$0] == nil })
         for collect in queueIndependent(reads) + queueCommits(reads) { try collect(&loaded) }
-        logsByNode.merge(try requestedHeads.get()) { $1 }
+        cache.merge(try requestedHeads.get()) { $1 }
 
-        // The second round trip: what the first results refer to.
+        // The second round trip loads the log heads and record rows that the first results name.
         let neededIDs = reads.logsByNode.union(Self.nodeLogsIDs(referencedBy: loaded.keys))
-        let referencedHeads = logs.logsByNode(neededIDs.filter { logsByNode[$0] == nil })
+        let referencedHeads = logs.logsByNode(neededIDs.filter { cache[$0] == nil })
         let commitsNeedingRows = reads.commits.keys.filter { reads.commitsWithoutRows[$0] == nil }
             .flatMap { loaded.commits[$0] ?? [] }
-        let withRows = records.withRows(commitsNeedingRows)
+        let commitQuery = records.withRows(commitsNeedingRows)
         let recordQuery = records.records(in: Self.recordSpans(reads, loaded))
-        logsByNode.merge(try referencedHeads.get()) { $1 }
-        for id in neededIDs { loaded.logsByNode[id] = logsByNode[id] }
-        loaded.commits.merge(Dictionary(grouping: try withRows.get(), by: \.header.log)) { $1 }
+        cache.merge(try referencedHeads.get()) { $1 }
+        for id in neededIDs { loaded.logsByNode[id] = cache[id] }
+        loaded.commits.merge(Dictionary(grouping: try commitQuery.get(), by: \.header.log)) { $1 }
         let recordsByLog = try recordQuery.get()
         for log in reads.records.keys {
             // The flag means "is live": only a superseded record has an undo bucket.
@@ -72,7 +74,7 @@ struct ReadSetLoader {
         collect(
             losingCommits.map { $0.mapValues { $0?.presentOffsets ?? [] } }, into: \.losingCommits)
         for node in reads.allLogsOfNodes {
-            collect(logs.frontiers(of: node).map { $0 }, into: \.allLogsOfNodes[node])
+            collect(logs.frontiers(of: node).map { Optional($0) }, into: \.allLogsOfNodes[node])
         }
         for (log, range) in reads.supersededByRange {
             let rows = records.superseded(by: log, range)
@@ -100,6 +102,7 @@ struct ReadSetLoader {
         return collectors
     }
 
+    /// Queues three reads: commits in ranges, each log's last commit, and the commits around gaps.
     private func queueCommits(_ reads: ReadSet) -> [Collector] {
         let ranges = reads.commits.merging(reads.commitsWithoutRows) { $1 }
         let overlapping = commits.overlapping(Span.all(ranges))
@@ -119,10 +122,8 @@ struct ReadSetLoader {
             },
             { loaded in
                 for (slot, commit) in try last.get() { loaded.lastCommits[slot.log] = commit }
-                for headRow in try headRows.get() {
-                    loaded.lastHeaders[headRow.log] = (
-                        headRow.signed.header, headRow.signed.signature
-                    )
+                for row in try headRows.get() {
+                    loaded.lastHeaders[row.log] = (row.signed.header, row.signed.signature)
                 }
             },
             { loaded in

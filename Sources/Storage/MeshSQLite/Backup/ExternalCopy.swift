@@ -22,13 +22,15 @@ enum ExternalCopy {
     /// Corruption must not receive valid checksums, so this needs a trace that only copying leaves:
     /// `VACUUM INTO` turns WAL mode off, and `.backup` restarts the schema cookie.
     static func adoptIfPresent(in files: DatabaseFiles) throws {
-        guard !ChecksumVFS.isMonitoring(files.database), files.walSize == 0,
+        let isOpenInThisProcess = ChecksumVFS.isMonitoring(files.database)
+        guard !isOpenInThisProcess, files.walSize == 0,
             let header = try LocalFile(files.database)?.read(pageSize, at: 0),
-            header.starts(with: magic), !PageChecksum.matches(header, number: 1),
-            PageChecksum.corrected(header, number: 1) == nil,
-            header[journalOffsets].allSatisfy({ $0 == rollbackJournal })
-                || header.bigEndian(at: cookieOffset) < ownCookieMin,
-            (try? check(files.database)) != nil
+            header.starts(with: magic), !PageChecksum.matches(header, number: 1)
+        else { return }
+        let hasOneFlippedBit = PageChecksum.corrected(header, number: 1) != nil
+        let isFromVacuum = header[journalOffsets].allSatisfy { $0 == rollbackJournal }
+        let isFromBackup = header.bigEndian(at: cookieOffset) < ownCookieMin
+        guard !hasOneFlippedBit, isFromVacuum || isFromBackup, (try? check(files.database)) != nil
         else { return }
         try files.removeSidecarFiles()
         try SQLiteRestore.markRestored(files.database)
@@ -67,17 +69,16 @@ enum ExternalCopy {
         }
     }
 
-    /// Writes every page's checksum. Page 1 comes last, so an interrupted pass is repeated.
+    /// Writes every page's checksum. Page 1 comes last, so after an interruption the file still
+    /// looks like a copy, and `adoptIfPresent` starts again.
     static func writeChecksums(_ path: String) throws {
         let descriptor = open(path, O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw StoreError.system("write", path) }
         defer { close(descriptor) }
         guard let file = try LocalFile(path) else { throw StoreError.system("read", path) }
         func write(_ pages: [UInt8], at offset: Int) throws {
-            guard
-                pwrite(descriptor, withChecksums(pages, at: offset), pages.count, offset)
-                    == pages.count
-            else { throw StoreError.system("write", path) }
+            let written = pwrite(descriptor, withChecksums(pages, at: offset), pages.count, offset)
+            guard written == pages.count else { throw StoreError.system("write", path) }
         }
         func sync() throws {
             guard fsync(descriptor) == 0 else { throw StoreError.system("sync", path) }

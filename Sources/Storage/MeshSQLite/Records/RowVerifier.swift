@@ -49,8 +49,8 @@ final class RowVerifier {
         var isLive: Bool { supersededAt == nil }
     }
 
-    /// Verifies a row: its checksum, its hash and its key. A corrupt row is added to
-    /// `corruptItems`.
+    /// Verifies a row's checksum, hash and key. A corrupt row is reported as `.record` if its log
+    /// and sequence number can be trusted, and otherwise as `.row`.
     ///
     /// If only the checksum or the stored hash is corrupt, the record is still returned. Otherwise
     /// a client would see no value and might write the key. That write would replace the intact
@@ -73,8 +73,8 @@ final class RowVerifier {
             return nil
         }
         if !matchesChecksum { report(.record(log, metadata.sequence)) }
-        guard !matchesChecksum || computedHash == metadata.id,
-            let record = try? Record(decoding: bytes),
+        let areBytesCorrupt = matchesChecksum && computedHash != metadata.id
+        guard !areBytesCorrupt, let record = try? Record(decoding: bytes),
             row.isText(4), row.bytes(4) == record.key.utf8
         else {
             report(.record(log, metadata.sequence))
@@ -84,8 +84,7 @@ final class RowVerifier {
         return RecordRow(
             feedPosition: feedPosition, log: log,
             version: RecordVersion(dot: dot, id: computedHash, record: record, merge: merge),
-            bytes: bytes,
-            supersededAt: metadata.superseded?.0)
+            bytes: bytes, supersededAt: metadata.superseded?.0)
     }
 
     func records(_ clauses: String, _ values: SQLValue...) throws -> [RecordRow] {
@@ -94,11 +93,11 @@ final class RowVerifier {
     }
 
     func records(of log: LogName, in range: ClosedRange<UInt64>) throws -> [RecordRow] {
-        guard let key = try caches.key(db, log) else { return [] }
+        guard let logKey = try caches.key(db, log) else { return [] }
         // A corrupt index may lead to rows outside the range.
         return try records(
             "WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ? ORDER BY sequence",
-            .int(key.scope), .int(key.author), .sequence(range.lowerBound),
+            .int(logKey.scope), .int(logKey.author), .sequence(range.lowerBound),
             .sequence(range.upperBound)
         ).filter { $0.log == log && range.contains($0.version.dot.sequence) }
     }
@@ -162,14 +161,14 @@ final class RowVerifier {
     /// Columns of the commit table, `batch`. `parity` can restore the lost hash of a record.
     static let commitColumns = "first, last, header, signature, proof, parity, sum"
 
-    func commit(_ row: SQLRow, of log: LogName, _ key: LogKey) -> StoredCommit? {
+    func commit(_ row: SQLRow, of log: LogName, _ logKey: LogKey) -> StoredCommit? {
         let (first, last) = (row.sequence(0), row.sequence(1))
         let (header, signature, proof) = (row.bytes(2), row.bytes(3), row.bytes(4))
         let parity = row.bytes(5)
         var reader = WireReader(proof)
         guard
             Checksums.commit(
-                key, first, last: last, header: header, signature: signature, proof: proof,
+                logKey, first, last: last, header: header, signature: signature, proof: proof,
                 parity: parity) == row.bits(6),
             let decoded = try? CommitHeader(decoding: header), decoded.log == log,
             decoded.first == first, decoded.last == last, let signature = Signature(signature),
@@ -185,12 +184,12 @@ final class RowVerifier {
     }
 
     func commit(of log: LogName, containing sequence: UInt64) throws -> StoredCommit? {
-        guard let key = try caches.key(db, log) else { return nil }
-        return try commits(of: log, key, overlapping: sequence...sequence).first
+        guard let logKey = try caches.key(db, log) else { return nil }
+        return try commits(of: log, logKey, overlapping: sequence...sequence).first
     }
 
     func commits(
-        of log: LogName, _ key: LogKey, overlapping range: ClosedRange<UInt64>
+        of log: LogName, _ logKey: LogKey, overlapping range: ClosedRange<UInt64>
     ) throws -> [StoredCommit] {
         // A commit has at most 1,024 records, so nothing that begins earlier can reach the range.
         let earliest = range.lowerBound - min(range.lowerBound, UInt64(CommitHeader.recordsMax))
@@ -201,12 +200,13 @@ final class RowVerifier {
             AND first BETWEEN ? AND ? ORDER BY first DESC
             """,
             list: [
-                .int(key.scope), .int(key.author), .sequence(earliest), .sequence(range.upperBound),
+                .int(logKey.scope), .int(logKey.author), .sequence(earliest),
+                .sequence(range.upperBound),
             ]
         ) { row in
             // Commits of one log do not overlap, so the scan stops at the first that ends before
             // the range. A corrupt row does not show where its commit ends.
-            guard let verified = commit(row, of: log, key) else { return true }
+            guard let verified = commit(row, of: log, logKey) else { return true }
             guard verified.header.last >= range.lowerBound else { return false }
             if verified.header.range.overlaps(range) { all.append(verified) }
             return true
@@ -214,7 +214,7 @@ final class RowVerifier {
         return all.reversed()
     }
 
-    func withRows(_ commit: StoredCommit, _ key: LogKey) throws -> StoredCommit {
+    func withRows(_ commit: StoredCommit, _ logKey: LogKey) throws -> StoredCommit {
         var rows: [UInt64: StoredCommit.Row] = [:]
         try db.each(
             """
@@ -222,7 +222,7 @@ final class RowVerifier {
             AND sequence BETWEEN ? AND ?
             """,
             list: [
-                .int(key.scope), .int(key.author), .sequence(commit.header.first),
+                .int(logKey.scope), .int(logKey.author), .sequence(commit.header.first),
                 .sequence(commit.header.last),
             ]
         ) { row in
@@ -242,8 +242,8 @@ final class RowVerifier {
         }
         for offset in commit.proof.presentOffsets where firstMissingFromIndex == nil {
             let sequence = commit.header.sequence(at: offset)
-            if rows[sequence] == nil, try !awaitsRefetch(key, sequence) {
-                firstMissingFromIndex = (key, sequence)
+            if rows[sequence] == nil, try !awaitsRefetch(logKey, sequence) {
+                firstMissingFromIndex = (logKey, sequence)
             }
         }
         return StoredCommit(
@@ -260,15 +260,15 @@ final class RowVerifier {
 
     /// The last intact commit of a log.
     func lastCommit(of log: LogName) throws -> StoredCommit? {
-        guard let key = try caches.key(db, log) else { return nil }
+        guard let logKey = try caches.key(db, log) else { return nil }
         var newest: StoredCommit?
         try db.each(
             """
             SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
             ORDER BY first DESC
-            """, list: [.int(key.scope), .int(key.author)]
+            """, list: [.int(logKey.scope), .int(logKey.author)]
         ) { row in
-            newest = commit(row, of: log, key)
+            newest = commit(row, of: log, logKey)
             return newest == nil
         }
         return newest
@@ -276,13 +276,13 @@ final class RowVerifier {
 
     /// The next commit of a log before or after a sequence number, if it is intact.
     func nearest(to sequence: UInt64, of log: LogName, isBefore: Bool) throws -> CommitHeader? {
-        guard let key = try caches.key(db, log) else { return nil }
+        guard let logKey = try caches.key(db, log) else { return nil }
         return try db.first(
             """
             SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
             AND first \(isBefore ? "<" : ">") ? ORDER BY first \(isBefore ? "DESC" : "") LIMIT 1
-            """, .int(key.scope), .int(key.author), .sequence(sequence)
-        ) { commit($0, of: log, key)?.header }?.flatMap(\.self)
+            """, .int(logKey.scope), .int(logKey.author), .sequence(sequence)
+        ) { commit($0, of: log, logKey)?.header }?.flatMap(\.self)
     }
 
     // MARK: Logs
@@ -294,20 +294,20 @@ final class RowVerifier {
         let head: Digest
     }
 
-    func logRow(_ key: LogKey, _ log: LogName) throws -> LogRow? {
+    func logRow(_ logKey: LogKey, _ log: LogName) throws -> LogRow? {
         let row = try db.first(
             """
             SELECT frontier, header, signature, head, sum FROM log WHERE scope = ? AND author = ?
-            """, .int(key.scope), .int(key.author)
+            """, .int(logKey.scope), .int(logKey.author)
         ) { row in
             let (frontier, head) = (row.sequence(0), row.fixed(3) ?? Digest.zero)
-            guard Checksums.isIntactHead(key, row, from: 0),
+            guard Checksums.isIntactHead(logKey, row, from: 0),
                 let decoded = try? CommitHeader(decoding: row.bytes(1)),
                 let signature = Signature(row.bytes(2))
             else { return nil as LogRow? }
             return LogRow(frontier: frontier, header: decoded, signature: signature, head: head)
         }
-        if case .some(.none) = row { report(.head(log)) }
+        if case .some(.none) = row { report(.head(log)) }  // The row exists but is corrupt.
         return row.flatMap(\.self)
     }
 }
