@@ -42,11 +42,10 @@ struct LocalRules: Sendable {
             // A failed disk explains whatever clients experience.
             canWrite ? facts.clients.issues(of: name, at: facts.now) : [],
         ]
-        // Without the centre, the newest release is not known.
+        let knowsNewestRelease = canWrite && centreUnreachableIssue(includingSuspect: false) == nil
         return ServerHealth(
             status: facts.thisServer.status, issues: issues.flatMap { $0 }, channels: channels,
-            checksWithoutEvidence: canWrite
-                && centreUnreachableIssue(includingSuspect: false) == nil ? [] : [.content])
+            checksWithoutEvidence: knowsNewestRelease ? [] : [.content])
     }
 
     /// Faults that keep this server from replicating with anyone.
@@ -77,10 +76,10 @@ struct LocalRules: Sendable {
         return stall(.unsent, facts.unsent ?? [:]) + stall(.behind, facts.missingRecords)
     }
 
-    /// The issue to report if a network outage separates this server's site from the centre.
+    /// The issue to report if a network outage separates this site from the central servers.
     ///
     /// - Parameters:
-    ///   - includingSuspect: whether a centre that has only just stopped responding counts.
+    ///   - includingSuspect: whether a central server that has just stopped responding counts.
     ///   - subject: the server of this site that the issue names; this one by default.
     func centreUnreachableIssue(includingSuspect: Bool, of subject: String? = nil) -> HealthIssue? {
         guard !facts.thisServer.isCentral else { return nil }
@@ -90,13 +89,13 @@ struct LocalRules: Sendable {
         case .doubtful(let node) where includingSuspect: id = node
         case .doubtful, .reachable, .unknown: return nil
         }
-        let centre = facts.peer(id)
-        let age = centre?.status.state == .away ? centre?.status.inStateFor : nil
+        let centralServer = facts.peer(id)
+        let age = centralServer?.status.state == .away ? centralServer?.status.inStateFor : nil
         let unsent = facts.unsent.map { PendingRecords(sum: $0.values).count }
         return HealthIssue(
             .centreUnreachable, subject ?? name,
             with: [
-                .servers: centre.map { .text($0.name) }, .seconds: age.map { .seconds($0) },
+                .servers: centralServer.map { .text($0.name) }, .seconds: age.map { .seconds($0) },
                 .count: unsent.map { .count($0) },
             ])
     }
@@ -113,9 +112,11 @@ struct LocalRules: Sendable {
     private var availabilityIssues: [HealthIssue] {
         var issues: [HealthIssue] =
             facts.hasUnusableCounterRights ? [HealthIssue(.stockStranded, name)] : []
+        let hasFaultExplainingUnreadiness: Bool =
+            faults.contains { $0.code != .clockWrong && $0.code != .damaged }
+            || !issuesIfReported(.certificateExpired).isEmpty
         if let (reason, since) = facts.notReady, facts.now.since(since) >= Self.unreadyLimit,
-            faults.allSatisfy({ $0.code == .clockWrong || $0.code == .damaged }),
-            issuesIfReported(.certificateExpired).isEmpty
+            !hasFaultExplainingUnreadiness
         {
             let age: HealthIssue.Value = .seconds(facts.now.since(since))
             issues.append(
@@ -164,8 +165,8 @@ struct LocalRules: Sendable {
 
     private var identityIssues: [HealthIssue] {
         var issues: [HealthIssue] = []
-        if let code = facts.unapprovedFingerprint {
-            issues.append(HealthIssue(.approvalPending, name, with: [.fingerprint: .text(code)]))
+        if let hash = facts.unapprovedFingerprint {
+            issues.append(HealthIssue(.approvalPending, name, with: [.fingerprint: .text(hash)]))
         }
         if let count = facts.siteOnlyKeyHolderCount {
             issues.append(HealthIssue(.keyNotEscrowed, name, with: [.count: .count(count)]))

@@ -43,13 +43,13 @@ struct MemberTable: Sendable {
     /// log₁₀ of the number of members and this node, interpolated linearly between powers of ten
     /// because this module does not import Foundation.
     var log10Count: Double {
-        var digits: Double = 1
-        var rest = Double(members.count + 1)
-        while rest >= 10 {
-            rest /= 10
-            digits += 1
+        var exponent: Double = 0
+        var mantissa = Double(members.count + 1)
+        while mantissa >= 10 {
+            mantissa /= 10
+            exponent += 1
         }
-        return digits - 1 + (rest - 1) / 9
+        return exponent + (mantissa - 1) / 9
     }
 
     func siteMembers(where isIncluded: (Member) -> Bool) -> [NodeID] {
@@ -75,7 +75,8 @@ struct MemberTable: Sendable {
     }
 
     /// The state that a member's current presence implies; nil if it implies none. A member of
-    /// another site does not become alive by its presence alone, unless it had left.
+    /// another site does not become alive by its presence alone, unless it had left. `isNew` is
+    /// true if this node has not seen the presence before.
     func state(of member: Member, after presence: Presence, isNew: Bool) -> Member.State? {
         switch presence.status {
         case .left: .left
@@ -90,7 +91,7 @@ struct MemberTable: Sendable {
         guard byShortID[id] == nil, id != own.short else { return false }
         members[member.node] = member
         byShortID[id] = member.node
-        if isSameSite(member) { suspectOrAway.insert(member.node) }
+        if isSameSite(member) { suspectOrAway.insert(member.node) }  // A member starts as away.
         return true
     }
 
@@ -121,9 +122,7 @@ struct MemberTable: Sendable {
         members[node]?.versionAtRetirement = version
     }
 
-    /// Undoes `retire`.
-    ///
-    /// - Returns: whether the member is known to be running.
+    /// Undoes `retire`, and returns whether the member is known to be running.
     mutating func reinstate(_ node: NodeID) -> Bool {
         guard let member = members[node], member.state == .left, member.isStateFrozen else {
             return false

@@ -7,12 +7,12 @@ internal import MeshCrypto
 ///
 /// Suppose that A and B are *neighbours* (servers of the same site), and C is at another site. A
 /// has *first-hand* evidence of C, the *subject*, in two cases:
-/// - A is connected to C.
-/// - A is connected to a *reporter*: a server of another site that has forwarded C's signed status,
+/// - A is linked to C.
+/// - A is linked to a *reporter*: a server of another site that has forwarded C's signed status,
 ///   called a `Presence`.
 ///
-/// Usually only one server of a site has WAN connections, so B has no evidence of its own. A
-/// therefore sends B a signed `Vouch` that says "I can reach C".
+/// Usually only one server of a site has WAN links, so B has no evidence of its own. A
+/// therefore sends B a signed `Vouch` that says "I can reach C". Its `node` is the signer, A.
 struct RemoteLiveness: Sendable {
     struct Verdict {
         var reachableVia: [NodeID]
@@ -49,7 +49,7 @@ struct RemoteLiveness: Sendable {
     /// The newest vouches of neighbours, by subject and then by signer.
     private var received: [NodeID: [NodeID: Vouch]] = [:]
     /// This node's newest vouch for each subject.
-    private var issued: [NodeID: Vouch] = [:]
+    private var ownVouches: [NodeID: Vouch] = [:]
     private var vouchCounter: UInt64 = 0
 
     init(key: SigningKey, mesh: MeshID, tuning: MembershipTuning) {
@@ -57,12 +57,12 @@ struct RemoteLiveness: Sendable {
     }
 
     mutating func remove(_ node: NodeID) {
-        (reportersBySubject[node], received[node], issued[node]) = (nil, nil, nil)
+        (reportersBySubject[node], received[node], ownVouches[node]) = (nil, nil, nil)
         silentPeers.remove(node)
     }
 
     /// Records that `sender` can reach the node whose `alive` presence it forwarded, even if the
-    /// presence is old. Both nodes must be outside this site, and `sender` must be connected.
+    /// presence is old. Both nodes must be outside this site, and `sender` must be linked.
     mutating func recordReport(_ presence: Presence, from sender: NodeID, table: MemberTable) {
         guard presence.status == .alive, sender != presence.node, !table.isSameSite(presence.node),
             let reporter = table[sender], reporter.isLinked, !table.isSameSite(reporter)
@@ -76,9 +76,7 @@ struct RemoteLiveness: Sendable {
         subjectsByReporter[reporter]?.remove(subject)
     }
 
-    /// Retracts all reports of a node.
-    ///
-    /// - Returns: their subjects, sorted.
+    /// Retracts all reports by `reporter`, and returns their subjects, sorted.
     mutating func removeReporter(_ reporter: NodeID) -> [NodeID] {
         let subjects: [NodeID] = subjects(reportedBy: reporter)
         for subject in subjects { reportersBySubject[subject]?.remove(reporter) }
@@ -127,7 +125,7 @@ struct RemoteLiveness: Sendable {
             guard stored.version < vouch.version else {
                 return .stale(correction: sender == vouch.node && stored != vouch ? stored : nil)
             }
-        } else if received[vouch.subject]?.count ?? 0 >= signersMax {
+        } else if (received[vouch.subject]?.count ?? 0) >= signersMax {
             return .rejected(.rumourOverLimit)
         }
         guard vouch.isAuthentic(in: mesh) else { return .rejected(.vouchForged) }
@@ -136,7 +134,8 @@ struct RemoteLiveness: Sendable {
     }
 
     private func classifyOwn(_ vouch: Vouch, incarnation: UInt64) -> Reception {
-        if let current = issued[vouch.subject], current.version > vouch.version || current == vouch
+        if let current = ownVouches[vouch.subject],
+            current.version > vouch.version || current == vouch
         {
             return .ignored
         }
@@ -148,13 +147,13 @@ struct RemoteLiveness: Sendable {
     /// vouch if it is no longer true.
     mutating func adoptOwn(_ vouch: Vouch) {
         vouchCounter = max(vouchCounter, vouch.version.counter)
-        issued[vouch.subject] = vouch
+        ownVouches[vouch.subject] = vouch
     }
 
     /// Makes `review` sign this node's vouches again, under higher versions.
     ///
     /// - Returns: their subjects, sorted.
-    mutating func removeOwnVouches() -> [NodeID] { exchange(&issued, with: [:]).keys.sorted() }
+    mutating func removeOwnVouches() -> [NodeID] { exchange(&ownVouches, with: [:]).keys.sorted() }
 
     func subjects(vouchedBy signer: NodeID) -> [NodeID] {
         received.compactMap { $0.value[signer] == nil ? nil : $0.key }.sorted()
@@ -163,7 +162,7 @@ struct RemoteLiveness: Sendable {
     /// The newest vouches for `subject`. This node's vouch is first, and the rest sort by signer.
     func vouches(for subject: NodeID) -> [Vouch] {
         let others: [Vouch] = (received[subject] ?? [:]).values.sorted { $0.node < $1.node }
-        return [issued[subject]].compactMap(\.self) + others
+        return [ownVouches[subject]].compactMap(\.self) + others
     }
 
     /// Whether a neighbour has paths to central servers, but reports an unanswered ping on each.
@@ -184,9 +183,7 @@ struct RemoteLiveness: Sendable {
             && vouch.version.incarnation >= signer.version.incarnation
     }
 
-    /// Weighs the evidence for a member of another site.
-    ///
-    /// - Parameter incarnation: the incarnation number of this node.
+    /// Weighs the evidence for a member of another site. `incarnation` is that of this node.
     mutating func review(_ member: Member, incarnation: UInt64, table: MemberTable) -> Verdict {
         let status: Vouch.Status = firstHandStatus(of: member)
         let vouches: [Vouch] = validVouches(member.node, table)
@@ -194,7 +191,7 @@ struct RemoteLiveness: Sendable {
             reachableVia: (reporters(of: member.node) + vouches.map(\.node)).sorted(),
             areAllPathsSilent: status != .reachable && !vouches.contains { $0.status == .reachable }
         )
-        let previous: Vouch.Status = issued[member.node]?.status ?? .unreachable
+        let previous: Vouch.Status = ownVouches[member.node]?.status ?? .unreachable
         if status != previous, member.presence != nil {
             vouchCounter = vouchCounter == .max ? .max : vouchCounter + 1
             verdict.vouch = Vouch(
@@ -202,7 +199,7 @@ struct RemoteLiveness: Sendable {
                 version: .init(incarnation: incarnation, counter: vouchCounter),
                 subject: member.node, status)
             verdict.isNewlyReachable = previous == .unreachable
-            issued[member.node] = verdict.vouch
+            ownVouches[member.node] = verdict.vouch
         }
         guard member.claimsAlive else { return verdict }
         let isReachable: Bool = status != .unreachable || !vouches.isEmpty

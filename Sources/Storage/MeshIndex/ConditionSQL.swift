@@ -81,14 +81,14 @@ struct ConditionSQL {
     /// A field that holds a list matches if one of its values does.
     private func field(_ path: FieldPath, _ test: FieldTest, bind: inout Bindings) -> String {
         guard let column = tables.column(of: path, in: row) else { return "0" }
-        let own = sql(test, column, bind: &bind)
-        guard let number = column.number, statistics[path, .list] > 0,
+        let scalarTest = sql(test, column, bind: &bind)
+        guard let fieldID = column.number, statistics[path, .list] > 0,
             ![.isNull, .exists(true), .exists(false)].contains(test)
-        else { return own }
-        let member = IndexTables.Column(
+        else { return scalarTest }
+        let listValue = IndexTables.Column(
             value: "m.f", shape: "m.s", field: column.field, number: nil)
-        let inner = "m.field = \(number) AND \(sql(test, member, bind: &bind))"
-        return "(\(own) OR \(hasChild(in: tables.members, alias: "m", where: inner)))"
+        let inner = "m.field = \(fieldID) AND \(sql(test, listValue, bind: &bind))"
+        return "(\(scalarTest) OR \(hasChild(in: tables.members, alias: "m", where: inner)))"
     }
 
     private func sql(_ test: FieldTest, _ column: IndexTables.Column, bind: inout Bindings)
@@ -107,13 +107,14 @@ struct ConditionSQL {
         case .begins(let prefix):
             let exact =
                 "typeof(\(value)) = 'text' AND instr(\(value), \(bind.add(.text(prefix)))) = 1"
-            return "(\(bounds(of: prefix, column, bind: &bind))\(exact))"
+            return "(\(prefixRange(of: prefix, column, bind: &bind))\(exact))"
         case .matches(let pattern, let ignoresCase):
             let glob = Self.glob(ignoresCase ? TextFolding.foldCase(pattern) : pattern)
-            let head = String(glob.unicodeScalars.prefix { $0 != "*" && $0 != "?" && $0 != "[" })
+            let literal = String(glob.unicodeScalars.prefix { $0 != "*" && $0 != "?" && $0 != "[" })
             // Numbers match by their digits, and lie outside a range of text.
-            let isText = column.field.kind == .text || head.first?.isLetter == true
-            let range = ignoresCase || !isText ? "" : bounds(of: head, column, bind: &bind)
+            let isText = column.field.kind == .text || literal.first?.isLetter == true
+            let range = ignoresCase || !isText ? "" : prefixRange(of: literal, column, bind: &bind)
+            // The unary `+` keeps SQLite from using an index for `GLOB` itself.
             let subject = ignoresCase ? "fold_case(\(value))" : "+\(value)"
             return "(\(range)\(subject) GLOB \(bind.add(.text(glob)))\(noBooleans(column)))"
         case .contains(let pattern):
@@ -163,21 +164,22 @@ struct ConditionSQL {
         return "(\(test)\(isUpward ? " AND \(column.value) < ''" : "")\(noBooleans(column)))"
     }
 
-    /// An index range that contains all text with a prefix, followed by `AND`; or nothing.
+    /// Returns an index range around all text with a prefix, plus `AND`, or "" if no range is safe.
     ///
     /// A collation may sort a prefix apart from its extensions, as Czech does `c` and `ch`. The
     /// default collation has no such contraction that begins in ASCII, and sorts U+FFFF last.
-    private func bounds(
+    private func prefixRange(
         of prefix: String, _ column: IndexTables.Column, bind: inout Bindings
     ) -> String {
         let isBytewise = column.field.path == .key || column.field.path == .site
         guard isBytewise || tables.definition.locale == nil, column.field.kind != .number else {
             return ""
         }
-        let head = isBytewise ? prefix : String(prefix.unicodeScalars.prefix(while: \.isASCII))
-        guard !head.isEmpty else { return "" }
-        let end = head + String(repeating: isBytewise ? "\u{10FFFF}" : "\u{FFFF}", count: 4)
-        let (low, high) = (bind.add(.text(head)), bind.add(.text(end)))
+        let safePrefix =
+            isBytewise ? prefix : String(prefix.unicodeScalars.prefix(while: \.isASCII))
+        guard !safePrefix.isEmpty else { return "" }
+        let end = safePrefix + String(repeating: isBytewise ? "\u{10FFFF}" : "\u{FFFF}", count: 4)
+        let (low, high) = (bind.add(.text(safePrefix)), bind.add(.text(end)))
         // Avoid `BETWEEN`, because SQLite would seek to its bound instead of the page's cursor.
         return "\(column.value) >= \(low) AND \(column.value) <= \(high) AND "
     }

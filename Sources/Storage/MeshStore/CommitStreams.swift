@@ -121,31 +121,31 @@ struct StreamReader {
             let size = commit.records.reduce(256) { $0 + $1.count + 4 }
             if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
             examined += 1
-            // Skip commits without live records, except the last of a page and the first. The first
-            // links to the previous commit or, at the start of a log, to the node's earlier logs.
-            let isNeeded =
-                candidate.header.first <= after + 1 || (examined == stored.count && !isLastPage)
-            if commit.records.isEmpty, !isNeeded { continue }
+            // Skip commits without live records, unless the next chunk resumes after the commit, or
+            // it links this chunk to the previous commit (in a new log, to the node's older logs).
+            let linksToPrevious = candidate.header.first <= after + 1
+            let isResumePoint = examined == stored.count && !isLastPage
+            if commit.records.isEmpty, !linksToPrevious, !isResumePoint { continue }
             commits.append(commit)
             bytes += size
         }
-        var through = commits.last?.header.last ?? after
+        var sentThrough = commits.last?.header.last ?? after
         if examined < stored.count || !isLastPage {
-            chunk.rest = .tail(log.scope, log.author, after: through)
-        } else if through < end.frontier, commits.isEmpty || end.header.first > through {
+            chunk.rest = .tail(log.scope, log.author, after: sentThrough)
+        } else if sentThrough < end.frontier, commits.isEmpty || end.header.first > sentThrough {
             // No live record follows, so send the last header to prove where the log ends. If the
             // peer has a different commit there, this reveals the fork.
             commits += [emptyCommit(end.header, signature: end.signature)]
-            through = end.frontier
+            sentThrough = end.frontier
         }
         // A peer cannot accept a log without its first commit.
         let hasBeginning = after > 0 || commits.first?.header.first == 1
-        guard let last = commits.last, last.header.last == through, hasBeginning else {
+        guard let last = commits.last, last.header.last == sentThrough, hasBeginning else {
             return StreamChunk()
         }
         chunk.messages = [
             CommitsMessage(
-                scope: log.scope, author: log.author, after: after, through: through,
+                scope: log.scope, author: log.author, after: after, through: sentThrough,
                 commits: commits)
         ]
         return chunk
@@ -204,9 +204,9 @@ struct StreamReader {
         for losingCommit in page where bytes < SyncTuning.commitsBytes {
             last = losingCommit.number
             guard let message = losingCommit.message else { continue }
-            let before = try headersShowingFork(before: message)
-            chunk.messages += before + [message]
-            bytes += before.reduce(0) { $0 + $1.encoded.count }
+            let forkHeaders = try headersShowingFork(before: message)
+            chunk.messages += forkHeaders + [message]
+            bytes += forkHeaders.reduce(0) { $0 + $1.encoded.count }
             bytes += message.commits.reduce(256) { $0 + $1.records.reduce(0) { $0 + $1.count } }
         }
         if !page.isEmpty { chunk.rest = .losers(of: node, after: last) }
@@ -220,8 +220,9 @@ struct StreamReader {
     private func headersShowingFork(before losingCommit: CommitsMessage) throws -> [CommitsMessage]
     {
         let log = losingCommit.log
-        guard try snapshot.firstFeedPosition(of: log, after: 0, limit: 1).position == nil,
-            let first = try snapshot.commit(of: log, containing: 1),
+        let hasLiveRecords =
+            try snapshot.firstFeedPosition(of: log, after: 0, limit: 1).position != nil
+        guard !hasLiveRecords, let first = try snapshot.commit(of: log, containing: 1),
             let end = try snapshot.end(of: log)
         else { return [] }
         var ends = [emptyCommit(first.header, signature: first.signature)]
@@ -290,7 +291,7 @@ struct StreamReader {
             for dot in referenced where authors.contains(dot.author) {
                 let log = LogName(scope: scope, author: dot.author)
                 guard headers.count < StoreLimits.evidencePerRead,
-                    try snapshot.end(of: log)?.frontier ?? 0 < dot.sequence,
+                    try (snapshot.end(of: log)?.frontier ?? 0) < dot.sequence,
                     addedLogs.insert(log).inserted,
                     let furthest = try snapshot.evidence(of: log)
                         .max(by: { $0.header.last < $1.header.last })
@@ -320,19 +321,19 @@ struct StreamReader {
     mutating func load(_ stored: StoredCommit, records wanted: Selection) throws -> Commit {
         let header = stored.header
         var records: [[UInt8]] = []
-        var dropped: [Int: Digest] = [:]
+        var omittedHashes: [Int: Digest] = [:]
         var missingOffsets = Set(stored.proof.presentOffsets)
         for row in try snapshot.rows(of: header.log, in: header.range) {
             let offset = header.offset(of: row.sequence)
             guard missingOffsets.remove(offset) != nil else { continue }
-            let isSent =
+            let maySend =
                 row.isLive
-                || includesSuperseded
-                    && (try? Record(decoding: row.bytes))?.carriesIdempotencyKeys == true
-            if isSent, wanted.contains(row.sequence) {
+                || (includesSuperseded
+                    && (try? Record(decoding: row.bytes))?.carriesIdempotencyKeys == true)
+            if maySend, wanted.contains(row.sequence) {
                 records.append(row.bytes)
             } else {
-                dropped[offset] = row.id
+                omittedHashes[offset] = row.id
             }
         }
         guard missingOffsets.isEmpty else {
@@ -343,7 +344,8 @@ struct StreamReader {
             return emptyCommit(header, signature: stored.signature)
         }
         return Commit(
-            header: header, signature: stored.signature, proof: stored.proof.dropping(dropped),
+            header: header, signature: stored.signature,
+            proof: stored.proof.dropping(omittedHashes),
             records: records)
     }
 }

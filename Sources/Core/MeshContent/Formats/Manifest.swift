@@ -51,7 +51,7 @@ package struct Manifest: Hashable, Sendable {
 
     package var encoded: [UInt8] {
         var writer = WireWriter(reserving: files.count * 128)
-        writer.u8(1)
+        writer.u8(1)  // The format version.
         writer.short(channel.utf8)
         writer.count(files.count)
         for file in files {
@@ -79,8 +79,8 @@ package struct Manifest: Hashable, Sendable {
             channel = try reader.name("channel")
             let count = try reader.count("files", limit: ContentSpecification.filesMax)
             var list: [File] = []
-            var chunks = 0
-            for _ in 0..<count { list.append(try Self.file(&reader, &chunks)) }
+            var totalChunks = 0
+            for _ in 0..<count { list.append(try Self.file(&reader, &totalChunks)) }
             try reader.finish()
             files = list
         } catch {
@@ -91,16 +91,16 @@ package struct Manifest: Hashable, Sendable {
     }
 
     private static func file(
-        _ reader: inout WireReader, _ chunks: inout Int
+        _ reader: inout WireReader, _ totalChunks: inout Int
     ) throws(WireError) -> File {
         let bytes = try reader.medium("path", limit: ContentSpecification.pathBytesMax)
         guard let path = String(validating: bytes, as: UTF8.self) else { throw .invalid("path") }
         let flags = try reader.u8()
         guard flags <= 1 else { throw .invalid("mode") }
         let count = try reader.count("chunks", limit: ContentSpecification.chunksMax)
-        chunks += count
-        guard chunks <= ContentSpecification.chunksMax else {
-            throw .tooLong("chunks", chunks, limit: ContentSpecification.chunksMax)
+        totalChunks += count
+        guard totalChunks <= ContentSpecification.chunksMax else {
+            throw .tooLong("chunks", totalChunks, limit: ContentSpecification.chunksMax)
         }
         var list: [Chunk] = []
         // An encoded chunk has at least 33 bytes, so a false count cannot exhaust memory.
@@ -119,25 +119,25 @@ package struct Manifest: Hashable, Sendable {
     private static func check(_ files: [File]) throws(ReleaseError) {
         var names: Set<String> = []
         var folders: Set<String> = []
-        var last: [UInt8] = []
+        var previousPath: [UInt8] = []
         var lengths: [Digest: UInt32] = [:]
         for file in files {
-            for chunk in file.chunks
-            where lengths.updateValue(chunk.byteCount, forKey: chunk.id) ?? chunk.byteCount
-                != chunk.byteCount
-            {
-                throw .malformed("manifest", .invalid("chunk of two lengths"))
+            for chunk in file.chunks {
+                let knownLength = lengths.updateValue(chunk.byteCount, forKey: chunk.id)
+                if let knownLength, knownLength != chunk.byteCount {
+                    throw .malformed("manifest", .invalid("chunk of two lengths"))
+                }
             }
             let bytes = Array(file.path.utf8)
             if let fault = ContentPath.violation(bytes) { throw .badPath(file.path, fault) }
-            guard last.isEmpty || last.lexicographicallyPrecedes(bytes) else {
+            guard previousPath.isEmpty || previousPath.lexicographicallyPrecedes(bytes) else {
                 throw .malformed("manifest", .unordered("paths"))
             }
-            last = bytes
+            previousPath = bytes
             guard names.insert(ContentPath.folded(file.path)).inserted else {
                 throw .badPath(file.path, "differs from another path only in case")
             }
-            for (index, character) in file.path.utf8.enumerated() where character == 0x2f {
+            for (index, byte) in bytes.enumerated() where byte == UInt8(ascii: "/") {
                 folders.insert(
                     ContentPath.folded(String(decoding: bytes.prefix(index), as: UTF8.self)))
             }

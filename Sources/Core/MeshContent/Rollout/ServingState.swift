@@ -33,10 +33,10 @@ struct ServingState: Sendable {
         // interrupted the activation of 6. That activation saved 5 as the fallback only if 5 had
         // passed its probe. So if another fallback was saved, the probe of 5 must resume too.
         let savedFallback = stored.markers[.fallback]
-        guard
-            awaitingProbe == active
-                || (awaitingProbe > active && savedFallback != nil && savedFallback != active)
-        else { return }
+        let hasOtherFallback: Bool = savedFallback != nil && savedFallback != active
+        guard awaitingProbe == active || (awaitingProbe > active && hasOtherFallback) else {
+            return
+        }
         fallback = savedFallback
         if hasProbe { probe = ReleaseProbe() }
     }
@@ -49,13 +49,14 @@ struct ServingState: Sendable {
     mutating func assume(fallback: ReleaseNumber?) { self.fallback = fallback }
 
     mutating func activate(_ release: Release) -> [RolloutEffect] {
-        if probe == nil, !servesFailedRelease { fallback = active }
+        let isActiveHealthy: Bool = probe == nil && !servesFailedRelease
+        if isActiveHealthy { fallback = active }
         // A release that reuses the fallback's number replaces the fallback, which is then gone.
         if fallback == release.number { fallback = nil }
-        switching = (release, false)
+        switching = (release, isRevert: false)
         guard hasProbe else { return [.activate(release)] }
         return [
-            .mark(channel: channel, .fallback, fallback ?? .zero),
+            .mark(channel: channel, .fallback, fallback ?? .zero),  // Zero means no fallback.
             .mark(channel: channel, .unproven, release.number), .activate(release),
         ]
     }
@@ -68,7 +69,7 @@ struct ServingState: Sendable {
 
     /// Returns to the fallback, or undoes an early activation. No probe follows.
     mutating func revert(to release: Release) -> [RolloutEffect] {
-        switching = (release, true)
+        switching = (release, isRevert: true)
         return [.activate(release)]
     }
 

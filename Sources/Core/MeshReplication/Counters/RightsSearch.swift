@@ -46,8 +46,8 @@ package struct RightsSearch: Sendable {
     package enum Distance: Sendable { case near, far }
 
     package enum Effect: Hashable, Sendable {
-        case request(UInt64, RightsMessage)
-        /// Ends a wait. With a holder, the write is worth trying again.
+        case request(UInt64, RightsMessage)  // The number is the holder's short ID.
+        /// Ends the wait of the write with this number. Without a holder, the search has failed.
         case complete(UInt64, from: CounterRights.Holder?)
     }
 
@@ -107,7 +107,8 @@ package struct RightsSearch: Sendable {
         let all: [CounterRights.Holder] =
             near + need.holders.filter { distance($0.shortID) == .far }
         // Bounded: the difference of two amounts in 0..<2^53 cannot overflow.
-        guard all.reduce(need.message.amount, { max(0, $0 - $1.amount) }) == 0 else { return [] }
+        let shortfall = all.reduce(need.message.amount) { max(0, $0 - $1.amount) }
+        guard shortfall == 0 else { return [] }
         if lastSought.count < Self.waitingMax { lastSought[Counter(need.message)] = now }
         return all
     }
@@ -125,13 +126,14 @@ package struct RightsSearch: Sendable {
         let isFar: Bool = distance(holder.shortID) == .far
         let timeout: Duration =
             isFar && write.holders.isEmpty ? Self.farTimeout : Self.holderTimeout
-        // Writes that share a request time out together, or a lost one would never be repeated.
+        // Share the deadline too. Otherwise new writes could keep a lost request pending forever.
         let deadline: Instant = earlier?.deadline ?? now.advanced(by: timeout)
         waiting.append(Waiting(write: write, holder: holder, isFar: isFar, deadline: deadline))
         return earlier == nil ? [.request(holder.shortID, write.message)] : []
     }
 
-    /// Whether a write here has lately needed rights to the counter of a request.
+    /// Whether a write here has lately needed rights to the requested counter. If so, the server
+    /// with the lower ID delays its transfer, so that the two do not just swap their rights.
     package func competes(with request: RightsMessage) -> Bool {
         lastSought[Counter(request)] != nil
     }
@@ -168,7 +170,8 @@ package struct RightsSearch: Sendable {
             let write: WaitingWrite = wait.write
             if write.isExpired(now) { return [.complete(write.number, from: nil)] }
             if !write.holders.isEmpty { return askNext(for: write, now: now, distance: distance) }
-            return [.complete(write.number, from: write.until == nil ? nil : wait.holder)]
+            let asksOnlyOnce: Bool = write.until == nil
+            return [.complete(write.number, from: asksOnlyOnce ? nil : wait.holder)]
         }
     }
 }

@@ -20,7 +20,7 @@ struct RequestWriter {
         let scope: Scope
         let policy: PolicyID
         let merge: MergeKind
-        let number: SerialNumber?
+        let serial: SerialNumber?
         /// Whether nothing is known of the key before the write.
         let isNewKey: Bool
         let effect: Write.Effect
@@ -83,12 +83,14 @@ struct RequestWriter {
             // Report "outcome unknown" instead if records in transit could contradict the refusal.
             throw replays.downgradeIfUncertain(error, of: parts, rights: rights, in: work)
         }
+        // A file's chunks must share one log, so refuse them if this server has begun a new log.
         if let author = first.requiredAuthor, author != writer.author.current {
             for case .write in plans { throw .generationEnded }
         }
         if parts.contains(where: { $0.writes.contains { $0.series != nil } }) {
-            let advanced: SeriesAllocator = try assignSerialNumbers(to: &plans, of: parts, in: work)
-            if !first.isDryRun { advanced.save(in: &work) }
+            let usedSeries: SeriesAllocator = try assignSerialNumbers(
+                to: &plans, of: parts, in: work)
+            if !first.isDryRun { usedSeries.save(in: &work) }
         }
         var receipts: [Receipt] = []
         for (part, plan) in zip(parts, plans) {
@@ -178,7 +180,7 @@ struct RequestWriter {
             let key: RecordKey = part.writes[index].key
             let target = Target(
                 key: key, scope: part.scope, policy: policy.id, merge: merge,
-                number: plan.serialNumbers[index],
+                serial: plan.serialNumbers[index],
                 isNewKey: work.liveVersions(key, in: part.scope).isEmpty,
                 effect: part.writes[index].effect)
             receipts.append(
@@ -208,9 +210,7 @@ struct RequestWriter {
         case .nothing: break
         case .replayedLogRecord(let receipt): return receipt
         case .replayedIncrement(let increment):
-            if let receipt = replays.receipt(for: increment, in: work) {
-                return receipt
-            }
+            if let receipt = replays.receipt(for: increment, in: work) { return receipt }
         case .record(let content):
             lastDot = append(
                 content, extensions(isNewKey), to: target, with: &writer, in: &work,
@@ -234,22 +234,21 @@ struct RequestWriter {
             // transfers do not fit in the cell, this server keeps the rights until a peer asks.
             let transfers = plan.spread(for: key).transfers(of: increment.amount, key: key)
             if !transfers.isEmpty { cell = cell.giving(transfers) ?? cell }
-            let hasFloor: Bool? =
+            let decrementHasFloor: Bool? =
                 if case .increment(..<0, let floor) = target.effect { floor } else { nil }
             cellWriter.append(
-                cell, of: name, at: dot, hasFloor: hasFloor, with: &writer, in: &work,
+                cell, of: name, at: dot, hasFloor: decrementHasFloor, with: &writer, in: &work,
                 followUps: &followUps)
             lastDot = dot
             value = work.counter(name, writer: dot.author.generation).value
         }
         if isNewKey, target.merge != .fields, let lastDot {
             return Receipt(
-                dot: lastDot, live: [lastDot], isNew: true, value: value, number: target.number)
+                dot: lastDot, live: [lastDot], isNew: true, value: value, number: target.serial)
         }
         return Receipt(
             dot: lastDot, live: work.liveVersions(key, in: scope).map(\.dot),
-            isNew: lastDot != nil && isNewKey,
-            value: value, number: target.number)
+            isNew: lastDot != nil && isNewKey, value: value, number: target.serial)
     }
 
     private func append(
@@ -262,7 +261,7 @@ struct RequestWriter {
         let stamp: HybridTime = writer.author.nextStamp(
             for: target.key, after: erasures[target.scope])
         let extensions: Extensions =
-            target.number.map { extensions.setting($0.field) } ?? extensions
+            target.serial.map { extensions.setting($0.field) } ?? extensions
         let preserved: HybridTime? = content.preservedStamp(
             from: work.liveVersions(target.key, in: target.scope))
         let record = Record(
@@ -290,8 +289,8 @@ struct RequestWriter {
         let versions: [Version] = live.map(\.mergeInput)
         let context: Context = Merge.context(
             of: write, after: versions, generations: writer.generations(of: target.scope, in: work))
-        let candidates: Int = versions.reduce(versions.count) { $0 + $1.context.dots.count }
-        if candidates > Context.entriesMax, context.dots.count == Context.entriesMax {
+        let untruncatedCount: Int = versions.reduce(versions.count) { $0 + $1.context.dots.count }
+        if untruncatedCount > Context.entriesMax, context.dots.count == Context.entriesMax {
             work.counts.contextsTruncated += 1
         }
         return context

@@ -7,7 +7,7 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Applies one transaction's `StoreChange`s, and updates feed positions, counts and digest leaves.
+/// Applies one transaction's `StoreChange`s, and updates feed positions, counts and Merkle leaves.
 ///
 /// Frequent kinds of change are buffered and written in bulk. A rare change runs as a separate
 /// statement, and must call `flush` first if the statement touches a buffered table.
@@ -46,7 +46,7 @@ final class ChangeWriter {
 
     /// Queues the changes, so that later queries of the transaction see them.
     func apply(_ changes: [StoreChange]) throws {
-        try records.load(changes.compactMap(existingRecord))
+        try records.load(changes.compactMap(recordToPrefetch))
         for change in changes { try apply(change) }
         flush()
     }
@@ -56,8 +56,7 @@ final class ChangeWriter {
         buffer.flush(to: session, state: &state)
     }
 
-    /// The record that a change will look up, for prefetching.
-    private func existingRecord(of change: StoreChange) -> LogSlot? {
+    private func recordToPrefetch(of change: StoreChange) -> LogSlot? {
         switch change {
         case .supersede(let log, let sequence, _, _), .setSuccessor(let log, let sequence, _, _),
             .revive(let log, let sequence), .remove(let log, let sequence):
@@ -81,7 +80,8 @@ final class ChangeWriter {
             try update(LogSlot(log, sequence)) { $0.superseded = (nextPosition(), bucket, by) }
         case .revive(let log, let sequence):
             try update(LogSlot(log, sequence)) { entry in
-                if entry.superseded.take() != nil { entry.position = nextPosition() }
+                if entry.superseded != nil { entry.position = nextPosition() }
+                entry.superseded = nil
             }
         case .remove(let log, let sequence): try remove(LogSlot(log, sequence))
         case .truncateLog(let log, let first): try truncate(log, from: first)
@@ -93,7 +93,7 @@ final class ChangeWriter {
                 header: header, signature: signature, proof: proof, parity: parity, rows: [:])
             if header.first == 1 { dropCachedHeads(of: header.log) }
         case .removeCommit(let log, let first):
-            buffer.commits[LogSlot(log, first)] = .some(nil)
+            buffer.commits[LogSlot(log, first)] = .some(nil)  // A stored nil deletes the row.
             if first == 1 { dropCachedHeads(of: log) }
         case .setHead(let log, let head, let header, let signature):
             setHead(of: log, to: head, signed: SignedHeader(header, signature))
@@ -140,7 +140,7 @@ final class ChangeWriter {
         }
     }
 
-    /// Saves which Merkle tree leaves need rehashing.
+    /// Trims the cache of log heads, and saves which Merkle tree leaves need rehashing.
     func finish() {
         if state.logsByNode.count > StoreLimits.cacheEntries { state.logsByNode = [:] }
         session.queue(
@@ -158,7 +158,6 @@ final class ChangeWriter {
         return state.feedEnd
     }
 
-    /// Adds a record to the counts (+1), or takes it out of them (-1).
     private func adjustCounts(_ entry: RecordBuffer.Entry, at slot: LogSlot, sign: Int) {
         if let bucket = entry.superseded?.bucket {
             state.undoLedger.add(rows: sign, bytes: sign * entry.byteCount, to: bucket)
@@ -238,6 +237,7 @@ final class ChangeWriter {
         }
     }
 
+    /// A cached head also reflects its log's first commit, fork evidence and missing records.
     private func dropCachedHeads(of log: LogName) { state.logsByNode[log.nodeLogs] = nil }
 
     private func setHead(of log: LogName, to head: LogHead, signed: SignedHeader) {

@@ -16,10 +16,10 @@ extension SQLiteSnapshot {
     }
 
     func keys(
-        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+        in scope: Scope, from start: [UInt8], including includesStart: Bool, limit: Int
     ) throws -> [[UInt8]] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
-        let comparison = including ? ">=" : ">"
+        let comparison = includesStart ? ">=" : ">"
         return try db.rows(
             """
             SELECT DISTINCT key FROM record WHERE scope = ? AND gone IS NULL AND key \(comparison) ?
@@ -43,18 +43,18 @@ extension SQLiteSnapshot {
     )
 
     func states(
-        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+        in scope: Scope, from start: [UInt8], including includesStart: Bool, limit: Int
     ) throws -> [KeyVersions] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
-        return try states(in: id, from: start, including: including, limit: limit) { _ in nil }
+        return try states(in: id, from: start, including: includesStart, limit: limit) { _ in nil }
     }
 
     func statesSkippingTombstones(
-        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+        in scope: Scope, from start: [UInt8], including includesStart: Bool, limit: Int
     ) throws -> [KeyVersions] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
         var areRangesUsable: Bool?
-        return try states(in: id, from: start, including: including, limit: limit) { key in
+        return try states(in: id, from: start, including: includesStart, limit: limit) { key in
             // The initialiser returns nil if the stored ranges of deleted keys are stale.
             if areRangesUsable == nil { areRangesUsable = try DeletedRangeBackfill(db) != nil }
             guard areRangesUsable == true else { return nil }
@@ -67,11 +67,11 @@ extension SQLiteSnapshot {
     /// - Parameter endOfDeletedRange: Given a deleted key, returns the last of the consecutive
     ///   deleted keys, after which the scan resumes. If it returns nil, nothing is skipped.
     private func states(
-        in scope: Int64, from start: [UInt8], including: Bool, limit: Int,
+        in scope: Int64, from start: [UInt8], including includesStart: Bool, limit: Int,
         endOfDeletedRange: ([UInt8]) throws -> [UInt8]?
     ) throws -> [KeyVersions] {
         var all: [KeyVersions] = []
-        var (nextStart, comparison) = (Optional(start), including ? ">=" : ">")
+        var (nextStart, comparison) = (Optional(start), includesStart ? ">=" : ">")
         while let start = nextStart.take() {
             try db.each(
                 """
@@ -79,9 +79,9 @@ extension SQLiteSnapshot {
                 AND key \(comparison) ? ORDER BY key
                 """, list: [.int(scope), .text(start)]
             ) { row in
-                let key = row.bytes(4)
+                let key = row.bytes(4)  // The position of `key` in `recordColumns`.
                 let isNewKey = all.last?.key != key
-                if isNewKey, all.count == limit { return false }
+                if isNewKey, all.count == limit { return false }  // False ends the query.
                 let verified = try verifier.record(row)
                 // A corrupt index may lead backwards, and the scan must still end.
                 if isNewKey, verified?.version.record.kind == .delete,
@@ -101,6 +101,7 @@ extension SQLiteSnapshot {
         return all
     }
 
+    /// Examines `limit` keys in the index alone, and returns those with several live versions.
     func keysWithSiblings(
         in scope: Scope, after start: [UInt8], limit: Int
     ) throws -> (keys: [[UInt8]], next: [UInt8]?) {
@@ -108,7 +109,6 @@ extension SQLiteSnapshot {
         var keys: [[UInt8]] = []
         var last: [UInt8]?
         var (keyCount, hasMore) = (0, false)
-        // Answered from the index of keys alone.
         try db.each(
             """
             SELECT key FROM record WHERE scope = ? AND gone IS NULL AND key > ? ORDER BY key

@@ -53,11 +53,10 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             try SchemaProbe.check(path, history: history)
             ballast = Ballast(path: path + "-ballast")
             monitor = try ChecksumVFS.monitor(path)
-            let hasLog: Bool = isReadOnly && LocalDisk().size(of: path + "-wal") ?? 0 > 0
-            monitor.medium = isReadOnly ? .readOnly(hasLog: hasLog) : .writable
+            let hasWAL: Bool = isReadOnly && (LocalDisk().size(of: path + "-wal") ?? 0) > 0
+            monitor.medium = isReadOnly ? .readOnly(hasLog: hasWAL) : .writable
             pool = try ballast.opening {
-                // Allow four readers each for Swift tasks, for long API reads and for other
-                // threads.
+                // Swift tasks, long API reads and other threads get four readers each.
                 try DatabasePool(
                     path: path, readerCount: 12, options: Schema.options(isReadOnly: isReadOnly))
             }
@@ -102,8 +101,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             } catch {
                 // On a full or read-only disk, the server still starts and serves its records.
                 let failure = StoreError(translating: error)
-                let isExpected: Bool = pool.isReadOnly && failure.isWriteRefusal
-                guard failure == .diskFull || isExpected else { throw failure }
+                let isDiskReadOnly: Bool = pool.isReadOnly && failure.isWriteRefusal
+                guard failure == .diskFull || isDiskReadOnly else { throw failure }
                 lease = try pool.read { try SQLiteStart.nextLease($0, decideStart) }
                 writer.unsavedLease = lease
             }
@@ -144,18 +143,19 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     private func perform(
         _ transaction: RecordTransaction, _ lease: WriterLease
     ) throws -> CommittedTransaction {
-        let reserve = writer.withLock {
+        let reserveIfDiskLow = writer.withLock {
             $0.reserve?.isScarceForTransaction() == true ? $0.reserve : nil
         }
-        if reserve?.isWALTooLong == true { checkpointIfPossible() }
+        if reserveIfDiskLow?.isWALTooLong == true { checkpointIfPossible() }
         return try writer.withLock { writer in
             guard let changes = writer.changes else { throw StoreError.closed }
+            // After corruption, writes are refused so that the files can be salvaged unchanged.
             if monitor.isFenced, let corruption = corruptionGuard.load()?.corruption {
                 throw corruption.error
             }
             guard writer.lease == lease.number else { throw StoreError.leaseLost }
             defer { writer.reserve?.didWrite(exchange(&changes.insertedBytes, with: 0)) }
-            let before = changes.counters
+            let oldCounters = changes.counters
             do {
                 let committed = try pool.write { db in
                     if let unsavedLease = writer.unsavedLease {
@@ -165,17 +165,17 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                         }
                     }
                     let committed = try run(transaction, changes, db: db)
-                    if changes.hasApplicationRecords { try reserve?.check(db) }
+                    if changes.hasApplicationRecords { try reserveIfDiskLow?.check(db) }
                     return committed
                 }
                 changes.idempotency.didCommit()
-                try corruptionGuard.load()?.checkPaths()
+                try corruptionGuard.load()?.checkPaths()  // Throws if a file was moved or deleted.
                 corruptionGuard.load()?.createWALMarker()
                 writer.unsavedLease = nil
                 changes.trimCaches()
                 return committed
             } catch {
-                changes.invalidate(before)
+                changes.invalidate(oldCounters)
                 throw error
             }
         }
@@ -187,7 +187,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         var transaction = transaction
         var reads = transaction.begin()
         var corruptItems: Set<CorruptItem> = []
-        let before = changes.counters.feedEnd
+        let oldFeedEnd = changes.counters.feedEnd
         changes.begin(wallMs: transaction.input.wallMilliseconds)
         try trust.prepareForWriting(db)
         while true {
@@ -213,7 +213,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 result.counts.losingCommitsDropped = changes.takeLosingCommitsDropped()
                 changes.counters.stamp = result.lastTimestamp
                 let hasChanged =
-                    changes.counters.feedEnd != before || result.newFeedEpoch != nil
+                    changes.counters.feedEnd != oldFeedEnd || result.newFeedEpoch != nil
                 if hasChanged || !stepChanges.isEmpty { try changes.save(db) }
                 return CommittedTransaction(
                     outcome: result, feedEnd: FeedPosition(column: changes.counters.feedEnd),
@@ -335,7 +335,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     ///
     /// - Returns: nil if a long read keeps the checkpoint from completing.
     func afterFullCheckpoint<T>(_ body: () throws -> T) throws -> T? {
-        // Empty the log if possible, as even a checkpointed frame causes a rebuild if corrupt.
+        // Empty the WAL if possible, as even a checkpointed frame causes a rebuild if corrupt.
         checkpointIfPossible()
         return try writer.withLock { _ in
             do {
@@ -354,14 +354,14 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         queue?.sync {}
         // The guard records a failure, and `detach` acts on it.
         try? corruptionGuard.load()?.checkPaths()
-        // Every commit is durable in the log, which the next start replays.
+        // Every commit is durable in the WAL, which the next start replays.
         try? checkpoint(.truncate)
-        // Remove the marker that says that the write-ahead log is not empty. If that fails, the
+        // Remove the marker that says that the WAL is not empty. If that fails, the
         // next start does a needless but harmless rebuild.
         try? corruptionGuard.load()?.removeWALMarker()
         pool.close()
         corruptionGuard.load()?.detach()
-        // Reserve the space that the write-ahead log has freed for the next start.
+        // Reserve the space that the WAL has freed for the next start.
         ballast.reserve()
     }
 
@@ -392,7 +392,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// Brings the digests up to date with the records; cheap where nothing changed.
     private func refreshedDigests() throws -> SQLiteDigests {
         try writer.withLock { writer in
-            let dirtyCount = writer.changes?.dirtyLeaves.count ?? 1
+            let dirtyCount = writer.changes?.dirtyLeaves.count ?? 1  // If unknown, assume some.
             return try digests.withLock { digests in
                 if try digests.update(in: pool, dirtyCount: dirtyCount) {
                     writer.changes?.dirtyLeaves.clear()

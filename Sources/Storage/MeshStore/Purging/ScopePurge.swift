@@ -6,7 +6,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
 
-/// Runs the steps of retention that are due for one scope.
+/// Removes a scope's expired records in periodic steps. One run of a step is a *round*.
 ///
 /// Central servers name obsolete records in replicated *purge lists*, and every server removes the
 /// listed records. A thief who controls a central server could forge a list. A listed value is
@@ -20,10 +20,8 @@ internal import Synchronization
 /// 2. On a central server, `PurgeListing` adds expired records to the lists.
 /// 3. `PurgeSweep` hides or deletes the listed records, and the ledger is updated.
 struct ScopePurge {
-    /// The longest delay before a postponed round is retried.
-    private static let retry = Duration.seconds(300)
-    /// The longest such delay on a server that is catching up.
-    private static let catchUpRetry = Duration.seconds(10)
+    private static let retryDelayMax = Duration.seconds(300)
+    private static let urgentRetryDelayMax = Duration.seconds(10)
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -47,31 +45,31 @@ struct ScopePurge {
         guard policies.contains(where: { $0.retention != .forever }) else { return nil }
         let newest: PolicyDocument? = writer.reader.purging.newestPolicy(of: scope.namespace)
         if let newest, !policies.contains(newest) { return nil }
-        (self.writer, self.scope, self.policyRecords, self.pause) = (
-            writer, scope, policyRecords, pause
-        )
+        (self.writer, self.scope) = (writer, scope)
+        (self.policyRecords, self.pause) = (policyRecords, pause)
         progress = PurgeProgress(
             decoding: try writer.reader.read { try $0.metadata("purged/\(scope)") })
         ledger = try writer.reader.read { try StoredLedger(of: scope, in: $0) }
     }
 
-    /// - Returns: The time until something is due again.
+    /// - Parameter revokedCentres: The number of revoked central servers.
+    /// - Returns: The time until a step is due again. Each step returns such a time too.
     mutating func run(_ conditions: PurgeConditions, revokedCentres: Int) throws -> Duration {
         let savedProgress = progress
         let recovery = PurgeListRecovery(
             writer: writer, scope: scope, rule: rule(at: store.nowMs), pause: pause)
         // Defer a failure here. On a full disk, the sweep must still run to free space.
-        let recovered: Result<Duration, any Error> = Result {
+        let untilNextRecovery: Result<Duration, any Error> = Result {
             let wait: Duration = try recovery.run(&ledger.value, revokedCentres: revokedCentres)
             try ledger.save(with: writer.purges)
             return wait
         }
-        let next: Duration = min(try extendLists(conditions), try sweep())
+        let untilNextRound: Duration = min(try extendLists(conditions), try sweep())
         try ledger.save(with: writer.purges)
         if progress != savedProgress {
             try writer.purges.run(.metadata(progressKey, progress.encoded))
         }
-        return min(next, try recovered.get())
+        return min(untilNextRound, try untilNextRecovery.get())
     }
 
     private func rule(at now: UInt64) -> PurgeRule {
@@ -92,23 +90,26 @@ struct ScopePurge {
         let remaining = progress.listing.remaining(
             of: rule.interval, now: conditions.now, inputHash: inputHash)
         guard remaining == .zero else { return remaining }
-        let retry = min(rule.interval, rule.retention == .dropped ? Self.catchUpRetry : Self.retry)
+        let retryDelay = min(
+            rule.interval,
+            rule.retention == .dropped ? Self.urgentRetryDelayMax : Self.retryDelayMax)
         let isClockUntrusted =
             rule.retention.period.map { !conditions.trustsClockFor($0.duration) } ?? false
         let obstacle =
             conditions.outdatedReplica(of: scope).map(PurgeState.Obstacle.outdated)
             ?? (isClockUntrusted ? .clock : nil)
         report(obstacle)
-        guard obstacle == nil else { return retry }
+        guard obstacle == nil else { return retryDelay }
         let listing = PurgeListing(
             writer: writer, scope: scope, rule: try withTimeline(rule, conditions),
             lists: try writer.purges.purgeLists(of: scope),
             scan: try ScopeScan(scope, in: store, pause: pause), conditions: conditions)
-        // A site may be offline whenever a round is due, so wait up to one more interval for it.
+        // An offline author may have unsent records, so wait up to one more interval for it.
         let timeLeftToWait = progress.listing.remaining(
             of: rule.interval * 2, now: conditions.now, inputHash: inputHash)
         do {
-            guard try run(listing, mayAwaitAuthors: timeLeftToWait > .zero) else { return retry }
+            let isComplete = try addDueRecords(to: listing, mayAwaitAuthors: timeLeftToWait > .zero)
+            guard isComplete else { return retryDelay }
         } catch is ScopePurgeLists.Overflow { report(.overflow) }
         progress.listing = PurgeProgress.Round(at: conditions.now, inputHash: inputHash)
         return rule.interval
@@ -127,8 +128,8 @@ struct ScopePurge {
         return ruleWithTimeline
     }
 
-    /// Adds the records that are due to the lists. Returns false if it has to be repeated soon.
-    private func run(_ listing: PurgeListing, mayAwaitAuthors: Bool) throws -> Bool {
+    /// - Returns: Whether the round is complete.
+    private func addDueRecords(to listing: PurgeListing, mayAwaitAuthors: Bool) throws -> Bool {
         // No period means that the newest policy has dropped the namespace, so list all of it.
         guard let period = listing.rule.retention.period?.duration else {
             try listing.addAllRecords(
@@ -138,10 +139,12 @@ struct ScopePurge {
         switch policies.first?.policy.merge {
         case .log: try listing.addLogEntries(olderThan: period)
         case .register, .fields:
+            // After a list is lost, wait for the restored values, or they would be listed again.
             let sinceListLoss: Duration? = ledger.value.timeSinceUnlisting(at: listing.rule.now)
             if let sinceListLoss, sinceListLoss < listing.rule.pauseAfterListLoss { return false }
             if mayAwaitAuthors, !listing.isUpToDateWithAuthors { return false }
-            return try !listing.addTombstones(olderThan: period)
+            let hasMoreTombstones: Bool = try listing.addTombstones(olderThan: period)
+            return !hasMoreTombstones
         case .counter, nil: break
         }
         return true
@@ -149,22 +152,23 @@ struct ScopePurge {
 
     /// Step 3. It runs once per interval, and at once when its inputs change.
     private mutating func sweep() throws -> Duration {
-        let (rule, records) = (rule(at: store.nowMs), try writer.purges.purgeListRecords(of: scope))
-        let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
+        let rule = self.rule(at: store.nowMs)
+        let listRecords = try writer.purges.purgeListRecords(of: scope)
+        let etag = EntityTag.of(listRecords.flatMap { $0.versions.map(\.dot) })
         // A revocation may have restored listed records, so make the sweep due.
         if store.purging.scopesToResweep.withLock({ $0.contains(scope) }) {
             progress.sweep = PurgeProgress.Round()
             try writer.purges.run(.metadata(progressKey, progress.encoded))
             store.purging.scopesToResweep.withLock { _ = $0.remove(scope) }
         }
-        // This is true for a short time after lists are lost, while the centre may replace them.
+        // Values stay hidden while a central server may replace a lost list. Sweep when that ends.
         let isAwaitingRelist: Bool = ledger.value.isAwaitingRelist(under: rule)
         let inputHash: [UInt8] =
             Blake2b.hash(Array("\(policyRecords.etag) \(etag) \(isAwaitingRelist)".utf8)).array
         let remaining = progress.sweep.remaining(
             of: rule.interval, now: rule.now, inputHash: inputHash)
         guard remaining == .zero else { return remaining }
-        let lists = ScopePurgeLists(of: scope, records)
+        let lists = ScopePurgeLists(of: scope, listRecords)
         // A revocation may have removed lists since the recovery read them.
         ledger.value.reconcile(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
@@ -180,7 +184,7 @@ struct ScopePurge {
             if rule.mustWait(
                 for: newest.list, arrived: newest.position, frontierSum: scan.writtenCount)
             {
-                return min(rule.interval, Self.catchUpRetry)
+                return min(rule.interval, Self.urgentRetryDelayMax)
             }
             // A tombstone may have been purged before reaching this server. A change-feed consumer
             // with an old cursor would miss that deletion, so invalidate old cursors.
@@ -204,7 +208,7 @@ struct ScopePurge {
         ledger.value.recordSweep(
             removedRows, of: lists.dots.intersection(scan.writtenDots),
             delay: rule.verificationDelay, now: rule.now)
-        guard isComplete else { return min(rule.interval, Self.retry) }
+        guard isComplete else { return min(rule.interval, Self.retryDelayMax) }
         progress.sweep = PurgeProgress.Round(at: rule.now, inputHash: inputHash)
         return rule.interval
     }
