@@ -33,7 +33,7 @@ package final class NodeRuntime: Sendable {
     private let store: Store
     private let scheduler: any RuntimeScheduler
     private let requests: StoreRequestQueue
-    private let catchUp: CatchUpMonitor
+    private let catchUpMonitor: CatchUpMonitor
     private let republisher: Republisher
     private let rebalancer: RightsRebalancer
     private let handover: HandoverWriter
@@ -44,7 +44,7 @@ package final class NodeRuntime: Sendable {
         store: Store, scheduler: any RuntimeScheduler, marker: any CatchUpMarker,
         hasConfiguredSeeds: Bool = false
     ) {
-        catchUp = CatchUpMonitor(
+        catchUpMonitor = CatchUpMonitor(
             store: store.reader, markerFile: marker, hasConfiguredSeeds: hasConfiguredSeeds)
         (self.store, self.scheduler) = (store, scheduler)
         writes = WriteCoordinator(writer: store.writer, scheduler: scheduler)
@@ -58,37 +58,38 @@ package final class NodeRuntime: Sendable {
     ///
     /// This blocks on the disk. It must return before a peer can link.
     ///
-    /// - Parameter host: the host's own observers, which run after the engine has been told.
+    /// - Parameter hostObservers: these run after the engine has been told.
     /// - Throws: if the revocations cannot be loaded. The node must not run without them.
-    package func start(observers host: StoreObservers) throws(StartupError) {
-        var observers: StoreObservers = host
+    package func start(observers hostObservers: StoreObservers) throws(StartupError) {
+        var observers: StoreObservers = hostObservers
         observers.completing = { [scheduler] in scheduler.batchingPosts($0) }
         observers.committed = { [scheduler] commits in
             scheduler.post(.committed(commits))
-            host.committed(commits)
+            hostObservers.committed(commits)
         }
         observers.revoked = { [scheduler] revocations in
             scheduler.post(.revoked(revocations))
-            host.revoked(revocations)
+            hostObservers.revoked(revocations)
         }
         observers.rightsChanged = { [scheduler] in scheduler.post(.rightsChanged($0)) }
         observers.fleetChanged = { [scheduler] state in
             scheduler.post(.fleetChanged(state))
-            host.fleetChanged(state)
+            hostObservers.fleetChanged(state)
         }
         // Until it is fetched again, a corrupt record may have only one copy left.
         observers.corruptionFound = { [scheduler] in
             scheduler.post(.syncNow)
-            host.corruptionFound()
+            hostObservers.corruptionFound()
         }
         store.observe(observers)
         for input in try Startup(writer: store.writer).run() { scheduler.post(input) }
-        catchUp.reportLastFailure()
+        catchUpMonitor.reportLastFailure()
         if store.reader.rights.directory.isFirstStart {
             scheduler.post(.rightsChanged(.firstStart))
         }
         store.reader.attempt(
             "read the unpublished incidents", IncidentLog(store.reader).loadFindings)
+        // `confirmedScopes` exists only during a catch-up, and lists the scopes that have finished.
         if let scopes = store.reader.rights.directory.confirmedScopes {
             scheduler.post(.rightsChanged(.catchUpNeeded))
             scheduler.post(.rightsChanged(.confirmed(scopes)))
@@ -111,7 +112,7 @@ package final class NodeRuntime: Sendable {
             tuning: settings.tuning, seed: random(), now: now)
         return EngineDriver(
             engine, writer: store.writer, scheduler: scheduler, requests: requests, writes: writes,
-            rebalancer: rebalancer, catchUp: catchUp, handover: handover)
+            rebalancer: rebalancer, catchUp: catchUpMonitor, handover: handover)
     }
 
     /// Advances the timers of the store and the engine.

@@ -9,7 +9,7 @@ internal import MeshTrust
 /// A bounded counter's value is divided among servers as *rights* to decrement it. This type asks
 /// other servers for rights that a write lacks, and accepts or forwards their requests.
 ///
-/// The article `CounterFormat` has the rules.
+/// `rightsSearchEnded` retries a write, or fails it if `from` is nil. See `CounterFormat`.
 struct RightsBroker {
     private struct RequestID: Hashable {
         let receiver: NodeID
@@ -25,26 +25,26 @@ struct RightsBroker {
     private static let routedMax: Int = 16_384
 
     var holders: RightsHolders
-    private let requestsMax: Int
+    private let openRequestsPerLinkMax: Int
     private var search: RightsSearch = RightsSearch()
     /// The number of each peer's requests that are delayed, or queued for a store transaction.
     private var openRequests: [LinkID: Int] = [:]
-    private var delayed: [(until: Instant, link: LinkID, request: RightsRequest)] = []
+    private var delayedRequests: [(until: Instant, link: LinkID, request: RightsRequest)] = []
     /// Writes that wait until we may use our own rights. Either we are still fetching missing
     /// records, or another server may have taken our rights over.
-    private var parked: [RightsSearch.WaitingWrite] = []
+    private var parkedWrites: [RightsSearch.WaitingWrite] = []
     private var seenRouted: [RequestID: (at: Instant, link: LinkID)] = [:]
     private var routedCounts: [LinkID: Int] = [:]
-    private var lastNumber: UInt64 = 0
+    private var lastRoutedNumber: UInt64 = 0
 
     init(own: Certificate, limits: EngineLimits) {
         holders = RightsHolders(own: own)
-        requestsMax = limits.rightsRequests
+        openRequestsPerLinkMax = limits.rightsRequests
     }
 
     mutating func remove(_ id: LinkID) {
         (openRequests[id], routedCounts[id]) = (nil, nil)
-        delayed.removeAll { $0.link == id }
+        delayedRequests.removeAll { $0.link == id }
     }
 
     // MARK: This server's requests
@@ -53,10 +53,10 @@ struct RightsBroker {
         _ write: RightsSearch.WaitingWrite, routes: RightsRoutes, now: Instant, _ out: inout Output
     ) {
         if mustWait(write) {
-            guard parked.count < RightsSearch.waitingMax else {
+            guard parkedWrites.count < RightsSearch.waitingMax else {
                 return out.emit(.rightsSearchEnded(write.number, from: nil))
             }
-            return parked.append(write)
+            return parkedWrites.append(write)
         }
         let effects = search.seek(write, now: now) { [holders] in
             routes.distance(to: holders.node(shortID: $0))
@@ -74,18 +74,18 @@ struct RightsBroker {
             routes.distance(to: holders.node(shortID: $0))
         }
         perform(effects, routes: routes, &out)
-        let due: [RightsSearch.WaitingWrite] = parked.filter { !mustWait($0) || $0.isExpired(now) }
-        parked = parked.filter { mustWait($0) && !$0.isExpired(now) }
+        let due = parkedWrites.filter { !mustWait($0) || $0.isExpired(now) }
+        parkedWrites = parkedWrites.filter { mustWait($0) && !$0.isExpired(now) }
         for write in due {
             // The write is retried if `from` is non-nil, so pass this server as a placeholder.
             let thisServer = CounterRights.Holder(
                 shortID: CounterCell.Transfer.shortID(of: routes.links.own.node), amount: 0)
             out.emit(.rightsSearchEnded(write.number, from: mustWait(write) ? nil : thisServer))
         }
-        for entry in delayed where entry.until <= now {
+        for entry in delayedRequests where entry.until <= now {
             out.emit(.transferRights(entry.link, entry.request))
         }
-        delayed.removeAll { $0.until <= now }
+        delayedRequests.removeAll { $0.until <= now }
         for (id, arrival) in seenRouted where now.since(arrival.at) >= Self.routedPeriod {
             seenRouted[id] = nil
             routedCounts[arrival.link]? -= 1
@@ -116,10 +116,10 @@ struct RightsBroker {
                 if let link = holder.flatMap(routes.links.link) {
                     out.send(.rights(message.encoded), to: link.id)
                 } else {
-                    lastNumber += 1
+                    lastRoutedNumber += 1
                     let request = RoutedRightsMessage(
                         message, holder: shortID, receiver: routes.links.own.node,
-                        number: lastNumber)
+                        number: lastRoutedNumber)
                     Self.send(request, on: routes.nextHops(to: holder), &out)
                 }
             }
@@ -183,12 +183,12 @@ struct RightsBroker {
     private mutating func accept(
         _ transfer: RightsRequest, on link: LinkID, own: NodeID, now: Instant, _ out: inout Output
     ) {
-        guard openRequests[link, default: 0] < requestsMax else {
+        guard openRequests[link, default: 0] < openRequestsPerLinkMax else {
             return out.count(.rightsOverLimit)
         }
         openRequests[link, default: 0] += 1
         if own < transfer.receiver, search.competes(with: transfer.message) {
-            delayed.append((now.advanced(by: Self.tieBreakDelay), link, transfer))
+            delayedRequests.append((now.advanced(by: Self.tieBreakDelay), link, transfer))
         } else {
             out.emit(.transferRights(link, transfer))
         }

@@ -16,8 +16,7 @@ package struct ScopeSnapshot {
     /// - Parameter heads: In the order in which the logs are to be scanned.
     package init(
         heads: [(log: LogName, head: LogHead)], declaredEnds: [Author: UInt64],
-        revoked: RevokedLogs,
-        isRepairing: Bool, localAuthor: Author
+        revoked: RevokedLogs, isRepairing: Bool, localAuthor: Author
     ) {
         (self.heads, self.declaredEnds, self.localAuthor) = (heads, declaredEnds, localAuthor)
         (self.revoked, self.isRepairing) = (revoked, isRepairing)
@@ -32,7 +31,7 @@ package struct ScopeSnapshot {
 /// the consumer moves from server A to server B, B cannot use A's cursor. B puts the cursor at the
 /// end of B's feed, and goes through up to three phases:
 ///
-/// 1. B waits as long as B lags and would send older states than the consumer has.
+/// 1. B waits as long as B lags and would send older states than the consumer has (`wouldRegress`).
 /// 2. B scans each log for the unread records before the new cursor.
 /// 3. B streams the feed from the cursor.
 ///
@@ -83,7 +82,8 @@ package struct ScopeFollower: Sendable {
     ///
     /// - Parameter dot: The entry's record; nil if the entry reports a removal.
     package func needsPlan(before dot: Dot?) -> Bool {
-        deadline != nil || dot.map { progress.isAheadOfServer(in: $0.author) } ?? true
+        guard let dot else { return true }
+        return deadline != nil || progress.isAheadOfServer(in: dot.author)
     }
 
     /// Starts streaming without sending the records that are already stored.
@@ -96,9 +96,9 @@ package struct ScopeFollower: Sendable {
         phase = .streaming
     }
 
-    /// Discards the cursor if resuming from the cursor would skip an undelivered record.
-    ///
-    /// This can happen when a server resumes from a VM snapshot, and so reuses feed positions.
+    /// Discards the cursor if resuming from the cursor would skip an undelivered record, although
+    /// `isCurrentAtCursor` says that the consumer has everything up to the cursor. This can happen
+    /// when a server resumes from a VM snapshot, and so reuses feed positions.
     ///
     /// - Parameter position: finds the first live record of a log after a sequence number.
     package mutating func checkCursor(
@@ -157,7 +157,7 @@ package struct ScopeFollower: Sendable {
             // The consumer may get an older state now and the newer state again later. Change the
             // event IDs, or the consumer would discard the newer state as a duplicate.
             let isBeyondFork: Bool = unreadLogs.contains {
-                $0.head.forkStart ?? .max <= progress.highestDelivered(of: $0.log.author)
+                ($0.head.forkStart ?? .max) <= progress.highestDelivered(of: $0.log.author)
             }
             if isBeyondFork { progress.renewEventIDs() }
         }

@@ -3,7 +3,7 @@
 internal import MeshAPI
 internal import MeshHealth
 
-/// The English text of a health issue. All such text is in this file. The helpers `text` and `age`
+/// The English text of a health issue. All such text is in this file. The helpers `text` and `span`
 /// insert a parameter of the issue after a prefix, or nothing if the issue lacks that parameter.
 struct HealthText {
     private let issue: HealthIssue
@@ -27,10 +27,10 @@ struct HealthText {
         switch issue.code {
         case .unsent:
             "\(subject) holds \(counted("record") ?? "records") that the centre has not received"
-                + age("; the oldest has waited ")
+                + span("; the oldest has waited ")
         case .behind:
             "\(subject) is missing \(counted("record") ?? "records that other servers have")"
-                + age(" and has not caught up for ") + transfer
+                + span(" and has not caught up for ") + catchUpEstimate
         case .centreUnreachable:
             "the centre \(unreachable), so new writes stay at this site"
                 + (counted("record").map { "; \($0) unsent" } ?? "")
@@ -43,11 +43,11 @@ struct HealthText {
         case .neighbourUnreachable:
             "\(subject) cannot be reached from its neighbour\(text(.servers, " "))"
                 + (issue.text(.address).map { ", which dialled \($0)\(reason)" } ?? "")
-        case .notReady: "\(subject) has not been ready for clients\(age(" for "))\(reason)"
+        case .notReady: "\(subject) has not been ready for clients\(span(" for "))\(reason)"
         case .issuesOmitted:
             "the report of \(subject) lacks room for \(counted("issue") ?? "issues")"
         case .suspect: "\(subject) has stopped responding"
-        case .silent: "\(subject) is up but has sent no health report\(age(" for "))"
+        case .silent: "\(subject) is up but has sent no health report\(span(" for "))"
         case .linkBlocked:
             "\(subject) answers UDP, but\(text(.servers, " ")) cannot connect to its TCP port\(port)"
         case .stockStranded:
@@ -56,12 +56,12 @@ struct HealthText {
             "clients cannot use \(subject)\(text(.address, " at ")): \(urlFault.cause)"
         case .requestsRefused: "\(subject) refuses \(requests)\(text(.cause, ": "))"
         case .requestsSlow where issue.text(.cause) == "disk":
-            "the disk of \(subject) is slow\(age(": each write waits at least "))"
+            "the disk of \(subject) is slow\(span(": each write waits at least "))"
         case .requestsSlow: "\(subject) takes seconds to answer \(requests)"
         case .restarting:
-            "\(subject) keeps restarting: it crashed or was killed three times\(age(" in "))"
+            "\(subject) keeps restarting: it crashed or was killed three times\(span(" in "))"
         case .tokenExpiring:
-            "the token\(text(.token, " ")), which clients of \(subject) use, expires\(age(" in "))"
+            "the token\(text(.token, " ")), which clients of \(subject) use, expires\(span(" in "))"
                 + (issue.number(.count).flatMap { $0 > 1 ? "; \($0) tokens are due" : nil } ?? "")
         case .settingsInvalid: "\(subject) would not start with the settings on its disk\(reason)"
         case .siteVacant: "\(subject) was revoked, so its site has no server"
@@ -74,7 +74,7 @@ struct HealthText {
         case .fileMissing: "\(subject) lists a file whose content was deleted"
         case .noDescriptors: "\(subject) has no file descriptors left, so it accepts no connections"
         case .certificateExpiring:
-            "the TLS certificate of \(subject) expires\(issue.number(.seconds) == nil ? " soon" : age(" in "))"
+            "the TLS certificate of \(subject) expires\(issue.number(.seconds) == nil ? " soon" : span(" in "))"
         case .certificateExpired:
             "the TLS certificate of \(subject) has expired, so clients reject it"
         case .versionIncompatible:
@@ -90,12 +90,13 @@ struct HealthText {
         case .standbyMissing:
             "\(subject) has \(counted("running standby") ?? "too few standbys")"
                 + (issue.number(.total).map { " and should have \($0)" } ?? "")
-        case .backupOverdue: "a backup of \(subject) is overdue\(age("; the last was ", " ago"))"
+        case .backupOverdue: "a backup of \(subject) is overdue\(span("; the last was ", " ago"))"
         case .clockWrong: "the clock of \(subject) is \(clockError)"
         case .unknownTrouble:
             "\(subject) reports\(text(.cause, " ")), which only a newer release knows"
         case .revoked:
-            expulsion?.message ?? "\(subject) was revoked and can no longer write or link\(reason)"
+            rotationExpulsion?.message
+                ?? "\(subject) was revoked and can no longer write or link\(reason)"
         case .locked: "\(subject) is locked and asks for its storage key\(text(.address, " from "))"
         case .replaced: "\(subject)\(text(.address, " at ")) was replaced but is still running"
         case .copied: "another server is running with the key of \(subject)"
@@ -108,9 +109,9 @@ struct HealthText {
         case .ticketReused:
             "two servers joined with the ticket of \(subject): \(text(.first, "").prefix(16)) was seen first here, \(text(.second, "").prefix(16)) is refused"
         case .connectorStopped: "\(connector) was stopped"
-        case .connectorSilent: "\(connector) has not reported\(age(" for at least "))"
+        case .connectorSilent: "\(connector) has not reported\(span(" for at least "))"
         case .connectorPaused: "\(connector) is paused"
-        case .connectorFailing: "\(connector) is failing, and has been held up\(age(" for "))"
+        case .connectorFailing: "\(connector) is failing, and has been held up\(span(" for "))"
         case .connectorStandby: "\(connector) waits as a standby, but no bridge is active"
         case .connectorDuplicate: "two bridges run \(connector) at the same time"
         case .connectorGap: "\(connector) has missed some data"
@@ -130,7 +131,7 @@ struct HealthText {
             "\(subject)\(reason) (\(text(.cause, "")), \(counted("time") ?? "once"))"
         case .inSync:
             counted("linked server").map {
-                "\(subject) was last verified\(age(" ", " ago")), on \($0)"
+                "\(subject) was last verified\(span(" ", " ago")), on \($0)"
             }
                 ?? "nothing keeps \(subject) from replicating"
         case .relayed: "\(subject) replicates through \(issue.text(.servers) ?? "neighbours")"
@@ -152,7 +153,7 @@ struct HealthText {
         case .unsent: "check the WAN link, and run 'meshctl check' at the centre"
         case .behind: "if the number does not fall, run 'meshctl peers' on \(subject)"
         case .centreUnreachable: "check the WAN link, then run: meshctl why\(text(.servers, " "))"
-        case .noPeers: "run: meshctl discovery"
+        case .noPeers, .noReplica: "run: meshctl discovery"
         case .seedSilent:
             issue.text(.address).map { "run: meshctl why \($0)" }
                 ?? "run: meshctl ask \(subject) discovery"
@@ -192,7 +193,7 @@ struct HealthText {
         case .clockWrong: "run 'timedatectl' on it"
         case .unknownTrouble: "upgrade this server"
         case .revoked:
-            expulsion?.advice
+            rotationExpulsion?.advice
                 ?? "to reuse the host, empty its data directory and join with a new ticket"
         case .locked: "if the host is where it belongs, run: meshctl unlock \(subject)"
         case .replaced: "stop it" + text(.path, "; its data is in ")
@@ -223,13 +224,12 @@ struct HealthText {
         case .syncPending: "run 'meshctl sync' and try again"
         case .dialFailed: dialAdvice
         case .noGrant: "use another server, or add the site to the group (run: meshctl group add)"
-        case .noReplica: "run: meshctl discovery"
         case .policyUnknown: "at the centre, run: meshctl namespace list"
         case .databaseRebuilt, .hostRejected, .inSync, .relayed, .left: nil
         }
     }
 
-    private var expulsion: RotationExpulsion? {
+    private var rotationExpulsion: RotationExpulsion? {
         issue.text(.reason) == RotationExpulsion.reason ? RotationExpulsion(server: subject) : nil
     }
 
@@ -299,6 +299,7 @@ struct HealthText {
 
     private var connector: String { "the connector \(subject)" }
 
+    /// A connector's subject is `SITE/PATH`.
     private var connectorPath: Substring { subject.drop { $0 != "/" }.dropFirst() }
 
     private var siteOption: String { "--site \(subject.prefix { $0 != "/" })" }
@@ -336,12 +337,12 @@ struct HealthText {
         issue.number(.count).map { "\($0) \(noun)\($0 == 1 ? "" : "s")" }
     }
 
-    private func age(_ prefix: String, _ suffix: String = "") -> String {
+    private func span(_ prefix: String, _ suffix: String = "") -> String {
         issue.number(.seconds).map { prefix + Self.time($0) + suffix } ?? ""
     }
 
     private var unreachable: String {
-        issue.number(.seconds) == nil ? "is unreachable" : age("has been unreachable for ")
+        issue.number(.seconds) == nil ? "is unreachable" : span("has been unreachable for ")
     }
 
     private var space: String {
@@ -354,7 +355,7 @@ struct HealthText {
         return "\(Self.time(seconds)) \(seconds < 0 ? "behind" : "ahead of") its peers"
     }
 
-    private var transfer: String {
+    private var catchUpEstimate: String {
         guard let rate = issue.number(.rate), rate > 0, let count = issue.number(.count) else {
             return ""
         }

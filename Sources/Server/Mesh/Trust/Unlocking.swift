@@ -44,6 +44,7 @@ public final class Unlocking: Sendable {
 
     private let configuration: MeshConfiguration
     private let logger: Logger
+    /// The server's locked state, not a mutex. It has the key once an operator enters a valid code.
     private let lock: ServerLock
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let clock: NodeClock = NodeClock()
@@ -85,13 +86,13 @@ public final class Unlocking: Sendable {
         var keyID: Digest?
         switch try directory.encryption() {
         case .none: return nil
-        case .enabled(let name):
-            if let known, known.cipher.keyID == name {
-                try ServerLock(directory, keyID: name, logger: logger).open(key: known.cipher.key)
+        case .enabled(let id):
+            if let known, known.cipher.keyID == id {
+                try ServerLock(directory, keyID: id, logger: logger).open(key: known.cipher.key)
                 return known
             }
-            keyID = name
-            goal = .key(name)
+            keyID = id
+            goal = .key(id)
         case .pending:
             guard !FileManager.default.fileExists(atPath: directory.database) else {
                 throw StoreError.unusable(
@@ -124,8 +125,6 @@ public final class Unlocking: Sendable {
         return UnlockedKey(key)
     }
 
-    private var now: Instant { clock.now }
-
     private func run(_ goal: KeySearch.Goal) async throws -> Bytes32 {
         while true {
             if let key = try await search(goal) { return key }
@@ -146,7 +145,8 @@ public final class Unlocking: Sendable {
             + SeedFiles(configuration.directory).candidates
             + (configuration.seeds + identity.seeds).compactMap { Address($0) }
         var machine = KeySearch(
-            goal, own: identity.certificate, root: identity.root, addresses: addresses, now: now)
+            goal, own: identity.certificate, root: identity.root, addresses: addresses,
+            now: clock.now)
         let ticking = Task { [configuration] in
             var count = 0
             while !Task.isCancelled {
@@ -190,11 +190,11 @@ public final class Unlocking: Sendable {
 
     private func step(_ machine: inout KeySearch, _ item: Item) -> [KeySearch.Effect] {
         switch item {
-        case .up(let id, let peer): return machine.linkUp(id, peer, now: now)
+        case .up(let id, let peer): return machine.linkUp(id, peer, now: clock.now)
         case .message(let id, let bytes): return machine.receive(id, bytes)
         case .down(let id): machine.linkDown(id)
-        case .discovered(let address): machine.addCandidate(at: address, now: now)
-        case .tick: return machine.tick(now)
+        case .discovered(let address): machine.addCandidate(at: address, now: clock.now)
+        case .tick: return machine.tick(clock.now)
         case .restart: break
         }
         return []
@@ -207,8 +207,8 @@ public final class Unlocking: Sendable {
         case .dial(let address):
             let logger = logger
             Task {
-                let known = HostPort.address(address.bareHost, port: Int(address.port))
-                do { try await port.dial(address, known: known) } catch {
+                let resolved = HostPort.address(address.bareHost, port: Int(address.port))
+                do { try await port.dial(address, known: resolved) } catch {
                     logger.log(
                         .dialFailed, "Cannot connect to a peer",
                         metadata: ["address": "\(address)", "reason": "\(error)"])
@@ -270,14 +270,15 @@ public final class Unlocking: Sendable {
         _ identity: DataDirectory.Identity, _ events: AsyncStream<Item>.Continuation
     ) -> BeaconPort {
         let limiter = Mutex(DatagramLimiter(perSecond: 50))
-        let (ttl, lowest) = (configuration.beaconTTL, EngineLimits().beaconPortMin)
+        let (ttl, portMin) = (configuration.beaconTTL, EngineLimits().beaconPortMin)
         return BeaconPort(group: group, settings: configuration.beacons) { arrival in
+            // A beacon from outside the local networks counts only if beacons may cross routers.
+            let isInRange: Bool = arrival.interface != nil || ttl > 1
             guard limiter.withLock({ $0.take(at: ContinuousClock.now) }),
                 let beacon = try? Beacon(
                     decoding: arrival.bytes, mesh: identity.root.meshID,
                     key: { identity.secrets[$0]?.beaconKey }),
-                beacon.node != identity.certificate.node, beacon.port >= lowest,
-                arrival.interface != nil || ttl > 1,
+                beacon.node != identity.certificate.node, beacon.port >= portMin, isInRange,
                 let address = HostPort.dialable(arrival.source, port: beacon.port)
             else { return }
             events.yield(.discovered(address))

@@ -3,7 +3,7 @@
 internal import MeshQuery
 internal import MeshSQL
 
-/// The columns of a result row, which end in key, site and entry.
+/// A result row. It ends in the key, the site, and the record's index among the key's records.
 typealias IndexRow = [SQLValue]
 
 extension SQLRow {
@@ -43,19 +43,19 @@ struct PageSearch {
         order = try SortOrder(of: sql.query, sql.primary.tables)
     }
 
-    /// Runs a query that has no join.
+    /// Runs a query that has no join. Also returns the composite index that was used or missed.
     func run() throws -> ([IndexRow], IndexUse?) {
         guard query.text == nil else { return (try plannedBySQLite(), nil) }
         let plan = PagePlan(query, order: order, sql: sql.primary)
-        let composite: IndexKey? = plan.composite
-        if let composite, try composite.exists(in: db) {
-            return (try search(plan, plan.scan(of: composite)), .used(composite))
+        let compositeIndex: IndexKey? = plan.composite
+        if let compositeIndex, try compositeIndex.exists(in: db) {
+            return (try search(plan, plan.scan(of: compositeIndex)), .used(compositeIndex))
         }
         let start: Int = meter.steps
         let rows: [IndexRow] = try plan.baseScan.map { try search(plan, $0) } ?? plannedBySQLite()
         let excess: Int = meter.steps - start - cheapSteps
-        guard let composite, excess > 0 else { return (rows, nil) }
-        return (rows, .missed(composite, excessSteps: excess))
+        guard let compositeIndex, excess > 0 else { return (rows, nil) }
+        return (rows, .missed(compositeIndex, excessSteps: excess))
     }
 
     /// Leaves the choice of indexes to SQLite.
@@ -70,13 +70,14 @@ struct PageSearch {
             let segments = order.segments(from: query.page, Bindings()).filter(plan.canMatch)
             return try read(segments) { plan.matches(in: &$0, of: scan) }
         }
-        let budget: Int = Self.scanStepsPerMatch * (Self.scanSlackMatches + query.page.offset)
+        let scanBudget: Int = Self.scanStepsPerMatch * (Self.scanSlackMatches + query.page.offset)
         if plan.hasSeekableFilter(besides: scan) {
-            if let few = try meter.attempt(budget: cheapSteps, sortMatches) { return few }
-            return try meter.attempt(budget: budget, scanInOrder) ?? sortMatches()
+            if let few = try meter.attempt(budget: cheapSteps, findAllAndSort) { return few }
+            return try meter.attempt(budget: scanBudget, scanInOrder) ?? findAllAndSort()
         }
+        // A scan that must skip the rows of other sites can be slow, so it gets a budget.
         guard plan.testsSite(in: scan) else { return try scanInOrder() }
-        return try meter.attempt(budget: budget, scanInOrder) ?? plannedBySQLite()
+        return try meter.attempt(budget: scanBudget, scanInOrder) ?? plannedBySQLite()
     }
 
     private func plannedBySQLite() throws -> [IndexRow] {
@@ -86,7 +87,7 @@ struct PageSearch {
     }
 
     /// `IS TRUE` and `+` keep SQLite from choosing an index for the cursor or for the order.
-    private func sortMatches() throws -> [IndexRow] {
+    private func findAllAndSort() throws -> [IndexRow] {
         var bind = Bindings()
         let matches: String = sql.matches(bind: &bind)
         let all = SortOrder.union(of: order.segments(from: query.page, bind))

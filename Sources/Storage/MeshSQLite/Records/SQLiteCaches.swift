@@ -9,7 +9,7 @@ internal import MeshStore
 /// (`life` in SQL). It also caches the heads of each node's logs.
 ///
 /// The writer's instance is valid until a rollback. A reader's lasts for one snapshot, except for
-/// `Names`, which its connection keeps.
+/// `Names`, which its connection keeps in `Database.context` for the next snapshot.
 final class SQLiteCaches {
     /// Mappings that never change once committed, because no scope is deleted and no ID is reused.
     /// The map from author to ID is excluded, because a deleted author may return with a new ID.
@@ -22,22 +22,22 @@ final class SQLiteCaches {
     }
 
     private var names = Names()
-    private let reader: Database?
-    private var authors: [Author: Int64] = [:]
+    private let readerConnection: Database?  // Nil for the writer.
+    private var authorIDs: [Author: Int64] = [:]
     var logsByNode = NodeLogsCache()
     /// How many superseded records are retained under each quota; nil until first requested.
     var undoBucketUsage: [UndoBucket: UndoUsage]?
 
-    init() { reader = nil }
+    init() { readerConnection = nil }
 
     init(reader db: Database) {
-        reader = db
+        readerConnection = db
         if let earlier = exchange(&db.context, with: nil) as? Names, !earlier.isFull {
             names = earlier
         }
     }
 
-    deinit { reader?.context = names }
+    deinit { readerConnection?.context = names }
 
     /// Forgets everything that a rollback may have undone.
     func invalidate() {
@@ -47,10 +47,10 @@ final class SQLiteCaches {
         undoBucketUsage = nil
     }
 
-    func invalidateAuthors() { (authors, names.authors) = ([:], [:]) }
+    func invalidateAuthors() { (authorIDs, names.authors) = ([:], [:]) }
 
     func trim() {
-        if authors.count > StoreLimits.cacheEntries { invalidateAuthors() }
+        if authorIDs.count > StoreLimits.cacheEntries { invalidateAuthors() }
         logsByNode.trim()
     }
 
@@ -75,13 +75,13 @@ final class SQLiteCaches {
     }
 
     func authorID(_ db: Database, _ author: Author) throws -> Int64? {
-        if let id = authors[author] { return id }
+        if let id = authorIDs[author] { return id }
         let id = try db.first(
             "SELECT id FROM author WHERE node = ? AND life = ?", .fixed(author.node),
             .bits(author.generation.value)
         ) { $0.int(0) }
         if let id {
-            authors[author] = id
+            authorIDs[author] = id
             names.authors[id] = author
         }
         return id
@@ -129,7 +129,7 @@ final class SQLiteCaches {
         try db.run(
             "INSERT INTO author VALUES(?, ?, ?, ?)", .int(id), .fixed(author.node),
             .bits(author.generation.value), .bits(Self.checksum(id, author)))
-        authors[author] = id
+        authorIDs[author] = id
         names.authors[id] = author
         return id
     }

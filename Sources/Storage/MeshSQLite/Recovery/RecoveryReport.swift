@@ -36,7 +36,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         }
     }
 
-    /// A scope (a namespace's unit of replication) that was not salvaged completely.
+    /// A scope (a namespace's unit of replication) that was not salvaged completely: a *shortfall*.
     struct IncompleteScope: Codable, Equatable {
         let scope: String
         /// An upper bound on the live records that were not salvaged.
@@ -63,6 +63,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
     /// Whether records are missing that peers may still supply.
     var awaitsRefill: Bool { !isRefilled && (isExtentUnknown || !shortfalls.isEmpty) }
 
+    /// Describes the lost writes; nil if none were lost.
     var loss: String? {
         if isExtentUnknown { return "any writes that had not reached another server are lost" }
         if lostWrites.isEmpty { return nil }
@@ -102,7 +103,7 @@ struct RecoveryReport: Codable, Equatable, Sendable {
             guard shortfall.ownLogs.contains(where: { !$0.ranges.isEmpty }),
                 let scope = Scope(shortfall.scope), try isSelected(scope)
             else { continue }
-            for log in shortfall.ownLogs.indices { change(&shortfalls[index].ownLogs[log]) }
+            for slot in shortfall.ownLogs.indices { change(&shortfalls[index].ownLogs[slot]) }
         }
     }
 

@@ -32,7 +32,8 @@ struct PageSweep {
         // SQLITE_IOERR_SHORT_READ: a vacuum has shortened the file.
         if code == SQLITE_IOERR | 2 << 8 { return false }
         try Self.check(code)
-        return (PageGap.cleared(page) ?? page) != page || !Self.hasFinalChecksum(page, number)
+        let hasBytesInGap: Bool = PageGap.cleared(page).map { $0 != page } ?? false
+        return hasBytesInGap || !Self.hasWholePageChecksum(page, number)
     }
 
     /// Call with writers excluded and the log checkpointed, so that the file is current.
@@ -44,11 +45,11 @@ struct PageSweep {
             guard let cleared = PageGap.cleared(page) else {
                 throw .database(code: SQLITE_CORRUPT, message: "page \(number) is malformed")
             }
-            if cleared != page || !Self.hasFinalChecksum(page, number) {
+            if cleared != page || !Self.hasWholePageChecksum(page, number) {
                 pages.append((number, cleared))
             }
         }
-        // Write a checksum that ignores the gap, then the cleared page, then its final checksum.
+        // Write a checksum that ignores the gap, then the cleared page, then a checksum of it all.
         // Each pass is synced before the next, so a power cut leaves every page valid.
         try write(pages, at: PageChecksum.offset, monitor: monitor) {
             Self.bytes(PageGap.interimChecksum(ofCleared: $1, number: $0))
@@ -61,7 +62,8 @@ struct PageSweep {
 
     /// An overflow page can look like a B-tree page, so only the pointer map is trusted.
     private func treePages(among numbers: [Int]) throws(StoreError) -> [Int] {
-        guard try read(1).bigEndian(at: 52) > 0 else {
+        let isAutoVacuumOn: Bool = try read(1).bigEndian(at: 52) > 0
+        guard isAutoVacuumOn else {
             throw .unusable("the database has no pointer map, because auto_vacuum is off")
         }
         var map: (number: Int, bytes: [UInt8]) = (0, [])
@@ -95,7 +97,7 @@ struct PageSweep {
         try Self.check(file.forward { $0.xSync?($1, SQLITE_SYNC_FULL) })
     }
 
-    private static func hasFinalChecksum(_ page: [UInt8], _ number: Int) -> Bool {
+    private static func hasWholePageChecksum(_ page: [UInt8], _ number: Int) -> Bool {
         page.withUnsafeBytes {
             PageChecksum.stored(in: $0) == PageChecksum.of($0, number: Int64(number))
         }

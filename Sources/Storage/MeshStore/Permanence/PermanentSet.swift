@@ -34,8 +34,7 @@ struct PermanentSet {
     /// The changes that `PermanentSetStorage` has not stored yet. A nil value is a deletion.
     private var unsaved: [Digest: Entry?] = [:]
     private var scopesToCheck: Set<Scope> = []
-    /// The ids of the endorsed entries, by the certificate of their endorser.
-    private var endorsed: [[UInt8]: Set<Digest>] = [:]
+    private var idsByEndorser: [[UInt8]: Set<Digest>] = [:]  // Keyed by certificate.
 
     var scopes: [Scope] { Array(entries.keys) }
 
@@ -57,14 +56,14 @@ struct PermanentSet {
 
     func count(in scope: Scope) -> Int { entries[scope]?.count ?? 0 }
 
-    func hasCapacity(for entry: Entry, isCentral: Bool) -> Bool {
+    func hasCapacity(for entry: Entry, isCentral isCentralServer: Bool) -> Bool {
         guard entry.record.kind == .tokenRevocation, self[entry.record] == nil else { return true }
         guard count(in: entry.record.name.scope) < Self.tokenRevocationsMax else { return false }
         guard let endorser = entry.endorsement?.certificate else { return true }
-        let total: Int = endorsed.values.reduce(0) { $0 + $1.count }
-        let endorserCount: Int = endorsed[endorser]?.count ?? 0
+        let total: Int = idsByEndorser.values.reduce(0) { $0 + $1.count }
+        let endorserCount: Int = idsByEndorser[endorser]?.count ?? 0
         return total < Self.tokenRevocationsMax
-            && (isCentral || endorserCount < Self.perEndorserMax)
+            && (isCentralServer || endorserCount < Self.perEndorserMax)
     }
 
     /// Adds a record. If it is known already, the earlier feed position is kept.
@@ -77,10 +76,10 @@ struct PermanentSet {
         let originalPosition: FeedPosition? = [existing?.originalPosition, entry.originalPosition]
             .compactMap { $0 }.min()
         let endorsement: RecordCopy.Endorsement? = existing?.endorsement ?? entry.endorsement
-        if let endorsement { endorsed[endorsement.certificate, default: []].insert(id) }
-        if existing == nil || existing?.originalPosition != originalPosition
-            || existing?.endorsement != endorsement
-        {
+        if let endorsement { idsByEndorser[endorsement.certificate, default: []].insert(id) }
+        let hasChanged: Bool =
+            existing?.originalPosition != originalPosition || existing?.endorsement != endorsement
+        if existing == nil || hasChanged {
             let merged = Entry(
                 record: entry.record, originalPosition: originalPosition, endorsement: endorsement)
             entries[scope, default: [:]][id] = merged
@@ -101,7 +100,7 @@ struct PermanentSet {
             entries[scope]?[id] = nil
             unsaved.updateValue(nil, forKey: id)
         }
-        endorsed = endorsed.mapValues { $0.subtracting(ids) }
+        idsByEndorser = idsByEndorser.mapValues { $0.subtracting(ids) }
         insertionOrder[scope]?.removeAll(where: ids.contains)
         scopesToCheck.insert(scope)
         recheckVersion += 1
@@ -110,10 +109,11 @@ struct PermanentSet {
     /// A change that was made during the save stays unsaved.
     mutating func markSaved(_ saved: [Digest: Entry?]) {
         for (id, entry) in saved {
-            guard let pending = unsaved[id], (pending == nil) == (entry == nil),
-                pending?.originalPosition == entry?.originalPosition
-            else { continue }
-            unsaved.removeValue(forKey: id)
+            guard let pending = unsaved[id] else { continue }
+            let agreeOnDeletion: Bool = (pending == nil) == (entry == nil)
+            if agreeOnDeletion, pending?.originalPosition == entry?.originalPosition {
+                unsaved.removeValue(forKey: id)
+            }
         }
     }
 

@@ -13,13 +13,14 @@ internal import MeshTrust
 /// known to be obsolete but are no longer on any list.
 ///
 /// A central server puts these records back on a list (*relists* them). A site server cannot write
-/// lists, so it sends the centre a `RelistRequest`. In the meantime, the records are on a local
+/// lists, so it sends the central servers a `RelistRequest`. Meanwhile, the records are on a local
 /// blocklist, and this server does not accept them from peers.
 struct PurgeListRecovery {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     let scope: Scope
     let rule: PurgeRule
+    /// Called between steps. It may wait, or throw to end the work.
     let pause: () throws -> Void
 
     /// - Returns: the time until it has to run again.
@@ -43,7 +44,7 @@ struct PurgeListRecovery {
             ?? rule.interval
     }
 
-    /// A site waits this long before it asks, as another central server usually relists first.
+    /// A site server waits this long before it asks, as a central server usually relists first.
     private var requestDelay: Duration { rule.lostListTimeout / 10 }
     private var blocklists: PurgeBlocklists { store.purging.blocklists }
 
@@ -79,29 +80,26 @@ struct PurgeListRecovery {
             let authors: [NodeID] = try store.read {
                 try $0.versions(of: requestKey).map(\.version.dot.author.node)
             }
-            // The centre answers by deleting the request. While this node's version of the key
-            // exists, the request is open. A version by a central server is the deletion.
+            // A central server answers by deleting the request. While this node's version of the
+            // key exists, the request is open. A version by a central server is the deletion.
             if authors.contains(node) { return }
             let isAnswered: Bool = try authors.contains {
                 try store.certificates.latest(of: $0)?.ticket.isCentral == true
             }
-            // The centre's response may have arrived, with a new list, since the lists were read.
+            // The answer may have arrived, with a new list, since the lists were read.
             ledger.reconcile(with: try writer.purges.purgeLists(of: scope), under: rule)
             if isAnswered {
                 ledger.closeRelistRequest(at: rule.now)
             } else {
-                ledger.requested = DotSet()
+                ledger.requested = DotSet()  // The request was lost, so ask again.
             }
         }
-        guard !ledger.unlistedVerified.isEmpty,
-            ledger.timeSinceUnlisting(at: rule.now) ?? requestDelay >= requestDelay,
-            !store.revoked.contains(node)
-        else { return }
+        let isDue: Bool = (ledger.timeSinceUnlisting(at: rule.now) ?? requestDelay) >= requestDelay
+        guard isDue, !ledger.unlistedVerified.isEmpty, !store.revoked.contains(node) else { return }
         ledger.forgetUnlisted(outside: try ScopeScan(scope, in: store, pause: pause).writtenDots)
         guard !ledger.unlistedVerified.isEmpty else { return }
-        // A central server that never saw the lost lists relists a member's records only when that
-        // member asks. Other servers' requests may thus be waiting, so ask for our own records
-        // first.
+        // A central server that never saw the lost lists relists records only when their author
+        // asks. Other servers may thus be waiting for us, so ask for our own records first.
         let ownDots = DotSet(ledger.unlistedVerified.logs.filter { $0.key.node == node })
         let request = RelistRequest(
             firstOf: ownDots.isEmpty ? ledger.unlistedVerified : ownDots, in: scope)

@@ -17,8 +17,7 @@ package struct Bookmark: Sendable {
     package let checkpoint: [UInt8]?
 
     package init(position: FeedPosition, checkpoint: [UInt8]?) {
-        self.position = position
-        self.checkpoint = checkpoint
+        (self.position, self.checkpoint) = (position, checkpoint)
     }
 
     /// A bookmark that is valid only at this server, for when a corrupt record was not delivered.
@@ -58,8 +57,8 @@ package struct ConsumerStart: Sendable {
     /// Returns the event for a feed entry; nil if the consumer needs none.
     ///
     /// Suppose that a key has concurrent versions A and B, and B comes later in the feed. If reads
-    /// return B, the event for A may be skipped. Otherwise A is sent, even if A is not the key's
-    /// value, because a consumer may act on the version that an event carries.
+    /// return B (`state.versions.first`), the event for A may be skipped. Otherwise A is sent, even
+    /// if A is not the key's value, because a consumer may act on the version in an event.
     func change(
         for entry: FeedEntry, among versions: [StoredVersion], _ removal: Removal?
     ) -> StoredChange? {
@@ -108,25 +107,26 @@ package struct FeedBookmarks: Sendable {
     /// change which was lost with this server.
     ///
     /// - Parameters:
-    ///   - cacheKey: identifies `scopes`.
+    ///   - cacheKey: identifies the scopes that `isFollowed` selects.
     ///   - corruptReadsBefore: `corruptReads` from before the changes were read. If it has grown, a
     ///     record may have been skipped, so the bookmark is valid only at this server.
     package func make(
         at position: FeedPosition, of cacheKey: String, since corruptReadsBefore: Int,
-        _ scopes: (Scope) -> Bool
+        _ isFollowed: (Scope) -> Bool
     ) throws -> Bookmark? {
         let cached: Bookmark? = store.caches.bookmarks.withLock { $0.find(cacheKey, at: position) }
-        let bookmark: Bookmark? = try cached ?? buildAndCache(at: position, of: cacheKey, scopes)
+        let bookmark: Bookmark? =
+            try cached ?? buildAndCache(at: position, of: cacheKey, isFollowed)
         return store.corruptionEvents == corruptReadsBefore ? bookmark : bookmark?.localOnly
     }
 
     private func buildAndCache(
-        at position: FeedPosition, of cacheKey: String, _ scopes: (Scope) -> Bool
+        at position: FeedPosition, of cacheKey: String, _ isFollowed: (Scope) -> Bool
     ) throws -> Bookmark? {
         let bookmark = try store.read { snapshot -> Bookmark? in
             guard try snapshot.feed(after: position, limit: 1).isEmpty else { return nil }
             return Bookmark(
-                position: position, checkpoint: try checkpoint(of: scopes, snapshot)?.encoded)
+                position: position, checkpoint: try checkpoint(of: isFollowed, snapshot)?.encoded)
         }
         if let bookmark { store.caches.bookmarks.withLock { $0.insert(bookmark, of: cacheKey) } }
         return bookmark
@@ -152,21 +152,22 @@ package struct FeedBookmarks: Sendable {
 
     /// The progress of each log in some scopes; nil if there are too many for a checkpoint.
     private func checkpoint(
-        of scopes: (Scope) -> Bool, _ snapshot: any RecordSnapshot
+        of isFollowed: (Scope) -> Bool, _ snapshot: any RecordSnapshot
     ) throws -> Checkpoint? {
         var checkpoint = Checkpoint(by: store.identity.certificate.node)
-        let followed = try snapshot.scopes().filter(scopes)
+        let followed = try snapshot.scopes().filter(isFollowed)
         guard followed.count <= Checkpoint.scopesMax else { return nil }
         var compactable: [LogName] = []
         var explicitCount = 0
         for scope in followed {
-            guard let heads = try Self.heads(of: scope, snapshot) else { return nil }
+            guard let heads = try Self.headsIfFew(of: scope, snapshot) else { return nil }
             var nodes: Set<NodeID> = []
             for (log, head) in heads {
                 guard let delivered = head.delivered else { continue }
                 checkpoint.set(delivered, of: log)
                 // Only a node's latest log can still grow, so those are listed explicitly. If space
-                // runs out, the other fully delivered logs are reduced to checksums.
+                // runs out, the other fully delivered logs are reduced to checksums. `heads`
+                // lists the most recently discovered logs first.
                 let isLatest = nodes.insert(log.author.node).inserted
                 if isLatest, explicitCount < StoreLimits.checkpointLogsListed {
                     explicitCount += 1
@@ -175,7 +176,8 @@ package struct FeedBookmarks: Sendable {
                 }
             }
         }
-        if checkpoint.encoded != nil { return checkpoint }
+        let fitsInCursor: Bool = checkpoint.encoded != nil
+        if fitsInCursor { return checkpoint }
         return checkpoint.compacting(
             compactable, salt: UInt64(littleEndianBytes: store.process.random(8)))
     }
@@ -188,12 +190,13 @@ package struct FeedBookmarks: Sendable {
         if store.purging.isBeforeHorizon(position) { return .invalidated }
         if try store.resume(position, of: epoch) != nil { return .valid }
         guard wasIssuedHere else { return .foreign }
-        return try store.resume(.beginning, of: epoch) == nil ? .invalidated : .rowMissing
+        let canReplayFeed: Bool = try store.resume(.beginning, of: epoch) != nil
+        return canReplayFeed ? .rowMissing : .invalidated
     }
 
     /// Finds where a consumer of some scopes resumes. Returns nil if it must reload all records.
     package func resume(
-        _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
+        _ bookmark: Bookmark, of epoch: [UInt8], _ isFollowed: (Scope) -> Bool
     ) throws -> ConsumerStart? {
         // A malformed checkpoint counts as none, because the position may suffice.
         let checkpoint: Checkpoint? = bookmark.checkpoint.flatMap { try? Checkpoint(decoding: $0) }
@@ -202,7 +205,7 @@ package struct FeedBookmarks: Sendable {
         if validity == .valid { return ConsumerStart(at: bookmark.position) }
         if validity != .invalidated, let checkpoint,
             let start = try resume(
-                checkpoint, from: wasIssuedHere ? bookmark.position : nil, scopes)
+                checkpoint, from: wasIssuedHere ? bookmark.position : nil, isFollowed)
         {
             return start
         }
@@ -216,15 +219,16 @@ package struct FeedBookmarks: Sendable {
     /// - Parameter localPosition: The consumer's position, if this server issued the checkpoint.
     /// - Returns: Nil if this server lacks what the consumer has, or if reloading is cheaper.
     private func resume(
-        _ checkpoint: Checkpoint, from localPosition: FeedPosition?, _ scopes: (Scope) -> Bool
+        _ checkpoint: Checkpoint, from localPosition: FeedPosition?, _ isFollowed: (Scope) -> Bool
     ) throws -> ConsumerStart? {
+        let isFailover: Bool = localPosition == nil
         let feedEnd: FeedPosition = store.lastPosition
         return try store.read { snapshot in
             // 1. A large checkpoint has only checksums for some logs. Match them to local logs.
             var logs: [Scope: [(log: LogName, head: LogHead)]] = [:]
             var intactLogEnds: [LogName: Checkpoint.DeliveredPrefix] = [:]
-            for scope in try snapshot.scopes().filter(scopes) {
-                guard let heads = try Self.heads(of: scope, snapshot) else { return nil }
+            for scope in try snapshot.scopes().filter(isFollowed) {
+                guard let heads = try Self.headsIfFew(of: scope, snapshot) else { return nil }
                 logs[scope] = heads
                 for (log, head) in heads {
                     if let delivered = head.delivered, delivered.through == head.frontier {
@@ -232,12 +236,12 @@ package struct FeedBookmarks: Sendable {
                     }
                 }
             }
-            guard let checkpoint = checkpoint.expanded(using: intactLogEnds, in: scopes) else {
+            guard let checkpoint = checkpoint.expanded(using: intactLogEnds, in: isFollowed) else {
                 return nil
             }
             var position: FeedPosition =
                 localPosition ?? feedEnd.earlier(by: ConsumerStart.resendWindow)
-            for scope in Set(logs.keys).union(checkpoint.counts.keys.filter(scopes)) {
+            for scope in Set(logs.keys).union(checkpoint.counts.keys.filter(isFollowed)) {
                 let heads = logs[scope] ?? []
                 guard
                     var progress = ScopeProgress(
@@ -250,7 +254,7 @@ package struct FeedBookmarks: Sendable {
                     if let id = try snapshot.commitID(of: log, containing: last) { return id }
                     // A missing commit is fine if it has expired, as the feed reports the removal.
                     let hasExpired: Bool =
-                        try localPosition != nil
+                        try !isFailover
                         && snapshot.expiredCount(
                             among: [log.author: [last...last]], in: scope, root: store.identity.root
                         ) > 0
@@ -263,17 +267,17 @@ package struct FeedBookmarks: Sendable {
                     let limit: Int = StoreLimits.failoverBacklog
                     let unread = try snapshot.firstFeedPosition(
                         of: log, after: progress.frontier(of: log.author), limit: limit)
-                    guard unread.count < limit || localPosition != nil else { return nil }
+                    guard unread.count < limit || !isFailover else { return nil }
                     position = min(position, unread.position?.previous ?? .end)
                 }
             }
             var start = ConsumerStart(at: position)
-            if localPosition == nil { start.failover = (checkpoint, feedEnd) }
+            if isFailover { start.failover = (checkpoint, feedEnd) }
             return start
         }
     }
 
-    private static func heads(
+    private static func headsIfFew(
         of scope: Scope, _ snapshot: any RecordSnapshot
     ) throws -> [(log: LogName, head: LogHead)]? {
         let heads = try snapshot.heads(in: scope, limit: StoreLimits.checkpointLogs + 1)

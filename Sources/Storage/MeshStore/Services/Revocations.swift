@@ -93,21 +93,22 @@ package struct Revocations: Sendable {
     /// If this node's own key is retired, the node accepts no writes but keeps its records, because
     /// an operator may still add the node to the allowlist.
     package func applyRootDocument() throws {
-        guard store.identity.root.version > 1, store.identity.root.hasAllowlist else { return }
+        let wasRootEverChanged: Bool = store.identity.root.version > 1
+        guard wasRootEverChanged, store.identity.root.hasAllowlist else { return }
         let nodes = try store.read { try $0.retiredNodes() }
         let retired = Set(nodes).subtracting([store.identity.certificate.node])
         let revocations = try replicatedRevocations()
-        let documents = try store.scopes().filter {
+        let toRewrite = try store.scopes().filter {
             [ContentSpecification.namespace, Inventory.namespace].contains($0.namespace)
         }.flatMap { scope in
-            try self.documents(in: scope).filter { retired.contains($0.dot.author.node) }.map {
+            try liveVersions(in: scope).filter { retired.contains($0.dot.author.node) }.map {
                 (scope, $0.record)
             }
         }
         apply(revocations, retiring: retired)
         writer.waitUntilIdle()
         try republishMissing()
-        for (scope, record) in documents {
+        for (scope, record) in toRewrite {
             let write = Write(.put, record.key, contentType: record.contentType, body: record.body)
             writer.write(WriteRequest(scope: scope, writes: [write])) {
                 store.report($0, of: "republish a document of a retired server")
@@ -116,9 +117,7 @@ package struct Revocations: Sendable {
     }
 
     /// Applies the revocations among the replicated records again, after a rebuild.
-    package func reapply() throws {
-        apply(try replicatedRevocations(), retiring: [])
-    }
+    package func reapply() throws { apply(try replicatedRevocations(), retiring: []) }
 
     /// A failure is only reported, because a server must start on a full or read-only disk.
     private func apply(_ revocations: [Revocation], retiring retired: Set<NodeID>) {
@@ -129,12 +128,12 @@ package struct Revocations: Sendable {
     }
 
     private func replicatedRevocations() throws -> [Revocation] {
-        try documents(in: Revocation.scope).compactMap { record in
+        try liveVersions(in: Revocation.scope).compactMap { record in
             try? Revocation(decoding: record.record.body, root: store.identity.root)
         }.filter(\.isTrusted)
     }
 
-    private func documents(in scope: Scope) throws -> [StoredVersion] {
+    private func liveVersions(in scope: Scope) throws -> [StoredVersion] {
         try store.list(scope, prefix: [], after: nil, limit: .max).flatMap(\.versions)
     }
 
@@ -145,13 +144,13 @@ package struct Revocations: Sendable {
         of node: NodeID, before revokedFrom: UInt64?
     ) throws -> [(cutoff: Revocation.Cutoff, frontier: UInt64)] {
         var inventories: [[UInt8]: [UInt8]] = [:]
-        let logs = try store.read { snapshot in
+        let cutoffs = try store.read { snapshot in
             var reads = ReadSet()
             reads.allLogsOfNodes = [node]
-            let logs = try snapshot.fetch(reads).allLogsOfNodes[node] ?? [:]
-            reads.logsByNode = Set(logs.keys.map { NodeLogsID(scope: $0.scope, node: node) })
+            let frontiers = try snapshot.fetch(reads).allLogsOfNodes[node] ?? [:]
+            reads.logsByNode = Set(frontiers.keys.map { NodeLogsID(scope: $0.scope, node: node) })
             let logsByNode = try snapshot.fetch(reads).logsByNode
-            return try logs.compactMap {
+            return try frontiers.compactMap {
                 log, frontier -> (cutoff: Revocation.Cutoff, frontier: UInt64)? in
                 guard let nodeLogs = logsByNode[NodeLogsID(scope: log.scope, node: node)],
                     var plan = CutoffPlan(
@@ -174,6 +173,6 @@ package struct Revocations: Sendable {
             if $0.count >= StoreLimits.revocationPlans { $0.removeAll() }
             $0[node] = inventories
         }
-        return logs
+        return cutoffs
     }
 }
