@@ -33,7 +33,7 @@ package struct IndexRebuild {
     package func run() async throws {
         do {
             try await replaceTables()
-            while try !truncateLog() { try await Task.sleep(for: .milliseconds(500)) }
+            while try !truncateWAL() { try await Task.sleep(for: .milliseconds(500)) }
         } catch {
             if error is CancellationError || isOutage(error) { throw error }
             // Delete the whole index instead, which works even on a full disk or a corrupt file.
@@ -47,6 +47,7 @@ package struct IndexRebuild {
                 (database, $0, try create(like: $0, database))
             }
         }
+        // The result is nil if there is no index database, or the namespace has no tables.
         guard let (database, old, new) = started ?? nil else { return }
         var unused = old
         do {
@@ -81,7 +82,7 @@ package struct IndexRebuild {
     ) async throws {
         func step(_ body: (Database) throws -> Void, then finish: () -> Void = {}) throws {
             try Task.checkCancellation()
-            let isDone = try index.pausingUpdates { current in
+            let isStillCurrent = try index.pausingUpdates { current in
                 guard current === database, index.tables(serving: namespace)?.number == old.number
                 else { return false }
                 try current.write { db in
@@ -91,7 +92,7 @@ package struct IndexRebuild {
                 finish()
                 return true
             }
-            guard isDone == true else { throw Superseded() }
+            guard isStillCurrent == true else { throw Superseded() }
         }
         var position = store.lastPosition
         for scope in try store.scopes() where scope.namespace == namespace {
@@ -134,7 +135,8 @@ package struct IndexRebuild {
             try writer.put(change.state, of: change.key, in: change.scope)
         }
         try writer.finish()
-        return page.position == position ? end : page.position
+        let isFeedExhausted: Bool = page.position == position
+        return isFeedExhausted ? end : page.position
     }
 
     private func swap(_ old: IndexTables, for new: IndexTables, _ db: Database) throws {
@@ -147,8 +149,8 @@ package struct IndexRebuild {
     /// The temporary name of the new tables. It is unique, because no namespace contains a space.
     private var spareName: String { namespace + " rebuild" }
 
-    /// - Returns: false if a running query still reads the log.
-    private func truncateLog() throws -> Bool {
+    /// - Returns: false if a running query still reads the write-ahead log.
+    private func truncateWAL() throws -> Bool {
         do {
             try index.pausingUpdates { database in
                 try database.withWriter { try $0.checkpoint(.truncate, timeoutMilliseconds: 100) }

@@ -60,6 +60,7 @@ struct GatewayMonitor {
     private var trial: Trial?
     private var searchEnd: Instant?
     private var lastStep: Instant?
+    /// The minimum length of each bypass. It grows with each relapse, to prevent flapping.
     private var holdDowns: [NodeID: HoldDown] = [:]
     /// The neighbours that are bypassed, and since when.
     private(set) var bypassed: [NodeID: Instant] = [:]
@@ -111,7 +112,7 @@ struct GatewayMonitor {
     private mutating func updateSearch(isPossible: Bool, now: Instant) {
         let stalled: Set<AwaitedData> =
             isPossible ? detector.stalled(excusingBusyWAN: false, now: now) : []
-        searchEnd = stalled.isEmpty ? nil : searchEnd ?? now.advanced(by: Self.searchPeriod)
+        searchEnd = stalled.isEmpty ? nil : (searchEnd ?? now.advanced(by: Self.searchPeriod))
         guard let end = searchEnd, end <= now else { return }
         for item in stalled { detector.mute(item, now: now) }
         searchEnd = nil
@@ -126,8 +127,8 @@ struct GatewayMonitor {
         next.progressed = []
         if hasUplink, !current.hasUplink { detector.restart(now: now) }
         next.hasUplink = hasUplink
-        // If our own link has unblocked anything, the gateway was at fault. For `.workingRoute`,
-        // having that link is enough.
+        // If our own link has unblocked anything, the gateway was at fault. `.workingRoute` only
+        // waits for the centre to be reachable, so having that link unblocks it.
         if hasUplink,
             let item = unblocked.union(current.awaited.intersection([.workingRoute])).min()
         {

@@ -13,19 +13,19 @@ internal import MeshTrust
 /// server that is leaving (*draining*). The answer is then a *referral*, which lists the
 /// certificates of the servers to dial instead.
 struct ShardTopology {
-    /// A site without a centre asks each central server in turn for a referral, for this long.
+    /// A site with no uplink asks each central server in turn for a referral, for this long.
     private static let referralPeriod: Duration = .seconds(5)
 
     /// The newest certificate of each known central server, this one included.
     private(set) var centralServers: [NodeID: Certificate] = [:]
-    private(set) var map: ShardMap = ShardMap([:]) { _ in false }
+    private(set) var map: ShardMap = ShardMap([:], isMember: { _ in false })
     private let own: Certificate
 
     init(own: Certificate) {
         self.own = own
         guard own.ticket.isCentral else { return }
         centralServers[own.node] = own
-        map = ShardMap(centralServers.mapValues(\.ticket)) { _ in true }
+        map = ShardMap(centralServers.mapValues(\.ticket), isMember: { _ in true })
     }
 
     /// The central servers that may hold this site; none if this server is central itself.
@@ -53,7 +53,7 @@ struct ShardTopology {
         let members = centralServers.filter {
             $0.key == own.node || membership.member($0.key)?.isFormer == false
         }
-        map = ShardMap(centralServers.mapValues(\.ticket)) { members[$0] != nil }
+        map = ShardMap(centralServers.mapValues(\.ticket), isMember: { members[$0] != nil })
         membership.isCentreSharded = map.isSharded
         return members.values.sorted { $0.node < $1.node }
     }
@@ -97,9 +97,9 @@ struct ShardTopology {
         guard map.isSharded, !own.ticket.isCentral else { return }
         let linked: Set<String> = Self.linkedShards(links)
         guard linked.count > 1,
-            let kept = map.shards.first(where: { linked.contains($0.site) })?.site
+            let oldestShard = map.shards.first(where: { linked.contains($0.site) })?.site
         else { return }
-        for link in links.filter({ $0.site != kept && linked.contains($0.site) }) {
+        for link in links.filter({ $0.site != oldestShard && linked.contains($0.site) }) {
             out.close(link, .otherShard)
         }
     }
@@ -142,13 +142,14 @@ struct ShardTopology {
         guard linked.isEmpty else {
             return { !$0.isCentral || (triesOtherCentres && linked.contains($0.site)) }
         }
-        var wanted: Set<NodeID> = Set(serving(ownSite).map(\.node))
-        wanted.formUnion(plan.known.filter { $0.source == .seed }.compactMap(\.node))
+        var dialable: Set<NodeID> = Set(serving(ownSite).map(\.node))
+        dialable.formUnion(plan.known.filter { $0.source == .seed }.compactMap(\.node))
         // This site's shard may have split while the site was offline, so ask for a referral.
-        let all: [NodeID] = map.shards.flatMap(\.servers)
+        let servers: [NodeID] = map.shards.flatMap(\.servers)
         let period = Int(clamping: now.nanoseconds / Self.referralPeriod.nanoseconds)
-        wanted.insert(all[(abs(period) + Int(SiteRange.slot(of: ownSite))) % all.count])
-        return { [wanted] in !$0.isCentral || wanted.contains($0.node) }
+        let turn: Int = (abs(period) + Int(SiteRange.slot(of: ownSite))) % servers.count
+        dialable.insert(servers[turn])
+        return { [dialable] in !$0.isCentral || dialable.contains($0.node) }
     }
 
     private static func linkedShards(_ links: LinkTable) -> Set<String> {

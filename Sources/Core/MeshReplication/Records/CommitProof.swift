@@ -30,8 +30,8 @@ package struct CommitProof: Hashable, Sendable {
 
     package var isEmpty: Bool { !present.contains(true) }
 
-    package static func root(of ids: [Digest]) -> Digest {
-        CommitProof(allPresent: ids.count).root(present: ids) ?? .zero
+    package static func root(of leaves: [Digest]) -> Digest {
+        CommitProof(allPresent: leaves.count).root(present: leaves) ?? .zero
     }
 
     static func join(_ left: Digest, _ right: Digest) -> Digest {
@@ -49,38 +49,39 @@ package struct CommitProof: Hashable, Sendable {
     /// Computes the root from the hashes of the present records and of the absent subtrees.
     ///
     /// - Returns: Nil if there are too few or too many of either.
-    package func root(present ids: [Digest]) -> Digest? {
-        var ids = ids[...]
-        var hashes = absent[...]
-        let prefixCounts = presentBefore()
-        guard let root = root(0, present.count, ids: &ids, hashes: &hashes, before: prefixCounts)
-        else { return nil }
-        return ids.isEmpty && hashes.isEmpty ? root : nil
+    package func root(present leaves: [Digest]) -> Digest? {
+        var leaves = leaves[...]
+        var subtrees = absent[...]
+        let presence = Presence(present)
+        let hash = root(0, present.count, leaves: &leaves, subtrees: &subtrees, presence: presence)
+        return leaves.isEmpty && subtrees.isEmpty ? hash : nil
     }
 
     private func root(
-        _ low: Int, _ count: Int, ids: inout ArraySlice<Digest>,
-        hashes: inout ArraySlice<Digest>, before: [Int]
+        _ low: Int, _ count: Int, leaves: inout ArraySlice<Digest>,
+        subtrees: inout ArraySlice<Digest>, presence: Presence
     ) -> Digest? {
-        if before[low + count] == before[low] { return hashes.popFirst() }
-        if count == 1 { return ids.popFirst() }
+        if presence.isAbsent(low, count) { return subtrees.popFirst() }
+        if count == 1 { return leaves.popFirst() }
         let left = Self.leftCount(of: count)
-        guard let first = root(low, left, ids: &ids, hashes: &hashes, before: before),
-            let second = root(low + left, count - left, ids: &ids, hashes: &hashes, before: before)
+        guard let first = root(low, left, leaves: &leaves, subtrees: &subtrees, presence: presence),
+            let second = root(
+                low + left, count - left, leaves: &leaves, subtrees: &subtrees, presence: presence)
         else { return nil }
         return Self.join(first, second)
     }
 
-    /// Prefix sums: element `i` is the number of present leaves before leaf `i`.
-    private func presentBefore() -> [Int] {
-        var counts = [0]
-        counts.reserveCapacity(present.count + 1)
-        var sum = 0
-        for isPresent in present {
-            if isPresent { sum += 1 }
-            counts.append(sum)
+    /// Tells in constant time whether all `count` leaves from leaf `low` onwards are absent.
+    private struct Presence {
+        /// Element `i` is the number of present leaves before leaf `i`.
+        private var sums: [Int] = [0]
+
+        init(_ present: [Bool]) {
+            sums.reserveCapacity(present.count + 1)
+            for leaf in present.indices { sums.append(sums[leaf] + (present[leaf] ? 1 : 0)) }
         }
-        return counts
+
+        func isAbsent(_ low: Int, _ count: Int) -> Bool { sums[low + count] == sums[low] }
     }
 
     /// Returns the proof without some records.
@@ -89,9 +90,9 @@ package struct CommitProof: Hashable, Sendable {
     package func dropping(_ dropped: [Int: Digest]) -> CommitProof {
         var result = CommitProof(present: present, absent: [])
         for offset in dropped.keys { result.present[offset] = false }
-        var hashes = absent[...]
+        var subtrees = absent[...]
         if let all = result.collect(
-            0, present.count, before: presentBefore(), dropped: dropped, hashes: &hashes)
+            0, present.count, presence: Presence(present), dropped: dropped, subtrees: &subtrees)
         {
             result.absent.append(all)
         }
@@ -101,16 +102,16 @@ package struct CommitProof: Hashable, Sendable {
     /// Returns the subtree's hash if all its leaves are now absent. Otherwise adds the hashes of
     /// its absent parts to `absent` and returns nil.
     private mutating func collect(
-        _ low: Int, _ count: Int, before: [Int], dropped: [Int: Digest],
-        hashes: inout ArraySlice<Digest>
+        _ low: Int, _ count: Int, presence: Presence, dropped: [Int: Digest],
+        subtrees: inout ArraySlice<Digest>
     ) -> Digest? {
-        if before[low + count] == before[low] { return hashes.popFirst() }
+        if presence.isAbsent(low, count) { return subtrees.popFirst() }
         if count == 1 { return dropped[low] }
         let left = Self.leftCount(of: count)
-        let first = collect(low, left, before: before, dropped: dropped, hashes: &hashes)
+        let first = collect(low, left, presence: presence, dropped: dropped, subtrees: &subtrees)
         let insertionIndex = absent.count
         let second = collect(
-            low + left, count - left, before: before, dropped: dropped, hashes: &hashes)
+            low + left, count - left, presence: presence, dropped: dropped, subtrees: &subtrees)
         switch (first, second) {
         case (let first?, let second?): return Self.join(first, second)
         case (let first?, nil): absent.insert(first, at: insertionIndex)
@@ -127,51 +128,49 @@ package struct CommitProof: Hashable, Sendable {
         guard known.add(self), known.add(other) else { return nil }
         let union = zip(present, other.present).map { $0 || $1 }
         var result = CommitProof(present: union, absent: [])
-        let before = result.presentBefore()
-        guard result.fill(0, union.count, before: before, known: known) else { return nil }
-        return result
+        let isComplete: Bool = result.fill(0, union.count, presence: Presence(union), known: known)
+        return isComplete ? result : nil
     }
 
-    private mutating func fill(_ low: Int, _ count: Int, before: [Int], known: Subtrees) -> Bool {
-        if before[low + count] == before[low] {
-            guard let hash = known.hashes[Subtrees.Span(low: low, count: count)] else {
-                return false
-            }
+    /// Copies the hashes of absent subtrees from `known`. Returns false if `known` lacks one.
+    private mutating func fill(_ low: Int, _ count: Int, presence: Presence, known: Subtrees)
+        -> Bool
+    {
+        if presence.isAbsent(low, count) {
+            guard let hash = known.hashes[low..<(low + count)] else { return false }
             absent.append(hash)
             return true
         }
         if count == 1 { return true }
         let left = Self.leftCount(of: count)
-        return fill(low, left, before: before, known: known)
-            && fill(low + left, count - left, before: before, known: known)
+        return fill(low, left, presence: presence, known: known)
+            && fill(low + left, count - left, presence: presence, known: known)
     }
 
     /// The hashes of absent subtrees, by the leaves that they span.
     private struct Subtrees {
-        struct Span: Hashable {
-            let low: Int
-            let count: Int
-        }
-        var hashes: [Span: Digest] = [:]
+        var hashes: [Range<Int>: Digest] = [:]
 
+        /// Returns false if the proof has too few or too many hashes.
         mutating func add(_ proof: CommitProof) -> Bool {
-            var rest = proof.absent[...]
-            let before = proof.presentBefore()
-            return add(0, proof.present.count, before: before, rest: &rest) && rest.isEmpty
+            var subtrees = proof.absent[...]
+            let presence = Presence(proof.present)
+            return add(0, proof.present.count, presence: presence, subtrees: &subtrees)
+                && subtrees.isEmpty
         }
 
         private mutating func add(
-            _ low: Int, _ count: Int, before: [Int], rest: inout ArraySlice<Digest>
+            _ low: Int, _ count: Int, presence: Presence, subtrees: inout ArraySlice<Digest>
         ) -> Bool {
-            if before[low + count] == before[low] {
-                guard let hash = rest.popFirst() else { return false }
-                hashes[Span(low: low, count: count)] = hash
+            if presence.isAbsent(low, count) {
+                guard let hash = subtrees.popFirst() else { return false }
+                hashes[low..<(low + count)] = hash
                 return true
             }
             if count == 1 { return true }
             let left = CommitProof.leftCount(of: count)
-            return add(low, left, before: before, rest: &rest)
-                && add(low + left, count - left, before: before, rest: &rest)
+            return add(low, left, presence: presence, subtrees: &subtrees)
+                && add(low + left, count - left, presence: presence, subtrees: &subtrees)
         }
     }
 
@@ -203,9 +202,7 @@ package struct CommitProof: Hashable, Sendable {
         var known = Subtrees()
         guard known.add(self) else { throw .invalid("proof") }
     }
-}
 
-extension CommitProof {
     package init(noneOf header: CommitHeader) {
         self.init(present: [Bool](repeating: false, count: header.count), absent: [header.root])
     }

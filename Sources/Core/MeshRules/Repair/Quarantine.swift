@@ -29,7 +29,7 @@ struct Quarantine {
             case .commit(let log, let range): reads.commits[log, default: []].append(range)
             case .head(let log):
                 reads.lastCommits.insert(log)
-                reads.commits[log, default: []].append(1...1)
+                reads.commits[log, default: []].append(1...1)  // The first commit has the lineage.
                 reads.logsByNode.insert(NodeLogsID(scope: log.scope, node: log.author.node))
             case .row: break
             }
@@ -74,11 +74,13 @@ struct Quarantine {
                 outcome.ownLostCommits[log, default: []].insert(range.lowerBound)
             }
         }
-        var lost: [LogName: Set<UInt64>] = [:]
+        var corrupt: [LogName: Set<UInt64>] = [:]
         for case .record(let log, let sequence) in corruption {
-            lost[log, default: []].insert(sequence)
+            corrupt[log, default: []].insert(sequence)
         }
-        for (log, sequences) in lost { removeRecords(log, sequences, in: &work, outcome: &outcome) }
+        for (log, sequences) in corrupt {
+            removeRecords(log, sequences, in: &work, outcome: &outcome)
+        }
         return outcome
     }
 
@@ -87,9 +89,9 @@ struct Quarantine {
     ) {
         var withoutCommit = sequences
         for commit in work.commits(of: log, overlapping: 1...Dot.sequenceMax) {
-            let lost = sequences.filter(commit.header.range.contains)
-            if !lost.isEmpty { removeRecords(lost, of: commit, in: &work, outcome: &outcome) }
-            withoutCommit.subtract(lost)
+            let corrupt = sequences.filter(commit.header.range.contains)
+            if !corrupt.isEmpty { removeRecords(corrupt, of: commit, in: &work, outcome: &outcome) }
+            withoutCommit.subtract(corrupt)
         }
         for sequence in withoutCommit {
             work.remove(log, sequence)
@@ -100,16 +102,16 @@ struct Quarantine {
 
     /// Replaces corrupt records with their hashes in the Merkle proof. Live records are refetched.
     private func removeRecords(
-        _ lost: Set<UInt64>, of commit: StoredCommit, in work: inout Workspace,
+        _ corrupt: Set<UInt64>, of commit: StoredCommit, in work: inout Workspace,
         outcome: inout Outcome
     ) {
         let (log, hashes) = (commit.header.log, commit.verifiedHashes)
         var (rows, removedHashes, isProofLost) = (commit.rows, [Int: Digest](), false)
-        for sequence in lost.sorted() {
+        for sequence in corrupt.sorted() {
             let (row, offset) = (rows[sequence], commit.header.offset(of: sequence))
-            let id = hashes?[offset] ?? row.flatMap { $0.isHashTrusted ? $0.id : nil }
+            let hash = hashes?[offset] ?? row.flatMap { $0.isHashTrusted ? $0.id : nil }
             // The record's bytes are intact. Only the key or hash stored with them is corrupt.
-            if let row, row.isIntact, row.id == id {
+            if let row, row.isIntact, row.id == hash {
                 work.change(.repairHash(log, sequence, row.id))
                 continue
             }
@@ -119,10 +121,11 @@ struct Quarantine {
                 // The record's key is unknown, so the feed cannot report its removal.
                 outcome.invalidatesCursors = true
             }
-            if row?.isLive ?? true { work.change(.markMissing(log, sequence)) }
+            let mayBeLive: Bool = row?.isLive ?? true
+            if mayBeLive { work.change(.markMissing(log, sequence)) }
             rows[sequence] = nil
             guard commit.proof.present[offset] else { continue }
-            if let id { removedHashes[offset] = id } else { isProofLost = true }
+            if let hash { removedHashes[offset] = hash } else { isProofLost = true }
         }
         if isProofLost {
             // The other records stay readable until a peer sends their proof again.

@@ -21,7 +21,7 @@ package struct CutoffPlan {
     /// Returns nil for a log of signed documents, which survive their author's revocation.
     ///
     /// - Parameter since: Milliseconds since 1970. The first commit with a record from this time or
-    ///   later is revoked, with all that follow it.
+    ///   later is revoked, with all that follow it. If nil, all stored commits stay valid.
     package init?(of log: LogName, frontier: UInt64, nodeLogs: NodeLogs, since: UInt64?) {
         if DocumentAdmission.holdsSignedDocuments(log.scope) { return nil }
         (self.log, self.frontier, self.nodeLogs, self.since) = (log, frontier, nodeLogs, since)
@@ -43,7 +43,7 @@ package struct CutoffPlan {
     /// When a record was written. A field that was rewritten only to renew its time to live keeps
     /// its old timestamp, so the time of the renewal is used.
     private static func time(of record: Record) -> HybridTime {
-        record.isAutomatic ? record.lifetime?.start ?? record.stamp : record.stamp
+        record.isAutomatic ? (record.lifetime?.start ?? record.stamp) : record.stamp
     }
 
     /// Returns the cutoff, and the inventory encoded as lists of hashes.
@@ -55,9 +55,7 @@ package struct CutoffPlan {
     ) -> (cutoff: Revocation.Cutoff, lists: [[UInt8]])? {
         let generation = log.author.generation
         guard hasRecords || nodeLogs.mustSurviveRevocation(generation, hasTimeLimit: since != nil)
-        else {
-            return nil
-        }
+        else { return nil }
         let lists =
             knowsAllCommits(headers.chain, corruption) ? inventoryLists(of: headers, in: mesh) : []
         let listHashes = lists.map(Inventory.name)
@@ -70,13 +68,14 @@ package struct CutoffPlan {
 
     /// Whether this server knows the hash of every valid commit, as an inventory requires.
     ///
-    /// Returns false if the log is corrupt. Also returns false if the cutoff shortens the log and
-    /// we lack commits before the cutoff. Peers may have skipped those commits as superseded, but
-    /// removing the end of the log can make their records live again.
+    /// Returns false if the first commit is missing, or if this log or an unidentified log is
+    /// corrupt. Also returns false if the cutoff shortens the log and we lack commits before the
+    /// cutoff. Peers may have skipped those commits as superseded, but removing the end of the log
+    /// can make their records live again.
     private func knowsAllCommits(_ chain: [CommitHeader], _ corruption: Set<CorruptItem>) -> Bool {
-        guard let head = nodeLogs.heads[log.author.generation], head.firstCorrupt == nil,
-            chain.first?.first == 1, !corruption.contains(where: { $0.log == nil || $0.log == log })
-        else { return false }
+        guard let head = nodeLogs.heads[log.author.generation] else { return false }
+        let mayBeCorrupt: Bool = corruption.contains { $0.log == nil || $0.log == log }
+        guard head.firstCorrupt == nil, !mayBeCorrupt, chain.first?.first == 1 else { return false }
         // A single missing record must be a whole commit, and `next.previous` gives us that
         // commit's hash. Only a gap of two or more records can hide a commit.
         let hasGap = zip(chain, chain.dropFirst()).contains { header, next in

@@ -22,7 +22,7 @@ struct ContentRecordReader {
     private let isClosed: @Sendable () -> Bool
     private var position = FeedPosition.beginning
     /// Whether everything must be read: at the start, and after a failed read.
-    private(set) var hasGap = true
+    private(set) var needsFullRead = true
     /// When each server wrote its status, in milliseconds by its own clock.
     private(set) var statusTimes: [NodeID: UInt64] = [:]
     /// When each rollback was first written, in milliseconds by the writer's clock.
@@ -50,7 +50,7 @@ struct ContentRecordReader {
     mutating func readAll(at now: Instant) -> [RolloutRecord] {
         let end = store.lastPosition
         var records: [RolloutRecord] = []
-        hasGap = true
+        needsFullRead = true
         do {
             for scope in try store.scopes() where Self.namespaces.contains(scope.namespace) {
                 var after: RecordKey?
@@ -65,7 +65,7 @@ struct ContentRecordReader {
                     after = last.key
                 }
             }
-            (position, hasGap) = (end, false)
+            (position, needsFullRead) = (end, false)
         } catch {
             logger.log(
                 .contentUnreadable, "Could not read the release records; retrying", error: error)
@@ -75,7 +75,7 @@ struct ContentRecordReader {
 
     /// Reads one range of the feed. The gaps between ranges contain only application writes.
     mutating func read(_ range: ClosedRange<FeedPosition>, at now: Instant) -> [RolloutRecord] {
-        if hasGap { return readAll(at: now) }
+        if needsFullRead { return readAll(at: now) }
         var records: [RolloutRecord] = []
         position = max(position, range.lowerBound)
         while !isClosed(), position < range.upperBound {
@@ -83,7 +83,7 @@ struct ContentRecordReader {
                 try store.changes(after: position, limit: Self.pageSize)
             }
             guard let (changes, next) = page else {
-                hasGap = true
+                needsFullRead = true
                 break
             }
             guard next > position else { break }

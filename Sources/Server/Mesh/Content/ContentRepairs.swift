@@ -50,7 +50,7 @@ struct ContentRepairs {
     }
 
     /// Records on disk what is still damaged, for the next process.
-    func save(_ manifest: Digest) {
+    func saveRemainingDamage(_ manifest: Digest) {
         do throws(StoreError) { try TreeRepair(manifest, on: contentStore)?.save() } catch {
             logger.log(
                 .contentChanged, "Could not record which content files are damaged", error: error)

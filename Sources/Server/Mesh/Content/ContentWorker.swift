@@ -89,7 +89,7 @@ struct ContentWorker {
 
     mutating func tick(sitePeers: [NodeID], fleet: [RolloutMember]) {
         let time = time
-        if records.hasGap {
+        if records.needsFullRead {
             let all = records.readAll(at: time.monotonic)
             submit(.records(all))
         }
@@ -251,7 +251,7 @@ struct ContentWorker {
             return abort(manifest, "\(error)")
         }
         exchange.markComplete(manifest, audience: release.audience)
-        repairs.save(manifest)
+        repairs.saveRemainingDamage(manifest)
         refreshServed()
         reportDamage(manifest)
         logger.log(
@@ -273,16 +273,16 @@ struct ContentWorker {
     /// - Parameter suspects: the files that a request found damaged.
     mutating func repair(_ manifest: Digest, suspects: Set<Int> = []) {
         guard contentStore.isComplete(manifest) else { return }
-        if repairs.begin(manifest, suspects: suspects, at: now) { events.add(.contentDamaged) }
+        let isNewDamage: Bool = repairs.begin(manifest, suspects: suspects, at: now)
+        if isNewDamage { events.add(.contentDamaged) }
         let corrupt = contentStore.damaged(manifest)
-        if let release = release(with: manifest),
-            !corrupt.elementsEqual(exchange.missing(manifest).joined())
-        {
+        let isAlreadyFetching: Bool = corrupt.elementsEqual(exchange.missing(manifest).joined())
+        if let release = release(with: manifest), !isAlreadyFetching {
             exchange.forget(manifest)
             download(release, base: nil)
             beginTransfer(manifest)
         }
-        repairs.save(manifest)
+        repairs.saveRemainingDamage(manifest)
         refreshServed()
         reportDamage(manifest)
     }
@@ -315,7 +315,8 @@ struct ContentWorker {
         // `begin` reports an invalid manifest.
         if let manifest = try? Manifest(decoding: bytes), space.shortfall(of: manifest, id: id) > 0
         {
-            let inUse = Set(uploads.keys).union([id, rollout.channels[channel]?.downloading ?? id])
+            var inUse = Set(uploads.keys).union([id])
+            if let current = rollout.channels[channel]?.downloading { inUse.insert(current) }
             do {
                 for old in try contentStore.dropUnfinished(of: channel, except: inUse) {
                     exchange.forget(old)

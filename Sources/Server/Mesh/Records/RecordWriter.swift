@@ -19,9 +19,9 @@ package final class PreparedWrite: Sendable {
     fileprivate init(
         request: WriteRequest, requirement: Acknowledger.Requirement, receiptIndexes: [Int]? = nil
     ) {
-        (self.request, self.requirement, self.receiptIndexes) = (
-            request, requirement, receiptIndexes
-        )
+        self.request = request
+        self.requirement = requirement
+        self.receiptIndexes = receiptIndexes
     }
 
     /// Returns a write that fails if the server has since begun another writer generation.
@@ -78,13 +78,14 @@ package struct RecordWriter: Sendable {
     ) throws -> PreparedWrite {
         // One commit per scope, in the order in which the batch first names them.
         var parts: [WriteRequest.Part] = []
-        var locations: [(part: Int, index: Int)] = []
+        var locations: [(part: Int, offset: Int)] = []
         for (write, checked) in zip(writes, try Self.validate(writes)) {
-            let part = parts.firstIndex { $0.scope.namespace == write.namespace } ?? parts.count
+            let partIndex =
+                parts.firstIndex { $0.scope.namespace == write.namespace } ?? parts.count
             let index: Int = locations.count
             do {
-                if part == parts.count {
-                    guard part < Self.batchNamespacesMax else {
+                if partIndex == parts.count {
+                    guard partIndex < Self.batchNamespacesMax else {
                         throw MeshError(
                             .limit,
                             "a batch can write to at most \(Self.batchNamespacesMax) namespaces"
@@ -93,10 +94,10 @@ package struct RecordWriter: Sendable {
                     parts.append(
                         try emptyPart(of: write.namespace, site: options.site, access: access))
                 }
-                locations.append((part, parts[part].writes.count))
-                parts[part].positions.indexes.append(index)
+                locations.append((partIndex, parts[partIndex].writes.count))
+                parts[partIndex].positions.indexes.append(index)
                 try checked.checkSize(failingWith: .limit)
-                try add(checked, to: &parts[part], access)
+                try add(checked, to: &parts[partIndex], access)
             } catch let error where MeshError(error).code.entry.status < 500 {
                 throw MeshError(error).naming(write: index, key: write.key)
             }
@@ -112,11 +113,12 @@ package struct RecordWriter: Sendable {
             request.idempotency = try Self.idempotency(
                 key, of: access, subject: "batch \(scopes)", content: content)
         }
-        let starts = parts.indices.map { parts[..<$0].reduce(0) { $0 + $1.writes.count } }
+        let partStarts = parts.indices.map { parts[..<$0].reduce(0) { $0 + $1.writes.count } }
         return PreparedWrite(
             request: request,
             requirement: try acknowledger.requirement(options, for: parts.map(\.scope.namespace)),
-            receiptIndexes: parts.count == 1 ? nil : locations.map { starts[$0.part] + $0.index })
+            receiptIndexes: parts.count == 1
+                ? nil : locations.map { partStarts[$0.part] + $0.offset })
     }
 
     /// Stores a write and waits for its acknowledgement level. Never blocks.
@@ -151,7 +153,7 @@ package struct RecordWriter: Sendable {
 
     /// Tries a single write without storing it, and throws what `submit` would throw now.
     ///
-    /// - Returns: False for a retry of a write that has been applied.
+    /// - Returns: False if the write was applied before. Only then does a dry run have receipts.
     func wouldApply(_ write: PreparedWrite) async throws(MeshError) -> Bool {
         var trial: WriteRequest = write.request
         trial.isDryRun = true

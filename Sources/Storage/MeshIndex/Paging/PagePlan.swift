@@ -37,17 +37,18 @@ struct PagePlan {
         if case .one(let site) = query.sites, sql.tables.isPerSite {
             parts.append(.field(.site, .equals(.text(site))))
         }
-        var seeks = 1
+        var seekCount = 1
         for part in parts {
-            let role: Role = self.role(of: part, seeks: &seeks)
+            let role: Role = self.role(of: part, seekCount: &seekCount)
             if case .equality(let column) = role { equalities.append(column) }
             filters.append((part, role))
         }
         equalities.sort()
     }
 
-    private func role(of condition: Condition, seeks: inout Int) -> Role {
+    private func role(of condition: Condition, seekCount: inout Int) -> Role {
         if sql.nonNullColumn(condition) == order.terms[0].column { return .bound }
+        // A field qualifies only if no record stores a list in it.
         guard case .field(let path, let test) = condition, sql.statistics[path, .list] == 0,
             let column = sql.tables.columnName(of: path), condition.isSeekable
         else { return .other }
@@ -61,11 +62,11 @@ struct PagePlan {
             if hasNull, test.operands.count > 1 { return .other }
         case .isNull, .isInvalid, .exists, .contains: break
         }
-        let count: Int = seeks * max(1, test.operands.count)
-        guard column != "key", count <= Self.seeksMax, equalities.count < Self.equalitiesMax,
-            !equalities.contains(column)
-        else { return .other }
-        seeks = count
+        let newSeekCount: Int = seekCount * max(1, test.operands.count)
+        let fitsLimits: Bool =
+            newSeekCount <= Self.seeksMax && equalities.count < Self.equalitiesMax
+        guard fitsLimits, column != "key", !equalities.contains(column) else { return .other }
+        seekCount = newSeekCount
         return .equality(column)
     }
 
@@ -109,7 +110,7 @@ struct PagePlan {
         }
     }
 
-    func testsSite(in scan: Scan) -> Bool {
+    func testsSitePerRow(in scan: Scan) -> Bool {
         equalities.contains("site") && !scan.prefix.contains("site")
     }
 
@@ -127,7 +128,7 @@ struct PagePlan {
             let isSeek: Bool =
                 switch role {
                 case .equality(let column): scan.prefix.contains(column)
-                case .bound: segment.constantCount == 0
+                case .bound: segment.constantCount == 0  // The first sort field varies.
                 case .other: false
                 }
             let term: String = sql.sql(condition, bind: &segment.bind)

@@ -76,7 +76,7 @@ struct PageSearch {
             return try meter.attempt(budget: scanBudget, scanInOrder) ?? findAllAndSort()
         }
         // A scan that must skip the rows of other sites can be slow, so it gets a budget.
-        guard plan.testsSite(in: scan) else { return try scanInOrder() }
+        guard plan.testsSitePerRow(in: scan) else { return try scanInOrder() }
         return try meter.attempt(budget: scanBudget, scanInOrder) ?? plannedBySQLite()
     }
 

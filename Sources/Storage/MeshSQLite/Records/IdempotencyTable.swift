@@ -18,22 +18,23 @@ final class IdempotencyTable {
 
     private var index: RowNumberIndex?
     /// The last row number of each kind. `last` includes the open transaction.
-    private var committed: (neighbours: Int64, own: Int64) = (0, 0)
+    private var lastCommitted: (neighbours: Int64, own: Int64) = (0, 0)
     private var last: (neighbours: Int64, own: Int64) = (0, 0)
-    /// The rows of the open transaction, each with the committed row that it replaces.
+    /// The rows of the open transaction, each with the committed row that it replaces. Storing a
+    /// key again changes only `number`, because the index still lists the committed row.
     private var pending: [String: (number: Int64, replaced: Int64?)] = [:]
 
     func load(_ db: Database) throws {
         if index != nil { return }
         var built = RowNumberIndex(count: try db.integer("SELECT count(*) FROM idempotency"))
-        var ends: (neighbours: Int64, own: Int64) = (0, 0)
+        var lastStored: (neighbours: Int64, own: Int64) = (0, 0)
         try db.each("SELECT number, name FROM idempotency") { row in
             let number: Int64 = row.int(0)
-            built.insert(number, for: RowNumberIndex.hash(row.buffer(1))) { _ in true }
-            ends = (min(ends.neighbours, number), max(ends.own, number))
+            built.insert(number, for: RowNumberIndex.hash(row.buffer(1)), exists: { _ in true })
+            lastStored = (min(lastStored.neighbours, number), max(lastStored.own, number))
             return true
         }
-        (index, committed, last) = (built, ends, ends)
+        (index, lastCommitted, last) = (built, lastStored, lastStored)
     }
 
     /// Returns nil also if the entry cannot be decoded.
@@ -67,27 +68,27 @@ final class IdempotencyTable {
     /// Deletes the entries beyond the limit. Call this before the transaction commits.
     func trim(_ db: Database) throws {
         let sql: String = "DELETE FROM idempotency WHERE number BETWEEN ? AND ?"
-        if last.own > max(committed.own, Self.limit) {
+        if last.own > max(lastCommitted.own, Self.limit) {
             try db.run(sql, .int(1), .int(last.own - Self.limit))
         }
-        if last.neighbours < min(committed.neighbours, -Self.limit) {
+        if last.neighbours < min(lastCommitted.neighbours, -Self.limit) {
             try db.run(sql, .int(last.neighbours + Self.limit), .int(-1))
         }
     }
 
     func didCommit() {
         if pending.isEmpty { return }
-        let dropped: (Int64, Int64) = (last.neighbours &+ Self.limit, last.own &- Self.limit)
+        let trimmed = (neighbours: last.neighbours &+ Self.limit, own: last.own &- Self.limit)
         for (key, row) in pending {
-            index?.insert(row.number, for: RowNumberIndex.hash(key), replacing: row.replaced) {
-                $0 < 0 ? $0 < dropped.0 : $0 > dropped.1
-            }
+            index?.insert(
+                row.number, for: RowNumberIndex.hash(key), replacing: row.replaced,
+                exists: { $0 < 0 ? ($0 < trimmed.neighbours) : ($0 > trimmed.own) })
         }
-        committed = last
+        lastCommitted = last
         pending.removeAll(keepingCapacity: pending.capacity <= 1024)
     }
 
-    func didRollBack() { (last, pending) = (committed, [:]) }
+    func didRollBack() { (last, pending) = (lastCommitted, [:]) }
 
     private func find(_ key: String, _ db: Database) throws
         -> (number: Int64, entry: IdempotencyEntry?)?

@@ -87,12 +87,11 @@ final class SQLiteSnapshot: RecordSnapshot {
     ) throws -> (commits: [StoredCommit], next: ScrubCursor?) {
         // The cursor holds a commit's primary key: scope, author and first sequence number.
         guard cursor.numbers.count == 3 else { return ([], nil) }
-        let (scope, author) = (
-            Int64(clamping: cursor.numbers[0]), Int64(clamping: cursor.numbers[1])
-        )
+        let scope = Int64(clamping: cursor.numbers[0])
+        let author = Int64(clamping: cursor.numbers[1])
         var commits: [StoredCommit] = []
-        var walked: [ScrubCursor] = []
-        var (records, isFull) = (0, false)
+        var visitedKeys: [ScrubCursor] = []
+        var (recordCount, isFull) = (0, false)
         try db.each(
             """
             SELECT \(RowVerifier.commitColumns), scope, author FROM batch
@@ -100,20 +99,21 @@ final class SQLiteSnapshot: RecordSnapshot {
             """,
             list: [.int(scope), .int(author), .sequence(cursor.numbers[2]), .int(Int64(limit))]
         ) { row in
+            // Columns 7, 8 and 0 are `scope`, `author` and `first`.
             let key = LogKey(scope: row.int(7), author: row.int(8))
-            walked.append(
+            visitedKeys.append(
                 ScrubCursor(numbers: [row.sequence(7), row.sequence(8), row.sequence(0)]))
-            isFull = walked.count == limit
+            isFull = visitedKeys.count == limit
             guard let log = try caches.logName(db, key),
                 let verified = verifier.commit(row, of: log, key)
             else { return true }
             commits.append(verified)
-            records += verified.header.count
-            isFull = isFull || records >= StoreLimits.recordsPerScrub
+            recordCount += verified.header.count
+            isFull = isFull || recordCount >= StoreLimits.recordsPerScrub
             return !isFull
         }
         // A corrupt row may hold any key, so make sure that the cursor only moves forwards.
-        let last = walked.max { $0.numbers.lexicographicallyPrecedes($1.numbers) }
+        let last = visitedKeys.max { $0.numbers.lexicographicallyPrecedes($1.numbers) }
         let hasAdvanced = last.map { cursor.numbers.lexicographicallyPrecedes($0.numbers) } ?? false
         return (commits, isFull && hasAdvanced ? last : nil)
     }

@@ -45,7 +45,7 @@ struct CommitReceiver {
     private let tuning: EngineTuning
     private var states: [LinkID: State] = [:]
     /// Includes every link with parked messages, so that an arrival does not visit all links.
-    private var parking: Set<LinkID> = []
+    private var linksWithParked: Set<LinkID> = []
 
     init(limits: EngineLimits, tuning: EngineTuning) {
         pausedLogs = PausedLogs(limit: limits.logsPaused)
@@ -64,7 +64,7 @@ struct CommitReceiver {
 
     mutating func remove(_ id: LinkID) {
         states[id] = nil
-        parking.remove(id)
+        linksWithParked.remove(id)
     }
 
     mutating func receive(
@@ -74,9 +74,8 @@ struct CommitReceiver {
         do { message = try CommitsMessage(decoding: bytes) } catch {
             throw .violation(.malformed(.records, error), .commitsMalformed)
         }
-        guard states[link.id]?.window.received(bytes.count) == true else {
-            throw .violation(.overCredit, .commitsOverCredit)
-        }
+        let isWithinCredit: Bool = states[link.id]?.window.received(bytes.count) == true
+        guard isWithinCredit else { throw .violation(.overCredit, .commitsOverCredit) }
         let relay: ReceivedCommits.Sender = link.sharesClients ? .neighbour : .otherSite
         let sender: ReceivedCommits.Sender = link.node == message.author.node ? .author : relay
         let request = IngestRequest(
@@ -138,12 +137,12 @@ struct CommitReceiver {
     ///
     /// - Returns: whether a back-off ended, so that anti-entropy should fetch its log.
     mutating func resume(after arrival: Arrival, _ out: inout Output) -> Bool {
-        for id in parking.sorted() {
+        for id in linksWithParked.sorted() {
             retry(on: id, &out) { need in
                 guard case .other(let dependency) = need else { return false }
                 return arrival.satisfies(dependency)
             }
-            if !hasParked(id) { parking.remove(id) }
+            if !hasParked(id) { linksWithParked.remove(id) }
         }
         if case .log(let log, let frontier) = arrival {
             return pausedLogs.advanced(log, to: frontier)
@@ -154,7 +153,7 @@ struct CommitReceiver {
     }
 
     /// Retries an author's messages after its certificate has arrived. The certificate may add
-    /// grants, so the author's refused logs resume too.
+    /// grants, so the author's refused logs resume too. Returns whether any log resumed.
     mutating func resume(author: NodeID, on id: LinkID, _ out: inout Output) -> Bool {
         guard states[id] != nil else { return false }
         retry(on: id, &out) { $0 == .certificate(author) }
@@ -199,7 +198,7 @@ struct CommitReceiver {
         _ request: IngestRequest, until need: ParkedMessages.Need, on id: LinkID, now: Instant
     ) {
         states[id]?.parked.add(request, need, now: now)
-        parking.insert(id)
+        linksWithParked.insert(id)
     }
 
     private mutating func retry(
@@ -214,7 +213,8 @@ struct CommitReceiver {
         _ log: LogName, cause: PausedLogs.Cause, now: Instant, _ out: inout Output
     ) {
         if case .waits = cause { out.count(.logPaused) }
-        if !pausedLogs.pause(log, cause, now: now) { out.count(.pausedLogsOverLimit) }
+        let hadRoom: Bool = pausedLogs.pause(log, cause, now: now)
+        if !hadRoom { out.count(.pausedLogsOverLimit) }
     }
 
     private mutating func returnCredit(
