@@ -35,7 +35,7 @@ package struct KeySearch: Sendable {
         case revoked(reason: String)
     }
 
-    /// Limits the discovered addresses. Those passed to the initialiser do not count.
+    /// Limits the size of `discovered`, and also the number of notices.
     package static let candidatesMax = 64
     /// How often each address is dialled during the initial `fastPeriod`, and after it.
     package static let (dialInterval, slowDialInterval) = (
@@ -53,9 +53,10 @@ package struct KeySearch: Sendable {
     private let root: RootDocument
     private let goal: Goal
     private let startedAt: Instant
-    private var known: [Address: Instant] = [:]
+    /// The addresses that were passed to the initialiser, with the next dial of each.
+    private var initialAddresses: [Address: Instant] = [:]
     /// The addresses from beacons and referrals, with the next dial and the last sighting of each.
-    private var discovered: [Address: (due: Instant, last: Instant)] = [:]
+    private var discovered: [Address: (due: Instant, lastSeen: Instant)] = [:]
     private var connections: [LinkID: Connection] = [:]
     private var revoked: Set<NodeID> = []
     private var reported: [Notice] = []
@@ -69,16 +70,16 @@ package struct KeySearch: Sendable {
         self.own = own
         self.root = root
         startedAt = now
-        for address in addresses { known[address] = now }
+        for address in addresses { initialAddresses[address] = now }
     }
 
     /// Adds a discovered address. Beyond the limit, the least recently seen one is evicted.
     package mutating func addCandidate(at address: Address, now: Instant) {
-        if known[address] != nil { return }
+        if initialAddresses[address] != nil { return }
         let due = discovered[address]?.due ?? now
         discovered[address] = (due, now)
         guard discovered.count > Self.candidatesMax else { return }
-        let oldest = discovered.min { ($0.value.last, $0.key) < ($1.value.last, $1.key) }
+        let oldest = discovered.min { ($0.value.lastSeen, $0.key) < ($1.value.lastSeen, $1.key) }
         if let oldest { discovered[oldest.key] = nil }
     }
 
@@ -91,8 +92,8 @@ package struct KeySearch: Sendable {
         }
         let next = now.advanced(
             by: now.since(startedAt) < Self.fastPeriod ? Self.dialInterval : Self.slowDialInterval)
-        for (address, due) in known.sorted(by: { $0.key < $1.key }) where due <= now {
-            known[address] = next
+        for (address, due) in initialAddresses.sorted(by: { $0.key < $1.key }) where due <= now {
+            initialAddresses[address] = next
             effects.append(.dial(address))
         }
         for (address, entry) in discovered.sorted(by: { $0.key < $1.key }) where entry.due <= now {
@@ -104,8 +105,9 @@ package struct KeySearch: Sendable {
 
     package mutating func linkUp(_ id: LinkID, _ peer: Certificate, now: Instant) -> [Effect] {
         let mayHoldKey = peer.ticket.site == own.ticket.site || peer.ticket.isCentral
-        guard !isDone, peer.isApproved, !revoked.contains(peer.node), mayHoldKey || !own.isApproved
-        else { return [.close(id)] }
+        let isTrusted: Bool = peer.isApproved && !revoked.contains(peer.node)
+        let mayBringApproval: Bool = !own.isApproved
+        guard !isDone, isTrusted, mayHoldKey || mayBringApproval else { return [.close(id)] }
         connections[id] = Connection(certificate: peer, since: now)
         // Peers ignore the requests of an unapproved server, so it waits for its approval first.
         guard own.isApproved else { return [] }
@@ -123,9 +125,7 @@ package struct KeySearch: Sendable {
     package mutating func receive(_ id: LinkID, _ bytes: [UInt8]) -> [Effect] {
         guard !isDone, let connection = connections[id],
             let message = try? LinkMessage(decoding: bytes)
-        else {
-            return []
-        }
+        else { return [] }
         switch (message, goal) {
         case (.certificate(let bytes), _):
             guard !own.isApproved, let certificate = try? Certificate(decoding: bytes, root: root),
@@ -161,9 +161,7 @@ package struct KeySearch: Sendable {
 
     private mutating func applyRevocation(_ bytes: [UInt8]) -> [Effect] {
         guard let revocation = try? Revocation(decoding: bytes, root: root), revocation.isTrusted
-        else {
-            return []
-        }
+        else { return [] }
         revoked.insert(revocation.node)
         guard revocation.node == own.node || revocation.serials.contains(own.ticket.serial) else {
             return connections.filter { $0.value.certificate.node == revocation.node }.keys.sorted()

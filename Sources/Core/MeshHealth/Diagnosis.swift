@@ -31,13 +31,14 @@ package struct Diagnosis {
         case .alive, .suspect, .away: break
         }
         let health = assessment.individualHealth(of: server)
-        let secondHand: [HealthIssue] = assessment.secondHandIssues.filter {
+        let reportedByOthers: [HealthIssue] = assessment.secondHandIssues.filter {
             $0.subject == server.name
         }
-        let firstIssue = (secondHand + health.issues).first {
+        let firstIssue = (reportedByOthers + health.issues).first {
             !(server.isLinked && $0.code == .notObserved)
         }
         if server.path == .absent || health.status.state == .away {
+            // A `locked` server waits for its storage key, which explains any failed dial.
             if let firstIssue, firstIssue.code == .locked { return firstIssue }
             return dialFailure(of: server) ?? firstIssue ?? HealthIssue(.notDialled, server.name)
         }
@@ -86,7 +87,7 @@ package struct Diagnosis {
         }
         if let cause { return cause }
         let worst = linked.compactMap(lagIssue).max {
-            $0.number(.count) ?? 0 < $1.number(.count) ?? 0
+            ($0.number(.count) ?? 0) < ($1.number(.count) ?? 0)
         }
         return worst ?? inSync(name, with: linked)
     }
@@ -122,7 +123,7 @@ package struct Diagnosis {
         return sites.flatMap { facts.openIncidentsBySite[$0] ?? [] }.first { issue in
             let namespaces = (issue.text(.namespace) ?? "").split { $0 == "," || $0 == " " }
             return issue.subject == cause.subject
-                || namespaces.contains { $0 == scope?.namespace ?? cause.subject }
+                || namespaces.contains { $0 == (scope?.namespace ?? cause.subject) }
         } ?? cause
     }
 
@@ -141,8 +142,9 @@ package struct Diagnosis {
     }
 
     private func lagIssue(of server: ServerFacts) -> HealthIssue? {
-        if server.status.lag?.count ?? 0 > 0 { return HealthIssue(lagOf: server.status) }
-        return server.syncAge == nil ? HealthIssue(.syncPending, server.name) : nil
+        if (server.status.lag?.count ?? 0) > 0 { return HealthIssue(lagOf: server.status) }
+        let wasNeverInSync: Bool = server.syncAge == nil
+        return wasNeverInSync ? HealthIssue(.syncPending, server.name) : nil
     }
 
     private func inSync(_ subject: String, with peers: [ServerFacts]) -> HealthIssue {
@@ -157,9 +159,9 @@ package struct Diagnosis {
             $0.failuresInARow > 0 && !($0.source == .told && $0.lastFailure?.cause == .ownAddress)
         }
         var candidates: [AddressFacts] = failingAddresses.filter { $0.node == server.id }
-        if server.isCentral, !facts.thisServer.isCentral, !facts.centre.hasPath,
-            !candidates.contains(where: { $0.source == .seed })
-        {
+        let isCutOffFromCentre: Bool = !facts.thisServer.isCentral && !facts.centre.hasPath
+        let includesSeed: Bool = candidates.contains { $0.source == .seed }
+        if server.isCentral, isCutOffFromCentre, !includesSeed {
             candidates =
                 failingAddresses.filter { mayLead($0, toSite: server.status.site) } + candidates
         }

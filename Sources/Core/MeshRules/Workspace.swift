@@ -12,7 +12,8 @@ internal import MeshTrust
 /// `insert` also update the loaded data, so that later jobs of the transaction see earlier writes.
 struct Workspace {
     private var loaded = ReadResults()
-    /// The loaded records by sequence number, with the pending changes applied.
+    /// The loaded records by sequence number, with the pending changes applied. When none were
+    /// loaded, updates check `isEmpty` to skip the lookup.
     private var records: [LogName: [UInt64: (version: RecordVersion, isLive: Bool)]] = [:]
     private var generations: [Scope: ScopeGenerations] = [:]
     private var changes: [StoreChange] = []
@@ -95,7 +96,7 @@ struct Workspace {
         generations[scope] ?? ScopeGenerations()
     }
 
-    /// Whether the author has listed any part of the log in a summary of its old logs.
+    /// Whether the author's summary of its old logs covers at least this log's first record.
     func isMarkedDeletable(_ log: LogName) -> Bool {
         generations(in: log.scope).isSummarised(log.author, through: 1)
     }
@@ -175,8 +176,8 @@ struct Workspace {
         PurgeRule(policyDocuments(of: scope.namespace, root: root), root: root, now: now)
     }
 
-    /// Whether the centre has listed a record for deletion. The decoded lists are cached, so an
-    /// entry that this transaction adds may be missed. The periodic purge deletes the record later.
+    /// Whether a central server has listed a record for deletion. The lists are cached, so an entry
+    /// that this transaction adds may be missed. The periodic purge then deletes the record later.
     mutating func isOnPurgeList(_ sequence: UInt64, of log: LogName) -> Bool {
         let listKey = KeyName(listOf: log, containing: sequence)
         let list = purgeLists[listKey] ?? PurgeList(merging: liveVersions(listKey).map(\.record))
@@ -244,11 +245,11 @@ struct Workspace {
         change(.remove(log, sequence))
         let loadedKey = records[log]?.removeValue(forKey: sequence)?.version.record.key
         let dot = Dot(author: log.author, sequence: sequence)
-        for name in loadedKey.map({ [KeyName(scope: log.scope, key: $0)] })
-            ?? Array(loaded.keys.keys)
-        where name.scope == log.scope
-            && loaded.keys[name]?.contains(where: { $0.dot == dot }) == true
-        {
+        // If the record was not loaded, its key is unknown, so search all loaded keys.
+        let candidates: [KeyName] =
+            loadedKey.map { [KeyName(scope: log.scope, key: $0)] } ?? Array(loaded.keys.keys)
+        for name in candidates where name.scope == log.scope {
+            guard loaded.keys[name]?.contains(where: { $0.dot == dot }) == true else { continue }
             removeLive(dot, of: name)
         }
     }
@@ -301,12 +302,10 @@ struct Workspace {
     {
         var head = head(log)
         guard let evidence = LogHead.Evidence(headers, in: mesh), let forkStart = evidence.forkStart
-        else {
-            return nil
-        }
-        let isEarlier = forkStart < head.forkStart ?? .max
-        // The log's last commit may lose the fork and be deleted, so do not rely on `frontier`.
-        guard isEarlier || evidence.through > head.evidence?.through ?? 0 else { return nil }
+        else { return nil }
+        let isEarlier = forkStart < (head.forkStart ?? .max)
+        // Compare with the evidence, since `frontier` moves back if the last commit loses the fork.
+        guard isEarlier || evidence.through > (head.evidence?.through ?? 0) else { return nil }
         head.addEvidence(evidence)
         updateLoadedHead(log, head)
         return isEarlier ? .began(forkStart) : .wentFurther

@@ -54,15 +54,15 @@ import Testing
                 == [receipt(author, 5, isNew: false)])
     }
 
-    /// The trace (`RequestAttempts`) is what a server stores to recognise the same request when a
+    /// `RequestAttempts` is what a server stores to recognise the same request when a
     /// client has retried it at another server.
-    @Test func `keep the trace of their request`() throws {
+    @Test func `keep the attempts of their request`() throws {
         let receipts = [receipt(try author(1), 5)]
-        let trace = RequestAttempts(
+        let attempts = RequestAttempts(
             fingerprint: RequestFingerprint(bits: 7), firstStamp: HybridTime(9),
             startDots: [Dot(author: try author(2), sequence: 3)])
-        let decoded = try StoredReceipts.decode(StoredReceipts.encode(receipts, trace: trace))
-        #expect(decoded.receipts == receipts && decoded.trace == trace)
+        let decoded = try StoredReceipts.decode(StoredReceipts.encode(receipts, attempts: attempts))
+        #expect(decoded.receipts == receipts && decoded.attempts == attempts)
     }
 
     @Test func `are compact for consecutive sequence numbers`() throws {

@@ -10,7 +10,8 @@ import MeshClient
 /// backlog is unknown, so `Received(waiting: 1)` only says that more rows are to come.
 actor PostgresSource: RowSource {
     private enum Phase {
-        case disconnected
+        /// Neither a stream nor a snapshot is open. The next `receive` opens a stream.
+        case idle
         case snapshot(TableSnapshot)
         /// A snapshot was abandoned because it would delete every record. It is retried later.
         case withheld(until: ContinuousClock.Instant)
@@ -35,10 +36,10 @@ actor PostgresSource: RowSource {
     private let names: ReplicationNames
     private let mesh: MeshSession?
     private let monitor: Monitor?
-    private var current: SourceDatabase?
-    private var phase = Phase.disconnected
+    private var openDatabase: SourceDatabase?
+    private var phase = Phase.idle
     private var checkpoint = ReplicationCheckpoint()
-    private var etag: String?
+    private var checkpointETag: String?
     private var filterMatches: FilterMatches = FilterMatches()
     /// The position after the batch that is being written to the mesh.
     private var unacknowledged: ReplicationCheckpoint.Position?
@@ -59,9 +60,9 @@ actor PostgresSource: RowSource {
         names = ReplicationNames(settings, identity: identity, source: source.name)
     }
 
-    private var database: SourceDatabase { get throws { try current.requireOpen() } }
+    private var database: SourceDatabase { get throws { try openDatabase.requireOpen() } }
 
-    private var state: MirrorState {
+    private var mirrorState: MirrorState {
         get throws {
             let keys = ConnectorKeys(bridge: identity.bridge, connector: source.name)
             return MirrorState(
@@ -79,13 +80,13 @@ actor PostgresSource: RowSource {
     func open() async throws {
         try await finishBatch()
         try await checkNamespace()
-        current = try SourceDatabase(settings, names: names, mapping: source.mapping)
+        openDatabase = try SourceDatabase(settings, names: names, mapping: source.mapping)
         try reportRetainedWAL()
         try database.connection.takeLock(named: names.slot)
-        (checkpoint, etag) = try await state.load()
+        (checkpoint, checkpointETag) = try await mirrorState.load()
     }
 
-    func close() { (phase, current, unacknowledged) = (.disconnected, nil, nil) }
+    func close() { (phase, openDatabase, unacknowledged) = (.idle, nil, nil) }
 
     func receive() async throws -> Received {
         let received = try await nextBatch()
@@ -97,13 +98,13 @@ actor PostgresSource: RowSource {
         do {
             if .now - lastInspected > Self.inspectionInterval { try await inspect() }
             switch phase {
-            case .disconnected:
+            case .idle:
                 phase = .stream(try ChangeStream(database, from: checkpoint.position))
             case .stream(let stream): return try await receive(from: stream)
             case .snapshot(let snapshot): return try await receive(from: snapshot)
             case .withheld(let end):
                 try await Task.sleep(for: .seconds(1))
-                if .now > end { phase = .disconnected }
+                if .now > end { phase = .idle }
                 return Received(waiting: 1)
             }
             return Received()
@@ -127,9 +128,9 @@ actor PostgresSource: RowSource {
         case .snapshot(let snapshot) where snapshot.isReading:
             guard try unread > Self.unreadLimit.snapshot || snapshot.blocksOthers() else { return }
             Log.info(source.name, "the snapshot has stalled or blocks a statement; it will restart")
-            phase = .disconnected
-        case .disconnected, .snapshot, .withheld: break
-        case .stream where unread > Self.unreadLimit.stream: phase = .disconnected
+            phase = .idle
+        case .idle, .snapshot, .withheld: break
+        case .stream where unread > Self.unreadLimit.stream: phase = .idle
         case .stream(let stream): try stream.confirm(checkpoint.position)
         }
     }
@@ -143,11 +144,12 @@ actor PostgresSource: RowSource {
         if let received = try snapshot.next() { return received }
         try await store(snapshot.position)
         Log.info(source.name, "the snapshot is complete")
-        (phase, filterMatches) = (.disconnected, snapshot.matches)
+        (phase, filterMatches) = (.idle, snapshot.matches)
         return Received()
     }
 
     private func receive(from stream: ChangeStream) async throws -> Received {
+        // The result is nil while the stream rereads changes that are already checkpointed.
         let received = try stream.next(matches: &filterMatches)
         monitor?.setWarning("no_match", filterMatches.warning(for: source.mapping))
         if received?.messages.isEmpty == false {
@@ -169,12 +171,12 @@ actor PostgresSource: RowSource {
     }
 
     private func beginSnapshot() async throws {
-        (phase, etag) = (.disconnected, nil)
-        checkpoint = try await state.reset(
+        (phase, checkpointETag) = (.idle, nil)
+        checkpoint = try await mirrorState.reset(
             namespaces: checkpoint.namespaces.union([source.mapping.namespacePattern]))
         let inventory = try RecordInventory(
             database.connection, mapping: source.mapping, ownSite: identity.site)
-        try await state.readRecords(within: checkpoint) { try inventory.add($0) }
+        try await mirrorState.readRecords(within: checkpoint) { try inventory.add($0) }
         try inventory.analyze()
         let snapshot = try TableSnapshot(database, inventory: inventory) {
             monitor?.markWaiting("the snapshot waits for open transactions in PostgreSQL to end")
@@ -186,7 +188,7 @@ actor PostgresSource: RowSource {
         let next = ReplicationCheckpoint(
             namespaces: [source.mapping.namespacePattern], position: position)
         if !expectedCheckpoints.isEmpty { expectedCheckpoints.append(next) }
-        etag = try await state.replace(checkpoint, etag: etag, with: next)
+        checkpointETag = try await mirrorState.replace(checkpoint, etag: checkpointETag, with: next)
         (checkpoint, lastStored) = (next, .now)
     }
 
@@ -197,7 +199,7 @@ actor PostgresSource: RowSource {
             if let position {
                 try await store(position)
             } else if !expectedCheckpoints.isEmpty {
-                try await state.require(oneOf: expectedCheckpoints)
+                try await mirrorState.require(oneOf: expectedCheckpoints)
             }
         } catch let conflict as MirrorState.Conflict {
             expectedCheckpoints = []
@@ -210,7 +212,7 @@ actor PostgresSource: RowSource {
     private func inspect() async throws {
         defer { lastInspected = .now }
         try await keepAlive()
-        try await state.require(oneOf: [checkpoint])
+        try await mirrorState.require(oneOf: [checkpoint])
         if case .stream(let stream) = phase { try database.requireUnchanged(stream.mapper) }
     }
 

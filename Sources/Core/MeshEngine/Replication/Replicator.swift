@@ -14,9 +14,9 @@ internal import MeshTrust
 /// 3. The neighbour's `CommitReceiver` passes it to the store with the effect `ingest`.
 /// 4. `finishIngest` takes the store's result, returns the credit, and broadcasts what was new.
 ///
-/// Broadcast never retransmits. What a peer has missed, for instance during a network partition,
-/// `AntiEntropy` finds when the link is back. It yields streams of the missing commits, which
-/// `sendMore` reads from the store and sends by steps 2 to 4.
+/// Broadcast never retransmits. A peer that has missed commits, as in a network partition, gets
+/// them from a *round*, in which `AntiEntropy` compares the two stores. A round yields streams of
+/// the missing commits, which `sendMore` reads from the store and sends by steps 2 to 4.
 ///
 /// A *fork* is two commits of one author with the same sequence number. The losing commit is sent
 /// back to its author, who writes the records again.
@@ -79,8 +79,10 @@ struct Replicator {
         among links: LinkTable, newLink: LinkID?, _ out: inout Output
     ) {
         let hasChanged: Bool = sender.divideBudget(among: links.count)
-        for id in hasChanged ? links.ids : newLink.map({ [$0] }) ?? [] {
-            if sender.updateWindow(id, &out), let link = links[id] { sendMore(link, &out) }
+        let newLinks: [LinkID] = newLink.map { [$0] } ?? []
+        for id in hasChanged ? links.ids : newLinks {
+            let isResized: Bool = sender.updateWindow(id, &out)
+            if isResized, let link = links[id] { sendMore(link, &out) }
         }
     }
 
@@ -154,12 +156,14 @@ struct Replicator {
                 sendMore(link, &out)
             case .eager where sender.hasCredit(id, for: message.scope):
                 out.count(.commitsPushed)
+                // Keep a round in progress from sending the commit again.
                 if link.isMultiplexed || isFileChunk { antiEntropy.pushed(message, on: id) }
                 let bytes: [UInt8] = encoded ?? message.encoded
                 encoded = bytes
                 sender.send(message, encoded: bytes, to: id, &out)
             case .eager:
-                // Out of credit, so a round must deliver it. Metered links have few regular rounds.
+                // Without credit, the commit waits for a round. Rounds are rare on a metered link,
+                // so request one.
                 out.count(.pushOverLimit)
                 if link.isMetered { antiEntropy.requestRound(id) }
                 progress.missed(message, by: link.node)
@@ -171,11 +175,13 @@ struct Replicator {
 
     /// Retries the commits that were waiting for something that has arrived.
     mutating func resume(after arrival: CommitReceiver.Arrival, _ out: inout Output) {
-        if receiver.resume(after: arrival, &out) { antiEntropy.requestRoundsEverywhere() }
+        let hasUnpausedLogs: Bool = receiver.resume(after: arrival, &out)
+        if hasUnpausedLogs { antiEntropy.requestRoundsEverywhere() }
     }
 
     mutating func certificateVerified(of node: NodeID, on id: LinkID, _ out: inout Output) {
-        if receiver.resume(author: node, on: id, &out) { antiEntropy.requestRound(id) }
+        let hasUnpausedLogs: Bool = receiver.resume(author: node, on: id, &out)
+        if hasUnpausedLogs { antiEntropy.requestRound(id) }
     }
 
     /// Acts on the part of a peer's message that was stored, even if the rest has to wait.
@@ -228,8 +234,9 @@ struct Replicator {
             push(message, from: source, links: links, isLargeSite: isLargeSite, &out)
         }
         if outcome.madeProgress { storeBackOff.stored(message.log) }
-        if outcome.isStoreFailure, !storeBackOff.add(message.log, from: id, now: now) {
-            out.count(.pausedLogsOverLimit)
+        if outcome.isStoreFailure {
+            let hadRoom: Bool = storeBackOff.add(message.log, from: id, now: now)
+            if !hadRoom { out.count(.pausedLogsOverLimit) }
         }
         guard outcome.refusal == nil, outcome.waitsFor == nil else { return true }
         if outcome.hasGap {
@@ -451,9 +458,8 @@ struct Replicator {
         losingCommit: CommitsMessage, from source: LinkID, links: LinkTable, _ out: inout Output
     ) {
         let author: NodeID = losingCommit.author.node
-        guard losingCommits.record(of: author, link: links.link(to: author)?.id, &out) else {
-            return
-        }
+        let isWithinLimit = losingCommits.record(of: author, link: links.link(to: author)?.id, &out)
+        guard isWithinLimit else { return }
         let encoded: [UInt8] = losingCommit.encoded
         for link in links.sorted {
             // The author may have sent the winner without knowing what it displaced.

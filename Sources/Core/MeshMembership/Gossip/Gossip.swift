@@ -7,6 +7,7 @@ internal import MeshCore
 /// An update is a presence (a member's signed status), an accusation that a member has failed, or a
 /// vouch (a statement that a member of another site is reachable). Updates are flooded over links
 /// at once, and also piggybacked on probes as in SWIM (§4.1). Only piggybacking needs state.
+/// `MemberTable` has no entry for this node, so `isVisible` takes a nil subject to mean this node.
 struct Gossip: Sendable {
     private var queue: PiggybackQueue
     private let retransmitFactor: Int
@@ -22,7 +23,8 @@ struct Gossip: Sendable {
     /// - Returns: false if the queue is full.
     mutating func enqueue(_ rumour: Rumour, table: MemberTable) -> Bool {
         let isUrgent: Bool = rumour.isAccusation || rumour.subject == table.own.short
-        return table.overlay.isLargeSite && !isUrgent ? true : queue.add(rumour)
+        if table.overlay.isLargeSite, !isUrgent { return true }
+        return queue.add(rumour)
     }
 
     mutating func forget(_ node: NodeID) { queue.remove(node.short) }
@@ -33,20 +35,21 @@ struct Gossip: Sendable {
         let own: ShortID = table.own.short
         if peer.state == .suspect { return [.suspect(peer.node.short, peer.version, by: own)] }
         guard peer.state == .alive else { return [] }
-        let limit: Int = retransmitFactor * (1 + Int(table.log10Count))
+        let sendsMax: Int = retransmitFactor * (1 + Int(table.log10Count))
         var freeBytes: Int = MembershipSpecification.payloadBytesMax - ProbeMessage.fixedByteCount
         var rumours: [Rumour] = []
         for rumour in queue.leastSentFirst {
             guard rumours.count < MembershipSpecification.rumoursMax else { break }
             let subject: Member? = table[short: rumour.subject]
             let size: Int = rumour.byteCount
-            guard size <= freeBytes, rumour.subject == own || subject != nil,
-                table.isVisible(subject, to: peer),
-                rumour.subject != peer.node.short || rumour.isAccusation
+            let isSubjectKnown: Bool = rumour.subject == own || subject != nil
+            let isNewsToPeer: Bool = rumour.subject != peer.node.short || rumour.isAccusation
+            guard size <= freeBytes, isSubjectKnown, isNewsToPeer,
+                table.isVisible(subject, to: peer)
             else { continue }
             freeBytes -= size
             rumours.append(rumour)
-            queue.recordSent(rumour.subject, limit: limit)
+            queue.recordSent(rumour.subject, limit: sendsMax)
         }
         return rumours
     }
@@ -143,7 +146,6 @@ struct Gossip: Sendable {
 }
 
 extension Rumour {
-    /// The fields of a `suspect` or `away` rumour.
     var accusation: (version: Presence.Version, accuser: ShortID)? {
         switch self {
         case .presence, .vouch: nil

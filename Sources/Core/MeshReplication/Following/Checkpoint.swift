@@ -21,11 +21,11 @@ package struct Checkpoint: Hashable, Sendable {
 
         package init(through: UInt64, commit: Digest?) {
             self.through = through
-            self.commit = commit.map(Checkpoint.short) ?? 0
+            self.commit = commit.map(Checkpoint.shortHash) ?? 0
         }
 
-        fileprivate init(through: UInt64, short: UInt64) {
-            (self.through, commit) = (through, short)
+        fileprivate init(through: UInt64, commitPrefix: UInt64) {
+            (self.through, commit) = (through, commitPrefix)
         }
     }
 
@@ -33,18 +33,18 @@ package struct Checkpoint: Hashable, Sendable {
     private let server: UInt64
     /// The logs that are listed individually, by scope and short hash of the author.
     private var logs: [Scope: [UInt64: DeliveredPrefix]] = [:]
-    /// The remaining logs, hashed by author into buckets (*parts*) that keep only a count and a
+    /// The remaining logs, divided by author hash into *parts*. A part keeps only a count and a
     /// checksum. Each scope's number of parts is a power of two.
-    private var summaries: [Scope: [Part]] = [:]
-    /// Salts the checksums in `summaries`.
+    private var partsByScope: [Scope: [Part]] = [:]
+    /// Salts the checksums in `partsByScope`.
     private var salt: UInt64 = 0
 
-    package init(by server: NodeID) { self.server = Self.short(server) }
+    package init(by server: NodeID) { self.server = Self.shortHash(server) }
 
-    package func isIssuedBy(_ server: NodeID) -> Bool { self.server == Self.short(server) }
+    package func isIssuedBy(_ server: NodeID) -> Bool { self.server == Self.shortHash(server) }
 
     package mutating func set(_ progress: DeliveredPrefix, of log: LogName) {
-        logs[log.scope, default: [:]][Self.short(log.author)] = progress
+        logs[log.scope, default: [:]][Self.shortHash(log.author)] = progress
     }
 
     /// Replaces the entries of some completely delivered logs with checksums. `salt` is random.
@@ -53,7 +53,7 @@ package struct Checkpoint: Hashable, Sendable {
         compact.salt = salt
         var groups: [Scope: [(author: UInt64, progress: DeliveredPrefix)]] = [:]
         for log in ended {
-            let author = Self.short(log.author)
+            let author = Self.shortHash(log.author)
             guard let progress = compact.logs[log.scope]?.removeValue(forKey: author) else {
                 continue
             }
@@ -62,7 +62,7 @@ package struct Checkpoint: Hashable, Sendable {
         for (scope, group) in groups {
             let count = Part.parts(for: group.count)
             let parts = Dictionary(grouping: group) { Part.index(of: $0.author, among: count) }
-            compact.summaries[scope] = (0..<count).map { Part(of: parts[$0] ?? [], salt: salt) }
+            compact.partsByScope[scope] = (0..<count).map { Part(of: parts[$0] ?? [], salt: salt) }
         }
         return compact
     }
@@ -71,18 +71,18 @@ package struct Checkpoint: Hashable, Sendable {
     ///
     /// - Parameters:
     ///   - localEnds: The ends of the logs that this server has in full.
-    ///   - scopes: Whether the consumer still reads a scope. Other scopes' checksums are dropped.
+    ///   - isRead: Whether the consumer still reads a scope. Other scopes' checksums are dropped.
     /// - Returns: Nil if this server lacks one of the logs, or has too many others.
     package func expanded(
-        using localEnds: [LogName: DeliveredPrefix], in scopes: (Scope) -> Bool
+        using localEnds: [LogName: DeliveredPrefix], in isRead: (Scope) -> Bool
     ) -> Checkpoint? {
         var result = self
-        (result.summaries, result.salt) = ([:], 0)
-        for (scope, parts) in summaries where scopes(scope) {
+        (result.partsByScope, result.salt) = ([:], 0)
+        for (scope, parts) in partsByScope where isRead(scope) {
             var groups = [[(author: UInt64, progress: DeliveredPrefix)]](
                 repeating: [], count: parts.count)
             for (log, progress) in localEnds where log.scope == scope {
-                let author = Self.short(log.author)
+                let author = Self.shortHash(log.author)
                 if logs[scope]?[author] == nil {
                     groups[Part.index(of: author, among: parts.count)].append((author, progress))
                 }
@@ -99,30 +99,31 @@ package struct Checkpoint: Hashable, Sendable {
     package var counts: [Scope: Int] { logs.mapValues(\.count) }
 
     package func progress(of log: LogName) -> DeliveredPrefix? {
-        logs[log.scope]?[Self.short(log.author)]
+        logs[log.scope]?[Self.shortHash(log.author)]
     }
 
     /// Whether the consumer's progress includes a version.
     package func covers(_ dot: Dot, in scope: Scope) -> Bool {
-        dot.sequence
-            <= progress(of: LogName(scope: scope, author: dot.author))?.through ?? 0
+        dot.sequence <= (progress(of: LogName(scope: scope, author: dot.author))?.through ?? 0)
     }
 
-    private static func short(_ digest: Digest) -> UInt64 {
+    private static func shortHash(_ digest: Digest) -> UInt64 {
         digest.array.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
-    private static func short(_ server: NodeID) -> UInt64 { short(Blake2b.hash(server.array)) }
+    private static func shortHash(_ server: NodeID) -> UInt64 {
+        shortHash(Blake2b.hash(server.array))
+    }
 
-    private static func short(_ author: Author) -> UInt64 {
+    private static func shortHash(_ author: Author) -> UInt64 {
         var writer = WireWriter(reserving: 40)
         writer.author(author)
-        return short(Blake2b.hash(writer.bytes))
+        return shortHash(Blake2b.hash(writer.bytes))
     }
 
     /// Nil if the checkpoint exceeds a limit.
     package var encoded: [UInt8]? {
-        let scopes = Set(logs.keys).union(summaries.keys).sorted()
+        let scopes = Set(logs.keys).union(partsByScope.keys).sorted()
         guard scopes.count <= Self.scopesMax else { return nil }
         var writer = WireWriter()
         writer.u8(1)
@@ -139,7 +140,7 @@ package struct Checkpoint: Hashable, Sendable {
                 writer.varint(progress.through)
                 writer.u64(progress.commit)
             }
-            let parts = summaries[scope] ?? []
+            let parts = partsByScope[scope] ?? []
             writer.count(parts.count)
             for part in parts {
                 // A hostile node can choose generations that all fall into the same part.
@@ -149,7 +150,7 @@ package struct Checkpoint: Hashable, Sendable {
             }
             if writer.bytes.count > Self.byteCountMax { return nil }
         }
-        if !summaries.isEmpty { writer.u64(salt) }
+        if !partsByScope.isEmpty { writer.u64(salt) }
         return writer.bytes.count > Self.byteCountMax ? nil : writer.bytes
     }
 
@@ -169,9 +170,9 @@ package struct Checkpoint: Hashable, Sendable {
             let parts = try Self.parts(from: &reader)
             guard !authors.isEmpty || !parts.isEmpty else { throw .invalid("logs") }
             if !authors.isEmpty { logs[scope] = authors }
-            if !parts.isEmpty { summaries[scope] = parts }
+            if !parts.isEmpty { partsByScope[scope] = parts }
         }
-        if !summaries.isEmpty { salt = try reader.u64() }
+        if !partsByScope.isEmpty { salt = try reader.u64() }
         try reader.finish()
     }
 
@@ -186,7 +187,7 @@ package struct Checkpoint: Hashable, Sendable {
             last = author
             let through = try reader.varint()
             guard (1...Dot.sequenceMax).contains(through) else { throw .invalid("sequence") }
-            authors[author] = DeliveredPrefix(through: through, short: try reader.u64())
+            authors[author] = DeliveredPrefix(through: through, commitPrefix: try reader.u64())
         }
         return authors
     }

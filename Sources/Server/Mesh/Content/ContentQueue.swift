@@ -43,7 +43,7 @@ final class ContentQueue: Sendable {
     var store: StoreReader { writer.reader }
     let verifier = FileVerifier()
     /// The files that requests found corrupt, until the queue starts their repair.
-    private let suspects = Mutex<[Digest: Set<Int>]>([:])
+    private let corruptFiles = Mutex<[Digest: Set<Int>]>([:])
     /// Keeps ticks from piling up behind a stalled disk.
     private let isTickQueued = Atomic<Bool>(false)
     private let isReloadQueued: Atomic<Bool> = Atomic(false)
@@ -54,9 +54,9 @@ final class ContentQueue: Sendable {
     private let worker: Mutex<ContentWorker>
     private let snapshot = Mutex(Snapshot())
     private let events = Mutex(Counters<NodeEvent>())
-    /// Bounds the messages that wait on the queue.
+    /// Bounds the messages that wait on the queue. Its `add` returns false at the limit.
     private let backlog = Mutex(InboundBacklog())
-    private let unread = Mutex(UnreadFeedRanges())
+    private let unreadFeedRanges = Mutex(UnreadFeedRanges())
     private let clockReading = Mutex<ClockReading?>(nil)
     private let nextHeartbeat: Mutex<Instant>
     private let closed: Flag
@@ -109,7 +109,7 @@ final class ContentQueue: Sendable {
             if self.closed.isSet.load(ordering: .relaxed) { return }
             self.worker.withLock { worker in
                 body(&worker)
-                self.flush(&worker)
+                self.applyOutput(&worker)
             }
         }
     }
@@ -121,7 +121,7 @@ final class ContentQueue: Sendable {
             queue.async {
                 let result = Result {
                     try self.worker.withLock { worker in
-                        defer { self.flush(&worker) }
+                        defer { self.applyOutput(&worker) }
                         return try body(&worker)
                     }
                 }
@@ -130,11 +130,12 @@ final class ContentQueue: Sendable {
         }
     }
 
-    private func flush(_ worker: inout ContentWorker) {
+    private func applyOutput(_ worker: inout ContentWorker) {
         let output = worker.takeOutput()
+        let isServedUnchanged: Bool = output.served == nil
         let next = Snapshot(
             served: output.served ?? served,
-            servedValidity: output.served == nil ? servedValidity : Validity(),
+            servedValidity: isServedUnchanged ? servedValidity : Validity(),
             workerEvents: worker.events,
             exchangeEvents: worker.exchange.counters, wanBytes: worker.exchange.wanBytes,
             lanBytes: worker.exchange.lanBytes, isBusy: worker.isBusy,
@@ -207,7 +208,7 @@ final class ContentQueue: Sendable {
         await withCheckedContinuation { (serving: CheckedContinuation<Void, Never>) in
             perform { worker in
                 let records = worker.records.readAll(at: self.clock.now)
-                self.flush(&worker)
+                self.applyOutput(&worker)
                 serving.resume()
                 worker.submit(.records(records))
                 worker.refreshServed()
@@ -218,9 +219,7 @@ final class ContentQueue: Sendable {
     /// Waits for the work in progress. Queued work is dropped, and recurs after the next start.
     func close() async {
         closed.isSet.store(true, ordering: .relaxed)
-        await withCheckedContinuation { continuation in
-            queue.async { continuation.resume() }
-        }
+        await withCheckedContinuation { continuation in queue.async { continuation.resume() } }
     }
 
     func linkUp(_ link: UInt64, _ certificate: Certificate) {
@@ -254,13 +253,13 @@ final class ContentQueue: Sendable {
     }
 
     func reportCorrupt(file: Int, of manifest: Digest) {
-        let isFirst = suspects.withLock { suspects in
-            defer { suspects[manifest, default: []].insert(file) }
-            return suspects[manifest] == nil
+        let isRepairQueued = corruptFiles.withLock { files in
+            defer { files[manifest, default: []].insert(file) }
+            return files[manifest] != nil
         }
-        guard isFirst else { return }
+        if isRepairQueued { return }
         perform { worker in
-            let files = self.suspects.withLock { $0.removeValue(forKey: manifest) }
+            let files = self.corruptFiles.withLock { $0.removeValue(forKey: manifest) }
             worker.repair(manifest, suspects: files ?? [])
         }
     }
@@ -286,12 +285,14 @@ final class ContentQueue: Sendable {
         }
     }
 
-    /// Reads new system records from the change feed. Application writes queue no work.
+    /// Reads the change feed, but only if a system namespace has changed (`touchesMesh`).
     func changed(_ update: FeedUpdate) {
-        guard update.touchesMesh, self.unread.withLock({ $0.add(update) }) else { return }
+        guard update.touchesMesh else { return }
+        let mustQueueRead: Bool = unreadFeedRanges.withLock { $0.add(update) }
+        guard mustQueueRead else { return }
         perform { worker in
             var records: [RolloutRecord] = []
-            for range in self.unread.withLock({ $0.take() }) {
+            for range in self.unreadFeedRanges.withLock({ $0.take() }) {
                 records += worker.records.read(range, at: self.clock.now)
             }
             worker.submit(.records(records))

@@ -35,7 +35,7 @@ package struct ContentService: Sendable {
     /// The release that each channel serves now. Does no I/O.
     package var served: [String: ServedChannel] { queue.served }
 
-    /// Returns a function that reports whether `served` is unchanged. Call this before reading it.
+    /// Returns a test of whether `served` is still unchanged. Call this before reading `served`.
     package func watchServed() -> @Sendable () -> Bool {
         { [validity = queue.servedValidity] in validity.isValid }
     }
@@ -54,19 +54,19 @@ package struct ContentService: Sendable {
                     store.fleetConfig.state.withCurrentGroups(certificate))
             }
             let time = worker.time
-            let wall = ActivityLog.nowMilliseconds
+            let wallNow = ActivityLog.nowMilliseconds
             var age: Duration?
             if let (stamp, readAt) = worker.records.heartbeat {
-                // The centre's clock may be ahead, so the age is at least the time since the
+                // The writer's clock may be ahead, so the age is at least the time since the
                 // heartbeat arrived. The age by its timestamp is capped at ten years.
-                let byClock: UInt64 = min(wall - min(wall, stamp.milliseconds), 315_360_000_000)
-                age = max(time.monotonic.since(readAt), Duration.milliseconds(byClock))
+                let stampAge = min(wallNow - min(wallNow, stamp.milliseconds), 315_360_000_000)
+                age = max(time.monotonic.since(readAt), Duration.milliseconds(stampAge))
             }
             let names: [String] = worker.rollout.channels.keys.sorted()
             return ContentOverview(
                 channels: names.compactMap { ChannelReport($0, worker) },
                 own: Self.server(store.fleetConfig.certificate),
-                servers: servers, localTime: time.local, wallMilliseconds: wall,
+                servers: servers, localTime: time.local, wallMilliseconds: wallNow,
                 isWithinHours: worker.isWithinHours(time.local),
                 heartbeatAge: age)
         }
@@ -114,9 +114,7 @@ package struct ContentService: Sendable {
     package func chunks(_ manifest: Digest, _ indexes: [Range<Int>]) async throws -> [UInt8]? {
         try await queue.run { worker -> [UInt8]? in
             guard !isWithdrawn(manifest, worker), let layout = worker.contentStore.layout(manifest)
-            else {
-                return nil
-            }
+            else { return nil }
             var bytes: [UInt8] = []
             for index in indexes.joined() {
                 guard layout.chunks.indices.contains(index), bytes.count < Self.transferBytesMax,
@@ -140,11 +138,12 @@ package struct ContentService: Sendable {
             guard let manifest = worker.rollout.channels[channel]?.activeManifest,
                 let layout = worker.contentStore.layout(manifest)
             else { throw ContentError.unknown("this server serves no release of '\(channel)'") }
-            let (rest, corrupt) = worker.contentStore.scrub(manifest, from: 0, budget: .max)
+            let (unreadableChunk, corrupt) = worker.contentStore.scrub(
+                manifest, from: 0, budget: .max)
             let mismatched =
                 TreeRepair(manifest, on: worker.contentStore)?.filesWithWrongMetadata ?? []
             worker.repair(manifest)
-            guard rest == nil else {
+            guard unreadableChunk == nil else {
                 throw StoreError.unusable(
                     "could not open the files: the server is short of file descriptors or memory; try again"
                 )
@@ -246,7 +245,7 @@ package struct ContentService: Sendable {
         return signed.release.number
     }
 
-    /// Publishes the rollback that was signed with the newest release. Needs no key and no link.
+    /// Publishes the newest release's pre-signed rollback. Works offline and without signing keys.
     package func rollBack(_ channel: String) async throws -> Release {
         guard let latest = try await latest(channel) else {
             throw ContentError.unknown("there is no channel '\(channel)'")
@@ -295,10 +294,10 @@ package struct ContentService: Sendable {
     private static func checkNumber(_ signed: SignedRelease, _ worker: ContentWorker) throws {
         let number = signed.release.number
         guard let catalog = worker.rollout.channels[signed.release.channel]?.catalog,
-            catalog[number] != signed, let highest = catalog.releases.last?.number,
-            highest >= number
+            let highest = catalog.releases.last?.number
         else { return }
-        throw ContentError.notNewer(highest: highest)
+        let isKnown: Bool = catalog[number] == signed
+        if !isKnown, number <= highest { throw ContentError.notNewer(highest: highest) }
     }
 
     private func write(_ signed: SignedRelease) async throws {

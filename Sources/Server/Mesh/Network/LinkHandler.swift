@@ -92,6 +92,7 @@ final class LinkHandler: Sendable {
     }
 
     private func established(_ connection: LinkConnection, with peer: LinkMachine.Peer) {
+        // Refuse links while another process may be acting as this node.
         guard store.availability.isExclusive else { return connection.close() }
         let (link, own) = (LinkID(connection.number), store.fleetConfig.certificate)
         connections.add(connection, as: link)
@@ -118,13 +119,10 @@ final class LinkHandler: Sendable {
     private func origin(of connection: LinkConnection) -> LinkOrigin {
         let remote: String? = connection.remote.map { HostPort.text($0) }
         let interface: String? = connection.remote.flatMap(BeaconPort.interface)
+        let isOnLAN: Bool? = interface.map { BeaconPort.isLAN($0, among: configuration.interfaces) }
         return LinkOrigin(
             remote: remote ?? connection.dialled?.description ?? "?:0", dialled: connection.dialled,
-            isLocal: interface != nil,
-            isOnDiscoveryLAN: interface.map {
-                BeaconPort.isLAN($0, among: configuration.interfaces)
-            }
-                ?? false,
+            isLocal: interface != nil, isOnDiscoveryLAN: isOnLAN ?? false,
             interface: interface, host: connection.remote.flatMap(HostPort.host),
             datagramKey: Bytes32(Sodium.random(32)) ?? .zero, roundTrip: connection.roundTrip,
             isMetered: configuration.isMetered)
@@ -137,7 +135,8 @@ final class LinkHandler: Sendable {
             return content.receive(bytes, from: link.number)
         }
         if bytes.first == LinkMessage.relayTag {
-            if !shards.receive(bytes, on: link) { connection.close() }
+            let isAccepted: Bool = shards.receive(bytes, on: link)
+            if !isAccepted { connection.close() }
             return
         }
         guard backlog.withLock({ $0.add(bytes.count, of: link) }) else {
@@ -165,9 +164,9 @@ final class LinkHandler: Sendable {
 
     private func record(_ error: LinkError) {
         counters.count(error.code)
-        guard case .rootTooLarge(let name, _) = error,
-            discovery.markOutdated(name, reason: error.description)
-        else { return }
+        guard case .rootTooLarge(let name, _) = error else { return }
+        let isFirstReport: Bool = discovery.markOutdated(name, reason: error.description)
+        guard isFirstReport else { return }
         logger.log(
             .peerOutdated, "A server cannot link until it is upgraded",
             metadata: ["reason": "\(error)"])
@@ -177,7 +176,7 @@ final class LinkHandler: Sendable {
     {
         counters.count(.handshakeFailed)
         // A close without an error is a port scan, or a peer that has gone. A peer that was given
-        // a root document will dial again.
+        // a root document will dial again. Neither case is therefore recorded as a rejection.
         if let error, error != .selfConnect, !error.isRootUpdate {
             let host: String? = connection.remote.flatMap(HostPort.host)
             discovery.rejected(host, code: error.cause.rawValue, reason: reason)

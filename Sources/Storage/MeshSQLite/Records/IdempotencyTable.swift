@@ -61,7 +61,7 @@ final class IdempotencyTable {
         try db.run(
             "INSERT OR REPLACE INTO idempotency VALUES(?, ?, ?, ?)", .int(number), .text(key),
             .fixed(entry.requestHash),
-            .bytes(StoredReceipts.encode(entry.receipts, trace: entry.attempts)))
+            .bytes(StoredReceipts.encode(entry.receipts, attempts: entry.attempts)))
         pending[key, default: (number, old)].number = number
     }
 
@@ -113,6 +113,6 @@ final class IdempotencyTable {
             let stored = try? StoredReceipts.decode(row.bytes(1))
         else { return nil }
         return IdempotencyEntry(
-            requestHash: request, receipts: stored.receipts, attempts: stored.trace)
+            requestHash: request, receipts: stored.receipts, attempts: stored.attempts)
     }
 }

@@ -20,7 +20,7 @@ enum StoredReceipts {
         static let hasETag: UInt8 = 16
         /// Introduces an optional prefix for recognising retries: the request's fingerprint, the
         /// time of its first attempt, and the log positions of its attempts ("marks" in errors).
-        static let isTrace: UInt8 = 32
+        static let isAttempts: UInt8 = 32
         static let hasSerialNumber: UInt8 = 64
         static let optionalFields: UInt8 = hasCounterValue | hasETag | hasSerialNumber
     }
@@ -34,15 +34,13 @@ enum StoredReceipts {
         init?(_ receipt: Receipt) {
             guard let dot = receipt.dot, receipt.live == [dot], receipt.value == nil,
                 receipt.number == nil
-            else {
-                return nil
-            }
+            else { return nil }
             first = dot
             isNew = receipt.isNew
             count = 1
         }
 
-        mutating func extend(_ receipt: Receipt) -> Bool {
+        mutating func appendIfConsecutive(_ receipt: Receipt) -> Bool {
             guard let next = Run(receipt), next.isNew == isNew,
                 next.first.author == first.author,
                 next.first.sequence == first.sequence &+ UInt64(count)
@@ -52,35 +50,36 @@ enum StoredReceipts {
         }
     }
 
-    static func encode(_ receipts: [Receipt], trace: RequestAttempts? = nil) -> [UInt8] {
+    static func encode(_ receipts: [Receipt], attempts: RequestAttempts? = nil) -> [UInt8] {
         var writer = WireWriter()
-        if let trace {
-            writer.u8(Flag.isTrace)
-            writer.u64(trace.fingerprint.bits)
-            writer.u64(trace.firstStamp.value)
-            writer.count(trace.startDots.count)
-            for startDot in trace.startDots { write(startDot, to: &writer) }
+        if let attempts {
+            writer.u8(Flag.isAttempts)
+            writer.u64(attempts.fingerprint.bits)
+            writer.u64(attempts.firstStamp.value)
+            writer.count(attempts.startDots.count)
+            for startDot in attempts.startDots { write(startDot, to: &writer) }
         }
         var rest = receipts[...]
         while let receipt = rest.popFirst() {
             if var run = Run(receipt) {
-                while let next = rest.first, run.extend(next) { rest.removeFirst() }
+                while let next = rest.first, run.appendIfConsecutive(next) { rest.removeFirst() }
                 writer.u8(Flag.isRun | (run.isNew ? Flag.isNew : 0))
                 writer.count(run.count)
                 write(run.first, to: &writer)
             } else {
-                let dot = receipt.dot == nil ? 0 : Flag.hasDot
-                let value = receipt.value == nil ? 0 : Flag.hasCounterValue
-                let listsAllVersions = receipt.listsAllVersions
-                let tag = listsAllVersions ? 0 : Flag.hasETag
-                let number: UInt8 = receipt.number == nil ? 0 : Flag.hasSerialNumber
-                writer.u8((receipt.isNew ? Flag.isNew : 0) | dot | value | tag | number)
+                let dotFlag = receipt.dot == nil ? 0 : Flag.hasDot
+                let valueFlag = receipt.value == nil ? 0 : Flag.hasCounterValue
+                let isETagDerivable = receipt.listsAllVersions
+                let etagFlag = isETagDerivable ? 0 : Flag.hasETag
+                let numberFlag: UInt8 = receipt.number == nil ? 0 : Flag.hasSerialNumber
+                writer.u8(
+                    (receipt.isNew ? Flag.isNew : 0) | dotFlag | valueFlag | etagFlag | numberFlag)
                 writer.count(receipt.live.count)
                 for dot in receipt.live + [receipt.dot].compactMap(\.self) {
                     write(dot, to: &writer)
                 }
                 if let value = receipt.value { writer.signed(value) }
-                if !listsAllVersions { writer.short(receipt.etag.utf8) }
+                if !isETagDerivable { writer.short(receipt.etag.utf8) }
                 receipt.number?.encode(to: &writer)
             }
         }
@@ -89,9 +88,9 @@ enum StoredReceipts {
 
     static func decode(
         _ bytes: [UInt8]
-    ) throws(WireError) -> (receipts: [Receipt], trace: RequestAttempts?) {
+    ) throws(WireError) -> (receipts: [Receipt], attempts: RequestAttempts?) {
         var reader = WireReader(bytes)
-        let trace = bytes.first == Flag.isTrace ? try Self.trace(&reader) : nil
+        let attempts = bytes.first == Flag.isAttempts ? try Self.attempts(&reader) : nil
         var receipts: [Receipt] = []
         while reader.left > 0 {
             let flags = try reader.u8()
@@ -123,10 +122,10 @@ enum StoredReceipts {
             default: throw .invalid("receipt")
             }
         }
-        return (receipts, trace)
+        return (receipts, attempts)
     }
 
-    private static func trace(_ reader: inout WireReader) throws(WireError) -> RequestAttempts {
+    private static func attempts(_ reader: inout WireReader) throws(WireError) -> RequestAttempts {
         _ = try reader.u8()
         let fingerprint = RequestFingerprint(bits: try reader.u64())
         let firstStamp = HybridTime(try reader.u64())
