@@ -500,7 +500,7 @@ package struct Engine {
     private mutating func checkGateway(_ now: Instant) {
         if selfCheck.host.diskCondition != .working { gateway.storeFailed(now: now) }
         let expected = GatewayRole.Expectations(
-            centres: shards.servingOwnSite, reports: reportGossip, lag: selfCheck.lag,
+            centralServers: shards.servingOwnSite, reports: reportGossip, lag: selfCheck.lag,
             ledger: receivesConfirmations ? delivery.ledger : nil)
         gateway.check(
             expected, links: links, keepAlive: keepAlive, membership: &membership,

@@ -14,14 +14,14 @@ final class PostgresLocalState: LocalStateStore {
 
     private let lease: Lease
     private let cipher: LocalStateCipher
-    /// Rows that are known to exist. This saves a write for every known node at startup.
-    private let existing = Mutex<[LocalStateKind: Set<[UInt8]>]>([:])
+    /// Rows that `putIfAbsent` can skip. At startup it is called with every known node's ticket.
+    private let storedNames = Mutex<[LocalStateKind: Set<[UInt8]>]>([:])
 
     init(_ lease: Lease, cipher: LocalStateCipher) { (self.lease, self.cipher) = (lease, cipher) }
 
     func put(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]?) throws {
         if let value { return try put(kind, [(name, value)]) }
-        existing.withLock { _ = $0[kind]?.remove(name) }
+        storedNames.withLock { _ = $0[kind]?.remove(name) }
         try lease.write {
             _ = $0.queue(
                 """
@@ -36,13 +36,13 @@ final class PostgresLocalState: LocalStateStore {
     }
 
     func putIfAbsent(_ kind: LocalStateKind, _ name: [UInt8], value: [UInt8]) throws {
-        if existing.withLock({ $0[kind]?.contains(name) }) == true { return }
+        if storedNames.withLock({ $0[kind]?.contains(name) }) == true { return }
         try insert(kind, [(name, value)], onConflict: "NOTHING")
-        cacheExisting([name], of: kind)
+        cacheStoredNames([name], of: kind)
     }
 
     func update(_ kind: LocalStateKind, removing names: [[UInt8]], putting notes: [Note]) throws {
-        existing.withLock { $0[kind]?.subtract(names) }
+        storedNames.withLock { $0[kind]?.subtract(names) }
         try insert(kind, notes, onConflict: "UPDATE SET value = excluded.value", removing: names)
     }
 
@@ -50,8 +50,8 @@ final class PostgresLocalState: LocalStateStore {
         _ kind: LocalStateKind, _ notes: [Note], onConflict action: SQL,
         removing names: [[UInt8]] = []
     ) throws {
-        let latest = Dictionary(notes.map { ($0.name, $0.value) }) { $1 }
-        let values = latest.map { cipher.encrypt(($0.key, $0.value), of: kind) }
+        let valuesByName = Dictionary(notes.map { ($0.name, $0.value) }) { $1 }
+        let values = valuesByName.map { cipher.encrypt(($0.key, $0.value), of: kind) }
         try lease.write {
             if !names.isEmpty {
                 _ = $0.queue(
@@ -63,7 +63,7 @@ final class PostgresLocalState: LocalStateStore {
             _ = $0.queue(
                 """
                 INSERT INTO holdfast.note SELECT \($0.store), \(kind.rawValue), *
-                FROM unnest(\(each: Array(latest.keys)), \(each: values))
+                FROM unnest(\(each: Array(valuesByName.keys)), \(each: values))
                 ON CONFLICT (store, kind, name) DO \(action)
                 """)
         }
@@ -71,7 +71,7 @@ final class PostgresLocalState: LocalStateStore {
 
     func all(_ kind: LocalStateKind) throws -> [Note] {
         let notes = try lease.read { try cipher.read(kind, limit: .max, in: $0) }
-        if kind == .ticket { cacheExisting(notes.map(\.name), of: kind) }  // Join tickets
+        if kind == .ticket { cacheStoredNames(notes.map(\.name), of: kind) }  // Join tickets
         return notes
     }
 
@@ -97,10 +97,10 @@ final class PostgresLocalState: LocalStateStore {
         try lease.read { try cipher.read(kind, from: first, limit: limit, in: $0) }
     }
 
-    private func cacheExisting(_ names: [[UInt8]], of kind: LocalStateKind) {
-        existing.withLock { existing in
-            if existing[kind]?.count ?? 0 >= StoreLimits.localNamesCached { existing[kind] = nil }
-            existing[kind, default: []].formUnion(names)
+    private func cacheStoredNames(_ names: [[UInt8]], of kind: LocalStateKind) {
+        storedNames.withLock { cache in
+            if (cache[kind]?.count ?? 0) >= StoreLimits.localNamesCached { cache[kind] = nil }
+            cache[kind, default: []].formUnion(names)
         }
     }
 
@@ -121,12 +121,12 @@ final class LocalStateCipher: Sendable {
         cipher = StorageCipher(Blake2b.hash(Array("MESH1 notes".utf8) + nodeKey.seed.array).bytes)
     }
 
-    private static func label(_ kind: LocalStateKind, _ name: [UInt8]) -> [UInt8] {
+    private static func rowHash(_ kind: LocalStateKind, _ name: [UInt8]) -> [UInt8] {
         Blake2b.hash(Array(kind.rawValue.utf8) + [0] + name).array
     }
 
     func encrypt(_ note: PostgresLocalState.Note, of kind: LocalStateKind) -> [UInt8] {
-        cipher.encrypt(Self.label(kind, note.name) + note.value)
+        cipher.encrypt(Self.rowHash(kind, note.name) + note.value)
     }
 
     func read(
@@ -142,11 +142,11 @@ final class LocalStateCipher: Sendable {
 
     func decrypt(_ rows: [Row], of kind: LocalStateKind) -> [PostgresLocalState.Note] {
         let notes: [PostgresLocalState.Note] = rows.compactMap { row in
-            let label = Self.label(kind, row.bytes(0))
-            guard let plain = cipher.decrypt(row.bytes(1)), plain.starts(with: label) else {
+            let rowHash = Self.rowHash(kind, row.bytes(0))
+            guard let plain = cipher.decrypt(row.bytes(1)), plain.starts(with: rowHash) else {
                 return nil
             }
-            return (row.bytes(0), Array(plain.dropFirst(label.count)))
+            return (row.bytes(0), Array(plain.dropFirst(rowHash.count)))
         }
         if notes.count < rows.count, warnedKinds.withLock({ $0.insert(kind).inserted }) {
             warn(

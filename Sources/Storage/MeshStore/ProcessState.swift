@@ -32,7 +32,7 @@ final class ProcessState: Sendable {
         var copyID: UInt64 = 0
         var directoryID: UInt64?
         var lastTimestamp: HybridTime = HybridTime(0)
-        var clockCorrection: Int64 = 0
+        var clockAheadMs: Int64 = 0
         /// Retried increments that two servers have counted, and this one has yet to cancel.
         var deferredDuplicates: DeferredDuplicates = DeferredDuplicates()
         /// Ranges of counter logs that their authors have to send again.
@@ -44,7 +44,7 @@ final class ProcessState: Sendable {
     }
 
     let random: @Sendable (Int) -> [UInt8]
-    private let wall: @Sendable () -> UInt64
+    private let wallClockMs: @Sendable () -> UInt64
     private let watermarkStore: (any WatermarkStore)?
     private let values: Mutex<Values>
 
@@ -53,7 +53,7 @@ final class ProcessState: Sendable {
         random: @escaping @Sendable (Int) -> [UInt8], wall: @escaping @Sendable () -> UInt64
     ) {
         self.random = random
-        self.wall = wall
+        self.wallClockMs = wall
         self.watermarkStore = watermarkStore
         values = Mutex(
             Values(
@@ -66,10 +66,10 @@ final class ProcessState: Sendable {
     }
 
     var nowMs: UInt64 {
-        UInt64(max(0, Int64(clamping: wall()) &- values.withLock { $0.clockCorrection }))
+        UInt64(max(0, Int64(clamping: wallClockMs()) &- values.withLock { $0.clockAheadMs }))
     }
 
-    func setClockCorrection(_ offset: Int64) { values.withLock { $0.clockCorrection = offset } }
+    func setClockCorrection(_ offset: Int64) { values.withLock { $0.clockAheadMs = offset } }
     func setEpoch(_ epoch: [UInt8]) { values.withLock { $0.epoch = epoch } }
     func setHistoryGaps(_ gaps: HistoryGaps) { values.withLock { $0.historyGaps = gaps } }
     func setCopyID(_ id: UInt64) { values.withLock { $0.copyID = id } }
@@ -88,14 +88,14 @@ final class ProcessState: Sendable {
         // of a virtual machine would share them.
         let randomBytes = random(16)
         // Mix in the time, because a machine that is restored twice may draw the same bits twice.
-        let nextGeneration = WriterGeneration(random: UInt64(littleEndianBytes: randomBytes) ^ now)
+        let spareGeneration = WriterGeneration(random: UInt64(littleEndianBytes: randomBytes) ^ now)
         return values.withLock { values in
             if values.isVMRestorePending { values.wasRolledBack = true }
             values.isVMRestorePending = false
             var input = RuleInput(
                 generation: values.generation, earlierGenerations: values.earlierGenerations,
-                hasClockJumped: values.jumpDetector.beginTransaction(at: wall()),
-                isFeedAhead: feedEnd >= FeedPosition(at: now), spareGeneration: nextGeneration,
+                hasClockJumped: values.jumpDetector.beginTransaction(at: wallClockMs()),
+                isFeedAhead: feedEnd >= FeedPosition(at: now), spareGeneration: spareGeneration,
                 spareEpoch: Array(randomBytes.suffix(8)), lastTimestamp: values.lastTimestamp,
                 wallMilliseconds: now, rightsDirectory: rights.directory)
             input.deferredDuplicates = values.deferredDuplicates
@@ -114,7 +114,8 @@ final class ProcessState: Sendable {
                 // After a clock jump, the machine may have been restored and forgotten its own
                 // writes. These writes would look like a clone's, so do not remember the old
                 // generation.
-                if !values.jumpDetector.acknowledgeJump() {
+                let endedByClockJump: Bool = values.jumpDetector.acknowledgeJump()
+                if !endedByClockJump {
                     values.earlierGenerations = (values.earlierGenerations + [values.generation])
                         .suffix(Self.generationsMax)
                 }
@@ -138,6 +139,7 @@ final class ProcessState: Sendable {
 
     // MARK: Detecting rollbacks
 
+    /// After a clock jump, clears the watermark instead, so that a restart uses new logs.
     func saveWatermark(at position: FeedPosition) {
         values.withLock {
             let watermark = WriteWatermark(
@@ -147,9 +149,9 @@ final class ProcessState: Sendable {
     }
 
     /// On signs of a pause or a restore, clears the watermark so that a restart uses new logs.
-    func heartbeat(at wall: UInt64) {
+    func heartbeat(at wallMs: UInt64) {
         values.withLock {
-            if $0.jumpDetector.tick(at: wall) || $0.isVMRestorePending {
+            if $0.jumpDetector.tick(at: wallMs) || $0.isVMRestorePending {
                 watermarkStore?.write(.none)
             }
         }

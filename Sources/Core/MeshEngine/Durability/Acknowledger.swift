@@ -16,35 +16,36 @@ struct Acknowledger {
     /// Only a deadline this close gets a timer. For a later one, the engine's tick comes first.
     private static let timerHorizon: Duration = .milliseconds(300)
 
-    private var writes: AckTracker
+    private var tracker: AckTracker
     private var hedging: RequestHedging = RequestHedging()
-    /// When the next timer fires. All waiting writes share it.
-    private var timer: Instant?
+    /// All waiting writes share one timer.
+    private var timerDue: Instant?
     /// This server's logs whose end the store is looking up.
     private var pendingLookups: Set<LogName> = []
 
     init(own: Certificate, mesh: MeshID) {
-        writes = AckTracker(own: own.node, isCentral: own.ticket.isCentral, mesh: mesh)
+        tracker = AckTracker(own: own.node, isCentral: own.ticket.isCentral, mesh: mesh)
     }
 
     mutating func didCommit(_ message: CommitsMessage) {
-        for commit in message.commits { writes.didCommit(commit.header) }
+        for commit in message.commits { tracker.didCommit(commit.header) }
     }
 
     /// A peer that links again may have another disk, so its acknowledgements are void.
-    mutating func linkUp(_ node: NodeID) { writes.forget(node) }
+    mutating func linkUp(_ node: NodeID) { tracker.forget(node) }
 
     /// Makes a write wait. If too many are waiting, reports its current durability at once.
     mutating func wait(
         for write: AckTracker.PendingWrite, links: LinkTable, now: Instant, _ out: inout Output
     ) {
-        guard let effects = writes.track(write, now: now) else {
+        guard let effects = tracker.track(write, now: now) else {
             out.count(.ackOverLimit)
-            let status = writes.status(write.log, write.through, level: write.level)
+            let status = tracker.status(write.log, write.through, level: write.level)
             return out.emit(.acknowledged(write.number, status))
         }
-        perform(effects, links: links, hedgingAt: now, &out)
+        perform(effects, links: links, hedgeStart: now, &out)
         if case .complete? = effects.first { return }
+        // A write with a short timeout cannot afford the hedging delay, so send the hedges now.
         if write.deadline.since(now) < RequestHedging.waitMin {
             sendHedges(dueBy: now.advanced(by: RequestHedging.delay), links: links, &out)
         }
@@ -52,24 +53,24 @@ struct Acknowledger {
     }
 
     mutating func tick(links: LinkTable, now: Instant, _ out: inout Output) {
-        if let fired = timer, fired <= now { timer = nil }
-        perform(writes.tick(now: now), links: links, &out)
+        if let due = timerDue, due <= now { timerDue = nil }
+        perform(tracker.tick(now: now), links: links, &out)
         sendHedges(dueBy: now, links: links, &out)
-        if let deadline = writes.nextDeadline { setTimer(for: deadline, now: now, &out) }
+        if let deadline = tracker.nextDeadline { setTimer(for: deadline, now: now, &out) }
     }
 
     private mutating func setTimer(for deadline: Instant, now: Instant, _ out: inout Output) {
         let due: Instant = min(deadline, hedging.nextDue ?? deadline)
-        if let timer, timer <= due { return }
+        if let timerDue, timerDue <= due { return }
         guard due.since(now) < Self.timerHorizon else { return }
-        timer = due
+        timerDue = due
         out.emit(.setWriteTimer(max(due.since(now), .zero)))
     }
 
     private mutating func sendHedges(dueBy time: Instant, links: LinkTable, _ out: inout Output) {
         guard hedging.nextDue != nil else { return }
-        let due: [RequestHedging.Hedge] = hedging.take(dueBy: time) { [writes] hedge in
-            writes.isWaiting(hedge.request.log, through: hedge.request.through, for: hedge.level)
+        let due: [RequestHedging.Hedge] = hedging.take(dueBy: time) { [tracker] hedge in
+            tracker.isWaiting(hedge.request.log, through: hedge.request.through, for: hedge.level)
         }
         for hedge in due {
             for id in hedge.links where links[id] != nil {
@@ -80,7 +81,7 @@ struct Acknowledger {
 
     mutating func commitFound(_ log: LogName, end: StoredRange?) {
         pendingLookups.remove(log)
-        if let end { writes.setLogEnd(log, at: end.through, with: end.commit) }
+        if let end { tracker.setLogEnd(log, at: end.through, with: end.commit) }
     }
 
     /// Takes an acknowledgement of one of this server's logs.
@@ -88,8 +89,8 @@ struct Acknowledger {
         _ ack: ReplicaAck, on link: Link, isHolderRevoked: Bool, links: LinkTable,
         membership: Membership, credentials: inout CredentialExchange, _ out: inout Output
     ) throws(PeerFault) {
-        if writes.isRedundant(ack) { return }
-        guard writes.isWaiting(ack.log), !isHolderRevoked else {
+        if tracker.isRedundant(ack) { return }
+        guard tracker.isWaiting(ack.log), !isHolderRevoked else {
             return out.count(.ackUnsolicited)
         }
         // The link authenticates its peer. Only a relayed acknowledgement needs a signature check.
@@ -104,7 +105,7 @@ struct Acknowledger {
             role = AckTracker.ReplicaRole(
                 isSameSite: member.site == links.own.ticket.site, isCentral: member.isCentral)
         }
-        let (verdict, effects) = writes.receive(ack, from: role)
+        let (verdict, effects) = tracker.receive(ack, from: role)
         if verdict == .commitMismatch { out.count(.ackCommitMismatch) }
         if role.isSameSite, case .complete(_, let status)? = effects.last {
             hedging.fastestReplicas = status.holders
@@ -112,15 +113,15 @@ struct Acknowledger {
         perform(effects, links: links, &out)
     }
 
-    /// - Parameter now: the current time, or nil to ask all replicas at once, without hedging.
+    /// - Parameter hedgeStart: when the hedging delay begins, or nil to ask all replicas at once.
     private mutating func perform(
-        _ effects: [AckTracker.Effect], links: LinkTable, hedgingAt now: Instant? = nil,
+        _ effects: [AckTracker.Effect], links: LinkTable, hedgeStart: Instant? = nil,
         _ out: inout Output
     ) {
         for effect in effects {
             switch effect {
             case .requestAck(let log, let through, let level):
-                requestAcks(log, through: through, level: level, links: links, hedgingAt: now, &out)
+                requestAcks(log, through: through, level: level, links: links, hedgeStart, &out)
             case .readLogEnd(let log):
                 // No peer has asked (nil), and sequence number 0 selects the log's last commit.
                 if pendingLookups.insert(log).inserted { out.request(.findCommit(nil, log, 0)) }
@@ -132,7 +133,7 @@ struct Acknowledger {
     }
 
     private mutating func requestAcks(
-        _ log: LogName, through: UInt64, level: AckLevel, links: LinkTable, hedgingAt now: Instant?,
+        _ log: LogName, through: UInt64, level: AckLevel, links: LinkTable, _ hedgeStart: Instant?,
         _ out: inout Output
     ) {
         let replicas: [Link] = links.ids(carryingSite: links.own.ticket.site)
@@ -142,8 +143,9 @@ struct Acknowledger {
         switch level {
         case .local: return
         case .site:
-            if let now {
-                targets = hedging.choose(among: targets, for: message, level: level, now: now)
+            if let hedgeStart {
+                targets = hedging.choose(
+                    among: targets, for: message, level: level, now: hedgeStart)
             }
         case .central where replicas.contains(where: \.isCentral):
             targets = replicas.filter(\.isCentral)

@@ -24,6 +24,7 @@ struct GatewayRole {
     private var releaseBytes: [Digest: UInt64] = [:]
     private var lastBusySignal: Instant?
 
+    /// Whether the uplink has stalled, so that this server dials other central servers.
     var triesOtherCentres: Bool { monitor.triesOtherCentres }
 
     func isCheckDue(now: Instant) -> Bool { monitor.isDue(now: now) }
@@ -39,7 +40,8 @@ struct GatewayRole {
         {
             return false
         }
-        return !(membership.hasPriorityOverGateway && uplink.mayBeGatewayAgain(now: now))
+        let shouldTakeOver = membership.hasPriorityOverGateway && uplink.mayBeGatewayAgain(now: now)
+        return !shouldTakeOver
     }
 
     /// Closes the links to other sites of a server that relies on its gateway.
@@ -54,7 +56,8 @@ struct GatewayRole {
             links.own.ticket.isCentral && !membership.isCentreSharded && !isDiskFailing
         let gateway: NodeID = membership.gateway
         func isKept(_ link: Link) -> Bool {
-            servesSites && !link.isCentral && link.origin.dialled == nil
+            let isIncomingFromSite: Bool = !link.isCentral && link.origin.dialled == nil
+            return servesSites && isIncomingFromSite
                 && membership.member(link.node)?.reachableVia.contains(gateway) == false
         }
         for link in links.filter({ !$0.isSameSite && !isKept($0) }) {
@@ -90,7 +93,7 @@ struct GatewayRole {
 
     /// Releases are fetched one at a time, so progress on one release counts for all of them.
     mutating func downloading(_ current: [Digest: UInt64], now: Instant) {
-        if current.contains(where: { $0.value > releaseBytes[$0.key] ?? $0.value }) {
+        if current.contains(where: { $0.value > (releaseBytes[$0.key] ?? $0.value) }) {
             for manifest in current.keys { monitor.progressed(.release(manifest), now: now) }
         }
         releaseBytes = current
@@ -116,7 +119,7 @@ struct GatewayRole {
     /// What this server expects from the WAN, apart from releases.
     struct Expectations {
         /// The central servers that serve this site.
-        let centres: [Certificate]
+        let centralServers: [Certificate]
         let reports: ReportGossip
         let lag: LagWatch
         /// Nil if no confirmations can reach this server.
@@ -125,10 +128,11 @@ struct GatewayRole {
         /// Lists what this server is waiting for. The cost grows with the ledger.
         func awaited(now: Instant) -> Set<AwaitedData> {
             var awaited = Set<AwaitedData>(lag.missing.keys.map(AwaitedData.download))
-            if reports.areStale(centres, now: now) { awaited.insert(.centreReport) }
+            if reports.areStale(centralServers, now: now) { awaited.insert(.centreReport) }
             // If the centre cannot write, no other route helps. Uploads are then left out, or every
             // server of the fleet would start a trial and link to the centre.
-            guard let ledger, !reports.areUnwritable(centres, now: now) else { return awaited }
+            if reports.areUnwritable(centralServers, now: now) { return awaited }
+            guard let ledger else { return awaited }
             return awaited.union(
                 ledger.logs(waiting: transitTime, now: now).map(AwaitedData.upload))
         }
@@ -143,7 +147,7 @@ struct GatewayRole {
         // The centre's queue is long whenever many sites catch up at once.
         if !links.own.ticket.isCentral { uplink.checkIngestDelay(now: now) }
         let isStoreWorking: Bool = uplink.isStoreWorking(now: now)
-        monitor.cancelTrial { !isStoreWorking || !membership.claimsUplink($0) }
+        monitor.cancelTrial { gateway in !isStoreWorking || !membership.claimsUplink(gateway) }
         func isResponsive(_ node: NodeID) -> Bool {
             Self.isResponsive(node, links, keepAlive: keepAlive, membership: membership, now: now)
         }
@@ -153,14 +157,15 @@ struct GatewayRole {
         // A server whose own store fails receives nothing, whatever the gateway does.
         if isStoreWorking, membership.hasOtherGateway { observation.gateway = membership.gateway }
         observation.hasOtherCentre =
-            isStoreWorking && hasUplink && !membership.hasOtherGateway && expected.centres.count > 1
+            isStoreWorking && hasUplink && !membership.hasOtherGateway
+            && expected.centralServers.count > 1
         if observation.gateway != nil || observation.hasOtherCentre || monitor.needsOwnLink {
             observation.awaited = expected.awaited(now: now).union(
                 releaseBytes.keys.map(AwaitedData.release))
             if observation.gateway.map(isResponsive) == false {
                 observation.awaited.insert(.workingRoute)
             }
-            if observation.hasOtherCentre, Self.areLinkedCentresBroken(links, membership) {
+            if observation.hasOtherCentre, Self.areAllUplinksBroken(links, membership) {
                 observation.awaited.insert(.workingRoute)
             }
             observation.isIndirect =
@@ -178,9 +183,8 @@ struct GatewayRole {
         membership.bypass(Set(monitor.bypassed.keys))
     }
 
-    /// Whether all linked central servers announce a fault. An idle site has no other sign of it.
-    private static func areLinkedCentresBroken(_ links: LinkTable, _ membership: Membership) -> Bool
-    {
+    /// Whether all linked central servers announce a fault. An idle site has no other evidence.
+    private static func areAllUplinksBroken(_ links: LinkTable, _ membership: Membership) -> Bool {
         links.unordered.filter(\.isCentral).allSatisfy {
             membership.member($0.node)?.presence?.wan == .broken
         }
@@ -194,9 +198,11 @@ struct GatewayRole {
             return false
         }
         guard let id = links.link(to: node)?.id else {
+            // A large site is not fully linked, so any neighbour may relay the traffic to `node`.
             return membership.isLargeSite && links.unordered.contains(where: \.isSameSite)
         }
-        return !keepAlive.isOverdue(id, now: now) && keepAlive[id]?.roundTrip ?? .zero < transitTime
+        let roundTrip: Duration = keepAlive[id]?.roundTrip ?? .zero
+        return !keepAlive.isOverdue(id, now: now) && roundTrip < transitTime
     }
 
     private static func neighbourState(
@@ -233,12 +239,12 @@ struct GatewayRole {
             }
     }
 
-    /// Whether some known address leads to another site, or may do so.
+    /// Whether a known address leads to another site. A seed address that was never reached may.
     private static func hasUplinkAddress(
         ownSite: String, _ membership: Membership, plan: DialPlan
     ) -> Bool {
         plan.known.contains {
-            $0.isUnreachedSeed || $0.node.flatMap(membership.site) ?? ownSite != ownSite
+            $0.isUnreachedSeed || ($0.node.flatMap(membership.site) ?? ownSite) != ownSite
         }
     }
 }

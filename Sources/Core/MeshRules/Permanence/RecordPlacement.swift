@@ -43,9 +43,10 @@ package struct RecordPlacement: Sendable {
         isGone: (Certificate) -> Bool
     ) {
         guard let newest = ownCertificates.first else { return nil }
-        (self.ownCertificate, ownWriteCertificates, self.fleet) = (
-            fleet.withCurrentGroups(newest), ownCertificates.map(fleet.withPastGroups), fleet
-        )
+        ownCertificate = fleet.withCurrentGroups(newest)
+        ownWriteCertificates = ownCertificates.map(fleet.withPastGroups)
+        self.fleet = fleet
+        // A ticket's serial starts with its creation time, so this sorts the newest first.
         let siteCertificates: [Certificate] = allCertificates.filter { !$0.ticket.isCentral }
             .sorted { $1.ticket.serial.lexicographicallyPrecedes($0.ticket.serial) }
         let histories: [NodeID: [Certificate]] = Dictionary(grouping: siteCertificates, by: \.node)
@@ -93,7 +94,7 @@ package struct RecordPlacement: Sendable {
 
     /// Chooses the sites that enrolled just before `site`, and later sites if those are too few.
     /// For example, sites 4, 3 and 2 back up site 5. Backups are thus spread over the fleet and do
-    /// not move as it grows. The oldest sites back up the records of the centre and of groups.
+    /// not move as it grows. The oldest sites back up the centre, and groups (`site` is nil).
     private func backups(besides site: String?) -> [Target] {
         let rank: Int = site.flatMap { ageRanks[$0] } ?? 0
         var chosen: [Target] = []
@@ -107,10 +108,9 @@ package struct RecordPlacement: Sendable {
         // One shard of a sharded centre may serve too few sites. In that case, add a backup at
         // `centreSite`, the site of the centre's own applications, which all shards share.
         let centreSite: String = ownCertificate.ticket.defaultSite
-        if chosen.count < Self.backupSiteCount, ownCertificate.ticket.isCentral,
-            centreSite != ownCertificate.ticket.site,
-            site != nil, site != centreSite
-        {
+        let isShard = ownCertificate.ticket.isCentral && centreSite != ownCertificate.ticket.site
+        let isForOrdinarySite = site != nil && site != centreSite
+        if chosen.count < Self.backupSiteCount, isShard, isForOrdinarySite {
             chosen.append(.backup(site: centreSite))
         }
         return chosen

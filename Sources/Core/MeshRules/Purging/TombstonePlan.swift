@@ -22,13 +22,13 @@ package struct TombstonePlan: PurgePlan {
     }
 
     private let rule: PurgeRule
-    private let period: Duration
+    private let retention: Duration
     private let generations: ScopeGenerations
     private let isUpToDate: (Author) -> Bool
     private var logs: [Author: LogScan] = [:]
-    /// The tombstones of each deleted key. `ends` is the merged version vector of the tombstones:
+    /// The tombstones of each deleted key. `vector` merges the version vectors of the tombstones:
     /// for each log, the last record that the deletion may have superseded.
-    private var deletedKeys: [RecordKey: (tombstones: [Dot], ends: [Dot])] = [:]
+    private var deletedKeys: [RecordKey: (tombstones: [Dot], vector: [Dot])] = [:]
     /// The store's quota for superseded rows limits the size of this array.
     private var recentlySuperseded: [(key: RecordKey, dot: Dot)] = []
 
@@ -38,18 +38,18 @@ package struct TombstonePlan: PurgePlan {
         _ rule: PurgeRule, period: Duration, generations: ScopeGenerations,
         isUpToDate: @escaping (Author) -> Bool
     ) {
-        (self.rule, self.period, self.generations, self.isUpToDate) = (
-            rule, period, generations, isUpToDate
-        )
+        (self.rule, self.retention) = (rule, period)
+        (self.generations, self.isUpToDate) = (generations, isUpToDate)
     }
 
     /// Whether deleted keys were left for another round.
     package var isFull: Bool { deletedKeys.count >= Self.keysMax }
 
     /// Takes the next row of a log. Returns false at a young live row, which ends that log's scan.
+    /// `versions` reads all versions of the row's key, and is called only for a tombstone.
     package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) rethrows -> Bool {
         let (dot, record) = (row.version.dot, row.version.record)
-        let isOld = rule.age(of: row) >= period
+        let isOld = rule.age(of: row) >= retention
         advance(dot.author, frontier: dot.sequence - 1)
         if row.isLive, !isOld { return false }
         logs[dot.author, default: LogScan()].scannedThrough = dot.sequence
@@ -68,7 +68,7 @@ package struct TombstonePlan: PurgePlan {
 
     private mutating func addIfLongDeleted(_ state: KeyState) {
         let isDeleted = state.stored.allSatisfy {
-            $0.record.kind == .delete && rule.age(of: $0.record, at: $0.position) >= period
+            $0.record.kind == .delete && rule.age(of: $0.record, at: $0.position) >= retention
         }
         guard isDeleted else { return }
         let coveredDots = state.stored.flatMap { $0.record.context.dots + [$0.dot] }
@@ -93,15 +93,15 @@ package struct TombstonePlan: PurgePlan {
         // A log can continue earlier logs of the same node, called ancestors. A version vector that
         // names the log also covers the ancestors, so the scan must have covered the ancestors too.
         var areAncestorsScanned: [Author: Bool] = [:]
-        for (key, (tombstones, ends)) in deletedKeys {
-            for end in ends where areAncestorsScanned[end.author] == nil {
+        for (key, (tombstones, vector)) in deletedKeys {
+            for end in vector where areAncestorsScanned[end.author] == nil {
                 areAncestorsScanned[end.author] = generations.ancestors(of: end.author).allSatisfy(
-                    isFullyScanned)
+                    isScanned)
             }
-            guard ends.allSatisfy({ isFullyScanned($0) && areAncestorsScanned[$0.author] == true })
+            guard vector.allSatisfy({ isScanned($0) && areAncestorsScanned[$0.author] == true })
             else { continue }
             purgedKeys.insert(key)
-            for end in ends {
+            for end in vector {
                 purgeThrough[end.author] = max(purgeThrough[end.author] ?? 0, end.sequence)
             }
             rowsOfPurgedKeys += tombstones
@@ -121,7 +121,7 @@ package struct TombstonePlan: PurgePlan {
     }
 
     /// Whether every record of a log up to `end` was either scanned or is known to be superseded.
-    private func isFullyScanned(_ end: Dot) -> Bool {
+    private func isScanned(_ end: Dot) -> Bool {
         end.sequence <= min(logs[end.author]?.scannedThrough ?? 0, RuleLimits.purgedSequenceMax)
             && isUpToDate(end.author)
     }

@@ -20,7 +20,7 @@ struct RevocationCleanup {
         case archiving(DiscardScan)
     }
 
-    private let retired: Set<NodeID>
+    private let nodesWithRetiredKeys: Set<NodeID>
     private var phase = Phase.findingCutoffs
     /// The deletions, which are applied only after their records have been archived.
     private var removals: [StoreChange] = []
@@ -42,13 +42,14 @@ struct RevocationCleanup {
         reads.allLogsOfNodes = retired.union(revocations.map(\.node))
         reads.revokedCommits = withNewInventory
         for revocation in revocations {
+            // `lists` names the parts of the inventory, and is empty if the log has no inventory.
             for cutoff in revocation.cutoffs where !cutoff.lists.isEmpty {
                 let author = Author(node: revocation.node, generation: cutoff.generation)
                 reads.revokedCommits.insert(LogName(scope: cutoff.scope, author: author))
             }
         }
         self.initialReads = reads
-        self.retired = retired
+        self.nodesWithRetiredKeys = retired
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
@@ -77,7 +78,7 @@ struct RevocationCleanup {
             // In that case the log is removed anyway, and the documents are republished.
             for (log, frontier) in logs
             where !DocumentAdmission.holdsSignedDocuments(log.scope)
-                || retired.contains(log.author.node)
+                || nodesWithRetiredKeys.contains(log.author.node)
             {
                 if let end = work.revokedLogs.end(of: log.author, in: log.scope), frontier > end {
                     newEnds[log] = end
@@ -103,10 +104,13 @@ struct RevocationCleanup {
             if !evidence.isEmpty { work.change(.storeEvidence(log, evidence)) }
         }
         // `lastHeader` is set if the log's last commit is invalid. End the log before that commit.
-        if let end = revoked.lastHeader { newEnds[log] = min(end.first - 1, newEnds[log] ?? .max) }
-        for header in revoked.commits where header.last <= newEnds[log] ?? .max {
+        if let bad = revoked.lastHeader { newEnds[log] = min(bad.first - 1, newEnds[log] ?? .max) }
+        for header in revoked.commits where header.last <= (newEnds[log] ?? .max) {
             // Peers accept no log without its first commit, so the entire log is refetched.
-            if header.first == 1 { return newEnds[log] = 0 }
+            if header.first == 1 {
+                newEnds[log] = 0
+                return
+            }
             removals += header.range.map { .remove(log, $0) }
             removals.append(.removeCommit(log, first: header.first))
             removed.append((log, header.range))

@@ -23,19 +23,17 @@ struct NodeRunner: Sendable {
         self.parts = parts
         storageMonitor = StorageMonitor(
             storage: parts.storage, writer: parts.store.writer, index: parts.queryEngine.index,
-            engine: parts.engine,
-            lifecycle: parts.lifecycle, logger: parts.logger)
+            engine: parts.engine, lifecycle: parts.lifecycle, logger: parts.logger)
         fleetRecorder = FleetRecorder(
             writer: parts.store.writer, directory: parts.configuration.directory,
-            logger: parts.logger
-        )
+            logger: parts.logger)
     }
 
-    func run(ready: @escaping @Sendable (Int) async -> Void) async throws {
+    func run(ready: @escaping @Sendable (_ port: Int) async -> Void) async throws {
         do { try parts.runtime.start(observers: observers()) } catch {
-            let restarts: Bool = restarts(after: error)
-            await shutDown(nil)
-            if restarts { return }
+            let willRestart: Bool = requestRestartIfRecoverable()
+            await shutDown(network: nil)
+            if willRestart { return }
             throw StoreError.unusable(error.description)
         }
         if let expulsion = RotationExpulsion.find(in: store.reader) {
@@ -44,7 +42,7 @@ struct NodeRunner: Sendable {
         await parts.content.open()
         let network: NodeNetwork
         do { network = try await listen() } catch {
-            await shutDown(nil)
+            await shutDown(network: nil)
             throw error
         }
         updateStartLog {
@@ -70,10 +68,11 @@ struct NodeRunner: Sendable {
             parts.engine.close()
         }
         if parts.lifecycle.failure == nil { updateStartLog { try $0.clear() } }
-        await shutDown(network)
+        await shutDown(network: network)
         if let error = parts.lifecycle.failure { throw error }
     }
 
+    /// The start log reveals crash loops. It is skipped while the disk is stalled or read-only.
     private func updateStartLog(_ update: (StartLog) throws -> Void) {
         guard store.reader.suspension == nil else { return }
         store.reader.attempt("update the list of starts") {
@@ -92,7 +91,7 @@ struct NodeRunner: Sendable {
     }
 
     /// Requests a restart if the local database needs a rebuild, or the remote database has failed.
-    private func restarts(after error: StartupError) -> Bool {
+    private func requestRestartIfRecoverable() -> Bool {
         guard store.reader.leasedStore != nil else { return storageMonitor.restartIfCorrupt() }
         logger.log(.leaseLost, "Restarting because the database failed during the start")
         parts.lifecycle.requestRestart()
@@ -111,6 +110,8 @@ struct NodeRunner: Sendable {
             content.changed(update)
         }
         observers.failed = { error in
+            // Do not exit if the disk refuses writes, because a restart would not help, or if the
+            // database is corrupt, because `storageMonitor` arranges a rebuild.
             if parts.disk.confirmsRefusal() || storageMonitor.recoversFromFailure() { return }
             logger.log(.diskFailed, "The disk failed", error: error)
             parts.lifecycle.fail(error)
@@ -124,21 +125,19 @@ struct NodeRunner: Sendable {
     private func listen() async throws -> NodeNetwork {
         let discovery = Discovery(
             identity: store.reader.identity, incarnation: store.reader.incarnation,
-            configuration: configuration,
-            engine: parts.engine, counters: parts.counters, clock: parts.clock)
+            configuration: configuration, engine: parts.engine, counters: parts.counters,
+            clock: parts.clock)
         discovery.publishNetworks()
         let links = LinkHandler(
             parts.connections, store: store.reader, engine: parts.engine, content: parts.content,
             shards: parts.shards, discovery: discovery, configuration: configuration,
             counters: parts.counters, logger: logger)
-        let (file, identity) = (
-            AddressFile(configuration.directory, logger: logger), parts.identity
-        )
+        let file = AddressFile(configuration.directory, logger: logger)
+        let identity = parts.identity
         let port = LinkPort(
             group: parts.group, identity: store.reader.identity.linkIdentity,
             callbacks: links.callbacks { identity.receive(root: $0) },
-            compresses: configuration.compressesMessages,
-            proxy: configuration.proxy?.link,
+            compresses: configuration.compressesMessages, proxy: configuration.proxy?.link,
             addresses: AddressStorage(initial: file.load()) { cache in
                 identity.write { file.save(cache) }
             })
@@ -181,12 +180,10 @@ struct NodeRunner: Sendable {
             activity: parts.activity)
         let files = FileScrub(
             storage: parts.storage, store: parts.store.reader, directory: configuration.directory,
-            index: index,
-            activityLog: parts.activityLog)
+            index: index, activityLog: parts.activityLog)
         let removal = RemovalJobs(
             scheduler: parts.scheduler, writer: store.writer, index: index, engine: engine,
-            clock: parts.clock,
-            logger: logger)
+            clock: parts.clock, logger: logger)
         let collector = FileCollector(
             writer: store.writer, uploads: parts.uploads, engine: engine,
             grace: configuration.fileGrace)
@@ -214,8 +211,7 @@ struct NodeRunner: Sendable {
         let shared: SharedAddress? = configuration.siteAddress.flatMap {
             SharedAddress(
                 $0, writer: store.writer, engine: engine, readiness: parts.readiness,
-                clock: parts.clock,
-                logger: logger)
+                clock: parts.clock, logger: logger)
         }
         if var shared {
             tasks.addTask(executorPreference: ReaderPool(count: 1)) { await shared.run() }
@@ -223,7 +219,7 @@ struct NodeRunner: Sendable {
     }
 
     /// Responds to every request that waits, and finishes the work that has reached the disk.
-    private func shutDown(_ network: NodeNetwork?) async {
+    private func shutDown(network: NodeNetwork?) async {
         parts.engine.close()
         if network == nil { parts.engine.refuseQueries() }
         parts.departureState.resume(with: .refused)

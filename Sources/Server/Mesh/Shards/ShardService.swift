@@ -17,6 +17,7 @@ private final class ShardState: Sendable {
 }
 
 /// Remote calls between the shards of the centre. Each shard serves a hash range of sites.
+/// The API and the messages call a shard a partition.
 package struct ShardService: Sendable {
     /// How long `gather` waits for another shard.
     private static let timeout = Duration.seconds(5)
@@ -41,7 +42,6 @@ package struct ShardService: Sendable {
     /// False until the engine has started. The API listens earlier, and `map` is empty until then.
     package var hasMap: Bool { state.view.withLock { $0.gateway != nil } }
 
-    /// Returns once `map` can be relied on.
     package func waitForMap() async throws {
         if hasMap { return }
         sources.engine.publishMembership()
@@ -86,9 +86,8 @@ package struct ShardService: Sendable {
         return try JSONDecoder().decode(Reply.self, from: Data(try await call.expect()))
     }
 
-    /// Runs `ask` for every shard that owns sites, this one included, at the same time.
-    ///
-    /// - Returns: the results by shard, and the ranges that have none.
+    /// Runs `ask` for every shard that owns sites, this one included, at the same time. Returns the
+    /// results by shard, and the ranges that have no result.
     package func gather<Value: Sendable>(
         _ ask: @escaping @Sendable (String) async throws -> Value
     ) async -> (values: [String: Value], missing: [MissingRange]) {
@@ -133,6 +132,7 @@ package struct ShardService: Sendable {
             defer { group.cancelAll() }
             if let value = try await group.next() ?? nil { return value }
             group.cancelAll()
+            // The timer finished first. `work` may still return a value; an error is a timeout.
             if let value = try? await group.next() ?? nil { return value }
             throw RelayFailure("it did not respond within \(timeout.components.seconds) s")
         }
@@ -153,17 +153,18 @@ package struct ShardService: Sendable {
     /// Takes a `relay` message from a link; false if the link has to close.
     func receive(_ bytes: [UInt8], on link: LinkID) -> Bool {
         state.relay.receive(bytes, on: link, home: localShard) {
-            call, site, topic, isFromNeighbour in
+            call, shard, topic, isFromNeighbour in
             Task(executorPreference: store.readers) {
                 do {
-                    if site == localShard {
+                    if shard == localShard {
                         try await handle(call, topic)
                     } else if isFromNeighbour {
-                        try await Self.pipe(call, state.relay.open(topic, at: site, gateway: nil))
+                        // This server acts as the gateway, so only a direct link will do.
+                        try await Self.pipe(call, state.relay.open(topic, at: shard, gateway: nil))
                     } else {
                         throw RelayFailure("the call reached \(localShard)")
                     }
-                    call.close(failure: "")
+                    call.close(failure: "")  // An empty text means success.
                 } catch { call.close(failure: RelayFailure(error).description) }
             }
         }
@@ -192,12 +193,12 @@ package struct ShardService: Sendable {
     }
 
     /// On a gateway, forwards a neighbour's call to another shard until the callee closes it.
-    private static func pipe(_ caller: RelayCall, _ called: RelayCall) async throws {
+    private static func pipe(_ caller: RelayCall, _ callee: RelayCall) async throws {
         let requests = Task {
-            while let message = try await caller.receive() { try await called.send(message) }
+            while let message = try await caller.receive() { try await callee.send(message) }
         }
         defer { requests.cancel() }
-        while let message = try await called.receive() { try await caller.send(message) }
+        while let message = try await callee.receive() { try await caller.send(message) }
     }
 }
 

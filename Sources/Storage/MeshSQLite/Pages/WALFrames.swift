@@ -16,8 +16,8 @@ final class WALFrames {
     let monitor: PageMonitor
     var buffer = FrameBuffer()
     private weak var index: WALIndex?
-    /// The offset of the frame header that was just written, or -1.
-    private var lastHeader: Int64 = -1
+    /// The offset of the frame whose header was just written, and whose page comes next.
+    private var frameAwaitingPage: Int64?
     /// Offsets of frames that the open transaction has overwritten. They get checksums at commit.
     private var pendingChecksums: Set<Int64> = []
 
@@ -29,12 +29,13 @@ final class WALFrames {
     func didWrite(_ count: Int, at offset: Int64) {
         switch count {
         case Self.frameHeaderByteCount:
-            lastHeader = offset
+            frameAwaitingPage = offset
             pendingChecksums.remove(offset)
         case PageChecksum.pageByteCount:
-            let header = offset - Int64(Self.frameHeaderByteCount)
-            if header != lastHeader { pendingChecksums.insert(header) }
-            lastHeader = -1
+            let frameStart = offset - Int64(Self.frameHeaderByteCount)
+            // A page that is written without a header overwrites an existing frame.
+            if frameStart != frameAwaitingPage { pendingChecksums.insert(frameStart) }
+            frameAwaitingPage = nil
         default: break
         }
     }
@@ -43,27 +44,26 @@ final class WALFrames {
         Int(offset) % frameByteCount == headerByteCount
     }
 
-    /// Reads the page of a frame, and verifies it.
-    ///
-    /// Its checksum continues that of the previous frame or of the log's header, so one read
-    /// covers everything from there on.
+    /// Reads and verifies the page of a frame. A frame's checksum continues the previous checksum
+    /// in the file, so the read starts at that previous checksum.
     func readPage(
         _ target: UnsafeMutableRawBufferPointer, at offset: Int64, from file: PageFile
     ) -> Int32 {
-        let header: Int64 = offset - Int64(Self.frameHeaderByteCount)
-        guard Self.isFrameStart(header), !pendingChecksums.contains(header) else {
+        let frameStart: Int64 = offset - Int64(Self.frameHeaderByteCount)
+        guard Self.isFrameStart(frameStart), !pendingChecksums.contains(frameStart) else {
             return file.rawRead(target, offset)
         }
         // The previous 8-byte checksum ends the log's header, or precedes the previous page.
-        let lead: Int = header == Self.headerByteCount ? 8 : 8 + PageChecksum.pageByteCount
-        let count: Int = lead + Self.frameByteCount
+        let lookBack: Int = frameStart == Self.headerByteCount ? 8 : 8 + PageChecksum.pageByteCount
+        let count: Int = lookBack + Self.frameByteCount
         return withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { memory in
-            let code: Int32 = file.rawRead(memory, header - Int64(lead))
-            let frame = UnsafeRawBufferPointer(rebasing: memory[lead...])
+            let code: Int32 = file.rawRead(memory, frameStart - Int64(lookBack))
+            let frame = UnsafeRawBufferPointer(rebasing: memory[lookBack...])
             target.copyMemory(from: Self.page(of: frame))
             let previous = Self.checksum(in: UnsafeRawBufferPointer(memory), at: 0)
             if code != SQLITE_OK { return code }
-            if Self.isIntact(frame, after: previous), !isStale(frame, at: header) { return code }
+            let isValid = Self.isIntact(frame, after: previous) && !isStale(frame, at: frameStart)
+            if isValid { return SQLITE_OK }
             monitor.noteFailure()
             return SQLITE_CORRUPT
         }
@@ -85,13 +85,13 @@ final class WALFrames {
     ) -> Bool {
         func matches(isBigEndian: Bool) -> Bool {
             var computed: (UInt32, UInt32) = previous
-            add(
-                UnsafeRawBufferPointer(rebasing: frame[..<8]), to: &computed,
-                isBigEndian: isBigEndian)
+            let checksummedFields = UnsafeRawBufferPointer(rebasing: frame[..<8])
+            add(checksummedFields, to: &computed, isBigEndian: isBigEndian)
             add(page(of: frame), to: &computed, isBigEndian: isBigEndian)
             return computed == checksum(in: frame, at: 16)
         }
-        guard frame.loadUnaligned(as: UInt32.self) != 0 else { return false }
+        let hasPageNumber: Bool = frame.loadUnaligned(as: UInt32.self) != 0
+        guard hasPageNumber else { return false }
         // SQLite leaves the salt and the checksum zero while an earlier checksum is pending.
         if frame[8..<frameHeaderByteCount].allSatisfy({ $0 == 0 }) { return true }
         // The words have the byte order of the machine that began the log.

@@ -20,7 +20,6 @@ package final class Republisher: Sendable {
     private typealias PlannedWrite = (source: Scope, request: WriteRequest)
 
     private struct Pass {
-        /// Decides which sites get copies, and where a lost record is written.
         let placement: RecordPlacement
         let now: Instant
         var writes: [PlannedWrite] = []
@@ -32,8 +31,8 @@ package final class Republisher: Sendable {
     private struct PlacementVersion: Equatable {
         /// Raised whenever a server is revoked, and by the hourly full check.
         let recheckVersion: Int
-        let certificates: Int
-        let fleetChanges: Int
+        let certificatesVersion: Int
+        let fleetChangeCount: Int
         let departed: Set<NodeID>
     }
 
@@ -53,9 +52,8 @@ package final class Republisher: Sendable {
         let scopes: [Scope]? = schedule.withLock { schedule in
             let isNewPeriod: Bool = schedule.startsPeriod(at: now)
             let (scopesToCheck, recheckVersion): (Set<Scope>, Int) = store.permanentSet.withLock {
-                set in
-                if isNewPeriod { set.requestFullCheck() }
-                return (set.takeScopesToCheck(), set.recheckVersion)
+                if isNewPeriod { $0.requestFullCheck() }
+                return ($0.takeScopesToCheck(), $0.recheckVersion)
             }
             schedule.add(scopesToCheck, at: now)
             // The failure of the disk is reported elsewhere, and the scopes stay due.
@@ -67,14 +65,15 @@ package final class Republisher: Sendable {
     }
 
     private func run(_ scopes: [Scope], now: Instant) {
-        let saved: Void? = store.attempt("store the permanent records", store.permanentRecords.save)
+        let didSave: Bool =
+            store.attempt("store the permanent records", store.permanentRecords.save) != nil
         let writes: [PlannedWrite]? = store.attempt("find lost permanent records") {
             try missingWrites(for: scopes, now: now)
         }
         if !schedule.withLock({ $0.hasScheduledScopes }) { cachedPlacement.withLock { $0 = nil } }
         let retryTime: Instant = now.advanced(by: Self.failureRetry)
         schedule.withLock {
-            if saved == nil || writes == nil { $0.startOver(scopes, at: retryTime) }
+            if !didSave || writes == nil { $0.startOver(scopes, at: retryTime) }
             $0.end(submitting: writes?.count ?? 0)
         }
         for (source, request) in writes ?? [] {
@@ -124,7 +123,7 @@ package final class Republisher: Sendable {
         let fleet: FleetState = store.fleetConfig.state
         let version = PlacementVersion(
             recheckVersion: store.permanentSet.withLock { $0.recheckVersion },
-            certificates: store.certificates.version, fleetChanges: fleet.changes.count,
+            certificatesVersion: store.certificates.version, fleetChangeCount: fleet.changes.count,
             departed: Set(try store.peers.departures().keys))
         if let last = cachedPlacement.withLock({ $0 }), last.version == version {
             return last.placement
@@ -153,8 +152,7 @@ package final class Republisher: Sendable {
         // check only the entries for which this server has never had an original.
         let entries: [PermanentSet.Entry] = store.permanentSet.withLock { $0.all(in: scope) }
             .filter { !isPostponed || $0.originalPosition == nil }
-        let (missing, orphans): ([PermanentRecord], Set<PermanentRecord>) =
-            try findMissingAndOrphans(entries)
+        let (missing, orphans) = try findMissingAndOrphans(entries)
         // 1. Write each lost record into its scope again. If this site may not write to that scope,
         // wait for the centre to rewrite the record, and then send the centre a copy.
         let toRewrite: [PermanentRecord] = missing.filter { !orphans.contains($0) }
@@ -171,8 +169,7 @@ package final class Republisher: Sendable {
         // 2. Continue copying to backup sites, and to sites that have left the scope's group.
         for target in isPostponed ? [] : pass.placement.copies(for: scope) {
             let copiedCount: Int = schedule.withLock { $0.copiedCounts[scope]?[target] ?? 0 }
-            let next: ArraySlice<PermanentSet.Entry> = entries.dropFirst(copiedCount).prefix(
-                pass.budget)
+            let next: ArraySlice = entries.dropFirst(copiedCount).prefix(pass.budget)
             for entry in next where !orphans.contains(entry.record) {
                 _ = try addWrite(entry.record, at: target, to: &pass)
             }
@@ -219,6 +216,7 @@ package final class Republisher: Sendable {
                     orphans.insert(record)
                 }
             }
+            // A token in a corrupt row only seems unknown, so report no orphans after corruption.
             return (missing, snapshot.corruptItems.isEmpty ? orphans : [])
         }
     }
