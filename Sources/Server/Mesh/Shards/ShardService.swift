@@ -19,8 +19,7 @@ private final class ShardState: Sendable {
 /// Remote calls between the shards of the centre. Each shard serves a hash range of sites.
 /// The API and the messages call a shard a partition.
 package struct ShardService: Sendable {
-    /// How long `gather` waits for another shard.
-    private static let timeout = Duration.seconds(5)
+    private static let replyTimeout = Duration.seconds(5)
 
     let sources: FleetSources
     private let store: StoreReader
@@ -127,14 +126,14 @@ package struct ShardService: Sendable {
         try await withThrowingTaskGroup(of: Value?.self) { group in
             group.addTask { try await work() }
             group.addTask {
-                try? await Task.sleep(for: timeout); return nil
+                try? await Task.sleep(for: replyTimeout); return nil
             }
             defer { group.cancelAll() }
             if let value = try await group.next() ?? nil { return value }
             group.cancelAll()
             // The timer finished first. `work` may still return a value; an error is a timeout.
             if let value = try? await group.next() ?? nil { return value }
-            throw RelayFailure("it did not respond within \(timeout.components.seconds) s")
+            throw RelayFailure("it did not respond within \(replyTimeout.components.seconds) s")
         }
     }
 
