@@ -53,7 +53,7 @@ struct ConditionSQL {
             if test == .exists(false) { return sql(.not(.field(path, .exists(true))), bind: &bind) }
             return sql(.element(list, .field(path.inElement, test)), bind: &bind)
         case .element(let path, let part):
-            guard let list = tables.list(path) else { return "0" }
+            guard let list = tables.listIndex(path) else { return "0" }
             let inner = sql(part, list: path, bind: &bind)
             return "(\(hasChild(in: tables.elements(list), alias: "e", where: inner)))"
         }

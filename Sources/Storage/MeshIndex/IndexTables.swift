@@ -10,7 +10,7 @@ internal import MeshSQL
 /// two columns: `fN` for its value, and `sN` for its *shape* (the kind of JSON). `doc` refers to an
 /// `id` in `rows`, and `counted` lists the (field, shape) pairs that a row added to `shapes`.
 struct IndexTables: Sendable {
-    /// The columns of one field.
+    /// The SQL for one field. The key and the site have the constant shape 0, a plain value.
     struct Column {
         let value: String
         let shape: String
@@ -19,6 +19,7 @@ struct IndexTables: Sendable {
         let number: Int?
     }
 
+    /// Identifies the namespace in the names of its tables.
     let number: Int64
     let definition: IndexDefinition
     /// Who replicates the indexed records (sites, a group or all), encoded by `audience(of:)`.
@@ -38,7 +39,7 @@ struct IndexTables: Sendable {
     func elements(_ list: Int) -> String { "e\(number)_\(list)" }
     /// One row for each element of a list found in a field that is defined without `[]`.
     var members: String { "m\(number)" }
-    /// The folded text that is searched.
+    /// The text for full-text search, normalised by `TextFolding`.
     var texts: String { "x\(number)" }
     /// The number of records with each shape, by position in `allFields`.
     var shapes: String { "n\(number)" }
@@ -55,16 +56,15 @@ struct IndexTables: Sendable {
         if case .site = scope.audience { perSite } else { "@\(scope.audience)" }
     }
 
-    func list(_ path: [String]?) -> Int? { extractor.lists.firstIndex { $0.path == path } }
+    func listIndex(_ path: [String]?) -> Int? { extractor.lists.firstIndex { $0.path == path } }
 
     /// - Parameter table: the alias of `rows`, or of `elements` for a path with `[]`.
     func column(of path: FieldPath, in table: String) -> Column? {
-        if path == .key || path == .site {
-            let name = path == .key ? "key" : "site"
+        if path == .key || path == .site, let name = columnName(of: path) {
             return Column(
                 value: "\(table).\(name)", shape: "0", field: .init(path, .text), number: nil)
         }
-        let fields = list(path.list).map { extractor.lists[$0].fields } ?? extractor.fields
+        let fields = listIndex(path.list).map { extractor.lists[$0].fields } ?? extractor.fields
         return fields.firstIndex { $0.path == path }.map {
             Column(
                 value: "\(table).f\($0)", shape: "\(table).s\($0)", field: fields[$0], number: $0)
@@ -78,8 +78,9 @@ struct IndexTables: Sendable {
     }
 
     /// The index that `create` makes over all rows, by a column and then by key, site and entry.
+    /// Nil for `f0`, whose index is partial, and for `site` unless the namespace is per site.
     func baseIndex(on column: String) -> String? {
-        column == "f0" || column == "site" && !isPerSite ? nil : "\(rows)_\(column)"
+        (column == "f0" || (column == "site" && !isPerSite)) ? nil : "\(rows)_\(column)"
     }
 
     func create(_ db: Database) throws {

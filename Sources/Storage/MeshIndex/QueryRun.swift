@@ -126,7 +126,7 @@ struct QueryRun {
     /// Counts a facet's values. `CROSS JOIN` keeps SQLite from reading the field's whole index.
     private func facetCounts(of path: FieldPath) throws -> [(value: Scalar, count: Int)] {
         guard let column = tables.column(of: path, in: "v") else { return [] }
-        let elementJoin = tables.list(path.list).map { "\(tables.elements($0)) v ON v.doc" }
+        let elementJoin = tables.listIndex(path.list).map { "\(tables.elements($0)) v ON v.doc" }
         var values = """
             SELECT hit.id, \(column.value) AS value
             FROM temp.hit CROSS JOIN \(elementJoin ?? "\(tables.rows) v ON v.id") = hit.id

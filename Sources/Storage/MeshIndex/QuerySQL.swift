@@ -73,7 +73,7 @@ struct QuerySQL {
     private func addJoin(to sources: inout [String], terms: inout [String], bind: inout Bindings) {
         guard let join = query.join, let joined else { return }
         let path = join.key.path
-        if let list = primary.tables.list(path.list) {
+        if let list = primary.tables.listIndex(path.list) {
             sources.append("\(primary.tables.elements(list)) e ON e.doc = d.id")
             terms.append(primary.sql(element, list: path.list, bind: &bind))
         }

@@ -96,14 +96,12 @@ package final class SQLiteLocalState: LocalStateStore {
         name: [UInt8], value: [UInt8]
     )] {
         try read { db in
-            var found: [(name: [UInt8], value: [UInt8])] = []
-            for name in names {
-                found += try db.rows(
+            try names.flatMap { name -> [(name: [UInt8], value: [UInt8])] in
+                try db.rows(
                     "SELECT value FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
                     .bytes(name)
                 ) { (name: name, value: $0.bytes(0)) }
             }
-            return found
         }
     }
 

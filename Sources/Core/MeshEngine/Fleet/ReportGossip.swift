@@ -45,7 +45,7 @@ struct ReportGossip {
             report.node == known.certificate.node, report.isAuthentic(in: mesh)
         else { return }
         table.restore(report, age: age, now: now)
-        routing.updateRequesters(report, ofSite: known.certificate.ticket.site)
+        routing.updateRelayRequesters(report, ofSite: known.certificate.ticket.site)
     }
 
     /// The reports that are due to be stored for the next start.
@@ -57,18 +57,16 @@ struct ReportGossip {
         }
     }
 
-    func areUnwritable(_ centres: [Certificate], now: Instant) -> Bool {
-        !centres.isEmpty
-            && centres.allSatisfy { centre in
-                guard let entry = table.all[centre.node], entry.isFresh(now: now) else {
-                    return false
-                }
-                return entry.report.content.healthCodes.contains(where: \.stopsWrites)
-            }
+    func areUnwritable(_ servers: [Certificate], now: Instant) -> Bool {
+        guard !servers.isEmpty else { return false }
+        return servers.allSatisfy { server in
+            guard let entry = table.all[server.node], entry.isFresh(now: now) else { return false }
+            return entry.report.content.healthCodes.contains(where: \.stopsWrites)
+        }
     }
 
-    func areStale(_ centres: [Certificate], now: Instant) -> Bool {
-        let entries: [ReportTable.Entry] = centres.compactMap { table.all[$0.node] }
+    func areStale(_ servers: [Certificate], now: Instant) -> Bool {
+        let entries: [ReportTable.Entry] = servers.compactMap { table.all[$0.node] }
         return !entries.isEmpty && !entries.contains { $0.isFresh(now: now) }
     }
 
@@ -101,25 +99,25 @@ struct ReportGossip {
     }
 
     /// Verifies, stores and floods a report. One that cannot be decoded may be of a later version,
-    /// so it does not close the link.
-    ///
-    /// - Parameter age: in milliseconds.
+    /// so it does not close the link. `isMetered` means that the report has crossed a link with
+    /// paid traffic. Reports are rarer on such links, so the report counts as fresh for longer.
     mutating func receive(
-        _ bytes: [UInt8], age: UInt32, isMetered: Bool, on link: Link, links: LinkTable,
-        membership: Membership, now: Instant, _ out: inout Output
+        _ bytes: [UInt8], age milliseconds: UInt32, isMetered: Bool, on link: Link,
+        links: LinkTable, membership: Membership, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         guard let report = try? ServerReport(decoding: bytes) else {
             return out.count(.reportMalformed)
         }
         let mesh: MeshID = membership.identity.mesh
         guard report.node != ownNode else {
+            // A peer has sent back one of our reports. Our next report must have a higher version.
             if report.isAuthentic(in: mesh) { table.resume(after: report) }
             return
         }
         guard let member = membership.member(report.node), member.state != .revoked else {
             return out.count(.reportUnknown)
         }
-        let age: Duration = .milliseconds(Int64(age))
+        let age: Duration = .milliseconds(Int64(milliseconds))
         // The other end sends its first reports before it learns that the link is metered.
         let isMetered: Bool = isMetered || link.isMetered
         let wantedRelay: Bool = routing.wantsRelay(member.site, table: table, now: now)
@@ -136,7 +134,7 @@ struct ReportGossip {
                 throw .forgery(.reports)
             }
             table.insert(report, ofSite: member.site, age: age, isMetered: isMetered, now: now)
-            routing.updateRequesters(report, ofSite: member.site)
+            routing.updateRelayRequesters(report, ofSite: member.site)
             flood(report, from: link.id, links: links, membership: membership, now: now, &out)
         }
         if membership.isCentreSharded, !wantedRelay,
@@ -161,9 +159,7 @@ struct ReportGossip {
     private func needs(
         _ link: Link, reportOf author: NodeID, membership: Membership, now: Instant
     ) -> Bool {
-        guard link.node != author, membership.mayKnow(link.node, about: author) else {
-            return false
-        }
+        if link.node == author || !membership.mayKnow(link.node, about: author) { return false }
         return !ReportRouting.isRelay(of: author, to: link, membership: membership)
             || routing.wantsRelay(link.site, table: table, now: now)
     }
@@ -173,6 +169,7 @@ struct ReportGossip {
         now: Instant, _ out: inout Output
     ) {
         let bytes: [UInt8] = report.encoded
+        // Another edge server's report is needed only on the links that carry its site's data.
         let candidates: [LinkID] =
             if report.node != ownNode, let member = membership.member(report.node),
                 !member.isCentral
@@ -202,17 +199,16 @@ struct ReportGossip {
     }
 
     private func resend(_ report: ServerReport, to link: Link, now: Instant, _ out: inout Output) {
-        let signed: Instant? =
-            report.node == ownNode ? table.own?.at : table.all[report.node]?.issuedAt
-        let age = signed.map { now.since($0).nanoseconds / 1_000_000 } ?? 0
+        let signedAt = report.node == ownNode ? table.own?.at : table.all[report.node]?.issuedAt
+        let age = signedAt.map { now.since($0).nanoseconds / 1_000_000 } ?? 0
         send(report.encoded, of: report.node, age: UInt32(clamping: age), to: link, &out)
     }
 
     private func send(
         _ bytes: [UInt8], of node: NodeID, age: UInt32, to link: Link, _ out: inout Output
     ) {
-        let isMetered: Bool =
-            link.isMetered || (link.peer.wireVersion >= 2 && table.all[node]?.isMetered == true)
+        let peerKnowsMetering: Bool = link.peer.wireVersion >= 2
+        let isMetered = link.isMetered || (peerKnowsMetering && table.all[node]?.isMetered == true)
         out.send(
             isMetered ? .meteredReport(age: age, bytes) : .report(age: age, bytes), to: link.id)
     }

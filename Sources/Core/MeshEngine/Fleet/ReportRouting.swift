@@ -29,7 +29,7 @@ struct ReportRouting {
         }
     }
 
-    mutating func updateRequesters(_ report: ServerReport, ofSite site: String) {
+    mutating func updateRelayRequesters(_ report: ServerReport, ofSite site: String) {
         if report.content.declinesRelay {
             requesters[site]?.remove(report.node)
         } else {

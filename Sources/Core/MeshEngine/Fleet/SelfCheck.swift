@@ -34,7 +34,7 @@ struct SelfCheck {
     private(set) var isBehindCentre: Bool = false
     private(set) var lag: LagWatch = LagWatch()
     /// The store's latest counts, which a report repeats while the disk gives no newer ones.
-    private var store: (counts: StoreCounts, isCorrupt: Bool)?
+    private var lastCount: (counts: StoreCounts, isCorrupt: Bool)?
     private var corruption: CorruptionWatch
     private var blocked: BlockedNeighbours = BlockedNeighbours()
     private var cloneLastSeen: Instant?
@@ -50,12 +50,13 @@ struct SelfCheck {
         cloneLastSeen.map { now.since($0) < Self.cloneTimeout } ?? false
     }
 
-    var isDiskFull: Bool { store?.counts.isDiskFull == true }
+    var isDiskFull: Bool { lastCount?.counts.isDiskFull == true }
 
     var isDiskFailing: Bool { isDiskFull || host.diskCondition != .working }
 
     mutating func cloneDetected(now: Instant) { cloneLastSeen = now }
 
+    /// A failing disk is reported at once, without waiting for `issues`.
     var mayReport: Bool { !awaitsIssues || isDiskFailing }
 
     /// - Returns: whether a report may be due.
@@ -71,7 +72,7 @@ struct SelfCheck {
             let isNew: Bool = awaitsIssues || current != issues
             awaitsIssues = false
             issues = current
-            return isNew && store != nil
+            return isNew && lastCount != nil
         }
         return false
     }
@@ -97,14 +98,14 @@ struct SelfCheck {
             }
         }
         let central: [Scope: UInt64] = highestCounts(by: \.isCentral)
-        let local: [Scope: UInt64] = highestCounts { $0.site == links.own.ticket.site }
-        isBehindCentre = central.contains { $0.value > stored.records[$0.key] ?? 0 }
-        lag.observe(own: stored.records, reported: central.merging(local) { max($0, $1) }, now: now)
+        let site: [Scope: UInt64] = highestCounts { $0.site == links.own.ticket.site }
+        isBehindCentre = central.contains { $0.value > (stored.records[$0.key] ?? 0) }
+        lag.observe(own: stored.records, reported: central.merging(site) { max($0, $1) }, now: now)
         let isCorrupt: Bool = corruption.check(
             stored, links: links, progress: progress, membership: membership, now: now, &out)
         // The first report waits for `issues` only until this method is called a second time.
-        if store != nil { awaitsIssues = false }
-        store = (stored, isCorrupt)
+        if lastCount != nil { awaitsIssues = false }
+        lastCount = (stored, isCorrupt)
     }
 
     /// - Parameter unsent: this site's records that the centre has not confirmed, if that is known.
@@ -131,8 +132,10 @@ struct SelfCheck {
         if content.blockedNeighbour != nil { codes.append(.linkBlocked) }
         // Only the site's gateway reports a dead seed (bootstrap) address. The other servers stop
         // dialling the centre, so they would never notice the address working again.
-        if targets.contains(where: { $0.source == .seed && $0.failures >= Engine.seedFailuresMax }),
-            membership.gateway == own.node,
+        let hasDeadSeed: Bool = targets.contains {
+            $0.source == .seed && $0.failures >= Engine.seedFailuresMax
+        }
+        if hasDeadSeed, membership.gateway == own.node,
             centre.isSeedFailureAFault(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
         {
             codes.append(.seedSilent)
@@ -140,16 +143,14 @@ struct SelfCheck {
         content.healthCodes = codes.sorted()
 
         // Omit other sites' scopes, which those sites report, and groups that this site has left.
-        let recordCounts: [Scope: UInt64] = store?.counts.records ?? [:]
+        let recordCounts: [Scope: UInt64] = lastCount?.counts.records ?? [:]
         let listed = recordCounts.keys.sorted().filter { scope in
             if case .site(let site) = scope.audience { return site == own.ticket.site }
             return !links.fleet.withdraws(scope, from: own.ticket)
         }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount)
         content.recordCounts = recordCounts.filter { listed.contains($0.key) }
-        let scopeCount: Int = recordCounts.keys.count {
-            !links.fleet.withdraws($0, from: own.ticket)
-        }
-        content.isComplete = store != nil && content.recordCounts.count == scopeCount
+        let scopeCount = recordCounts.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
+        content.isComplete = lastCount != nil && content.recordCounts.count == scopeCount
         return content
     }
 
@@ -168,10 +169,10 @@ struct SelfCheck {
         if isRecordExpiryFailing { codes.append(.expiryFailed) }
         if isFileContentMissing { codes.append(.fileMissing) }
         if host.lacksDescriptors { codes.append(.noDescriptors) }
-        if store?.isCorrupt == true { codes.append(.corrupt) }
+        if lastCount?.isCorrupt == true { codes.append(.corrupt) }
         if clock.verdict.error != nil { codes.append(.clockWrong) }
         if let certificateExpiry, let wall = clock.wall(now: now) {
-            // Clients judge the certificate by their own clocks, so a wrong one here is corrected.
+            // Clients judge the certificate by their own clocks, so add our clock's known offset.
             let time: Duration = .milliseconds(wall) + (clock.verdict.error ?? .zero)
             let left: Duration = .seconds(certificateExpiry) - time
             if left < ReportTuning.certificateWarning {

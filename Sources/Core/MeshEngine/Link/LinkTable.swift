@@ -88,9 +88,10 @@ struct LinkTable {
         }
         guard let old = link(to: peer.node) else { return .accepted }
         out.count(.linkDuplicate)
+        let (isOldOutgoing, isNewOutgoing) = (old.origin.dialled != nil, origin.dialled != nil)
         // A peer that dials again has lost the first link, even if this end has not noticed.
-        let isSameDirection: Bool = (old.origin.dialled == nil) == (origin.dialled == nil)
-        let isDialledByLower: Bool = (own.node < old.node) == (origin.dialled != nil)
+        let isSameDirection: Bool = isOldOutgoing == isNewOutgoing
+        let isDialledByLower: Bool = (own.node < old.node) == isNewOutgoing
         guard isSameDirection || isDialledByLower else {
             out.reject(id, peer: old.certificate, .duplicateLink)
             return .rejected
@@ -105,7 +106,7 @@ struct LinkTable {
     ) -> Link {
         let isMultiplexed: Bool = peer.isMultiplexed(from: own.ticket.site)
         let link = Link(
-            id: id, peer: regrouped(peer), origin: origin, since: now,
+            id: id, peer: withCurrentGroups(peer), origin: origin, since: now,
             isSameSite: peer.certificate.ticket.site == own.ticket.site,
             sharesClients: peer.certificate.ticket.sharesClients(with: own.ticket),
             isMultiplexed: isMultiplexed, isMetered: origin.isMetered && isMultiplexed)
@@ -125,11 +126,11 @@ struct LinkTable {
 
     /// Marks a peer as not local if it connects from none of its own addresses, as through a NAT.
     mutating func detectNAT(_ link: Link, at addresses: [Address]) {
-        // Loopback and link-local addresses are never announced.
-        guard link.origin.dialled == nil, link.origin.interface != "lo",
-            let host = link.origin.host, !host.contains("%"),
-            !addresses.contains(where: { $0.host == host })
-        else { return }
+        let isIncoming: Bool = link.origin.dialled == nil
+        guard isIncoming, let host = link.origin.host else { return }
+        // Peers never announce loopback or link-local ("%") addresses, so these do not imply a NAT.
+        if link.origin.interface == "lo" || host.contains("%") { return }
+        if addresses.contains(where: { $0.host == host }) { return }
         links[link.id]?.origin.isLocal = false
     }
 
@@ -166,14 +167,14 @@ struct LinkTable {
     }
 
     /// Updates the peers' groups, and returns the links whose shared scopes may have changed.
-    mutating func updateGroups(since previous: FleetState, all: Bool) -> [LinkID] {
+    mutating func updateGroups(since previous: FleetState, onAllLinks: Bool) -> [LinkID] {
         func hasChanged(_ site: String) -> Bool {
             fleet.groupsVersion(of: site) != previous.groupsVersion(of: site)
         }
-        let affectsAll: Bool = all || hasChanged(own.ticket.site)
+        let affectsAll: Bool = onAllLinks || hasChanged(own.ticket.site)
         let affected: [Link] = filter { affectsAll || hasChanged($0.site) }
         for link in affected {
-            let peer: LinkMachine.Peer = regrouped(link.peer)
+            let peer: LinkMachine.Peer = withCurrentGroups(link.peer)
             links[link.id]?.peer = peer
         }
         return affected.map(\.id)
@@ -182,18 +183,17 @@ struct LinkTable {
     /// Returns a test for the scopes that both ends of a link may have held at some time.
     func everShared(on link: Link) -> @Sendable (Scope) -> Bool {
         let known: FleetState = link.peer.followsFleetChanges ? fleet : FleetState()
-        let ends: [Certificate] = [
-            known.withPastGroups(own), known.withPastGroups(link.certificate),
-        ]
+        let ends: [Certificate] = [own, link.certificate].map { known.withPastGroups($0) }
         return { scope in ends.allSatisfy { $0.allows(.read, scope) } }
     }
 
-    private func regrouped(_ peer: LinkMachine.Peer) -> LinkMachine.Peer {
+    private func withCurrentGroups(_ peer: LinkMachine.Peer) -> LinkMachine.Peer {
         var peer = peer
         peer.certificate = fleet.withCurrentGroups(peer.certificate)
         guard !peer.followsFleetChanges else { return peer }
-        // An older server closes a link that mentions a group outside either ticket. Removals
-        // apply all the same, or a stolen server could keep a group by claiming to be old.
+        // This peer predates fleet changes, and closes a link that mentions a group outside either
+        // ticket. We therefore ignore added groups (true). Removed groups (false) stay removed, or
+        // a stolen server could keep a group by claiming to be old.
         var groups: [String: Bool] = peer.certificate.groupOverrides.filter { !$0.value }
         for group in own.groups where !own.ticket.groups.contains(group) { groups[group] = false }
         peer.certificate = peer.certificate.overriding(groups: groups)

@@ -22,6 +22,7 @@ internal import MeshTrust
 ///
 /// This type implements both A and B. The article `CounterFormat` has the rules.
 struct CounterCatchUp {
+    /// Nil means all scopes, both in a `Set<Scope?>` and in place of a list of scopes.
     private static let allScopes: Scope? = nil
     /// A neighbour that ignores `catchingUp` for this long runs release 0.3.0 or earlier.
     private static let responseTimeout: Duration = .seconds(2)
@@ -82,7 +83,7 @@ struct CounterCatchUp {
                 tracker.discardResults { $0 == link.node }
             }
         }
-        extraRoundsSince = [:]
+        extraRoundsSince = [:]  // Start a new period of extra rounds, to sync again soon.
     }
 
     /// Requests anti-entropy rounds, relays their results, and publishes the scopes that caught up.
@@ -110,6 +111,7 @@ struct CounterCatchUp {
         guard nextLinkScan <= now else { return }
         nextLinkScan = now.advanced(by: Self.scanPausePerLink * routes.links.count)
         let results: [NodeID: CounterComparison] = replicator.counterSync.results
+        // If we only relay for a neighbour, we need to sync only with the centre.
         for link in routes.links.filter({ directory.mayLackDecrements || $0.isCentral }) {
             if directory.mayLackDecrements { announceCatchUp(link, now: now, &out) }
             if isRelaying, link.isCentral, let result = results[link.node] { relay(result, &out) }
@@ -123,12 +125,12 @@ struct CounterCatchUp {
         }
         guard directory.mayLackDecrements, !directory.isStarting else { return }
         let peers: [Link] = routes.links.filter { $0.isSameSite || $0.isCentral }
-        let confirmed: Set<Scope?> = Set(results.values.flatMap(\.confirmedScopes)).filter {
-            scope in
-            scope.map(directory.isCatchingUp) != false
-                && isFullyConfirmed(scope, in: directory, peers: peers, routes: routes, now: now) {
-                    results[$0]?.confirms(scope) == true
-                }
+        let confirmedByAnyPeer: Set<Scope?> = Set(results.values.flatMap(\.confirmedScopes))
+        let confirmed: Set<Scope?> = confirmedByAnyPeer.filter { scope in
+            if let scope, !directory.isCatchingUp(on: scope) { return false }
+            return isFullyConfirmed(scope, in: directory, peers: peers, routes: routes, now: now) {
+                results[$0]?.confirms(scope) == true
+            }
         }
         if confirmed.contains(Self.allScopes) {
             holders.publish(.confirmed(nil), &out)
@@ -160,12 +162,12 @@ struct CounterCatchUp {
         let own: Certificate = routes.links.own
         // We always wait for linked neighbours. We also wait for unlinked neighbours, unless we
         // have no past decrements to recover, or the site is too large for all its servers to link.
-        // We do not wait for a neighbour that an operator has declared switched off.
-        let needsUnlinked: Bool = !directory.hasNoHistory && !routes.membership.isLargeSite
+        // We do not wait for a neighbour that an operator has declared switched off (released).
+        let awaitsUnlinkedPeers: Bool = !directory.hasNoHistory && !routes.membership.isLargeSite
         let exempt: [NodeID] = directory.releasedAndUnreachable + [own.node]
         let requiredPeers: [Link] = scope == Self.allScopes ? peers : peers.filter(\.isSameSite)
         guard requiredPeers.allSatisfy({ confirms($0.node) }),
-            !needsUnlinked
+            !awaitsUnlinkedPeers
                 || directory.members.allSatisfy({ exempt.contains($0.node) || confirms($0.node) })
         else { return false }
         let confirmers: [Link] = peers.filter { confirms($0.node) }
@@ -183,10 +185,11 @@ struct CounterCatchUp {
                         }
                 }
         }
-        // The centre must confirm, either directly or through a neighbour. If `needsUnlinked` is
-        // false, a neighbour that is not catching up itself may confirm in place of the centre.
+        // The centre must confirm, either directly or through a neighbour. If we do not wait for
+        // unlinked neighbours, a neighbour that has caught up may confirm in place of the centre.
         return confirmers.contains { link in
-            if link.isCentral || (!needsUnlinked && peersCatchingUp[link.id] == nil) { return true }
+            let hasCaughtUp: Bool = peersCatchingUp[link.id] == nil
+            if link.isCentral || (!awaitsUnlinkedPeers && hasCaughtUp) { return true }
             if let scopes = confirmedByCentre[link.id] {
                 return !scopes.isDisjoint(with: [scope, Self.allScopes])
             }

@@ -340,7 +340,7 @@ struct Replicator {
     mutating func fleetChanged(since previous: FleetState, links: inout LinkTable) {
         progress.updateGroups(by: links.fleet)
         let isUnblocked: Bool = receiver.resumeGroupLogs()
-        for id in links.updateGroups(since: previous, all: isUnblocked) {
+        for id in links.updateGroups(since: previous, onAllLinks: isUnblocked) {
             antiEntropy.requestRound(id)
         }
     }

@@ -11,6 +11,7 @@ package struct AckTracker: Sendable {
     package static let waitingMax = 4096
     /// How many recent local commits are remembered for checking acks.
     package static let commitsMax = 4096
+    /// Once this many logs are tracked, the acks of logs without waiting writes are discarded.
     package static let logsMax = 256
     package static let retryInterval = Duration.milliseconds(500)
 
@@ -71,32 +72,34 @@ package struct AckTracker: Sendable {
         case commitMismatch
     }
 
-    private typealias Holders = [NodeID: (range: StoredRange, role: ReplicaRole)]
+    private typealias AcksByReplica = [NodeID: (range: StoredRange, role: ReplicaRole)]
 
     private let own: NodeID
-    private let role: ReplicaRole
+    private let isCentral: Bool
     private let mesh: MeshID
     private var waiting: [LogName: [PendingWrite]] = [:]
     private var waitingCount = 0
     /// The latest ack request for each log and level.
     private var requested: [LogName: [AckLevel: (through: UInt64, at: Instant)]] = [:]
-    private var holders: [LogName: Holders] = [:]
-    /// The log of each header in `commits`, oldest first, for eviction.
-    private var order: ArraySlice<LogName> = []
+    private var acksByLog: [LogName: AcksByReplica] = [:]
+    /// The log of each header in `commits`, oldest first.
+    private var evictionOrder: ArraySlice<LogName> = []
     private var commits: [LogName: ArraySlice<CommitHeader>] = [:]
     private var logEnds: [LogName: (through: UInt64, commit: Digest)] = [:]
 
     package init(own: NodeID, isCentral: Bool, mesh: MeshID) {
         self.own = own
-        role = ReplicaRole(isSameSite: true, isCentral: isCentral)
+        self.isCentral = isCentral
         self.mesh = mesh
     }
 
     /// Records a local commit that has become durable.
     package mutating func didCommit(_ header: CommitHeader) {
-        order.append(header.log)
+        evictionOrder.append(header.log)
         commits[header.log, default: []].append(header)
-        guard order.count > Self.commitsMax, let oldest = order.popFirst() else { return }
+        guard evictionOrder.count > Self.commitsMax, let oldest = evictionOrder.popFirst() else {
+            return
+        }
         _ = commits[oldest]?.popFirst()
         if commits[oldest]?.isEmpty == true { commits[oldest] = nil }
     }
@@ -114,9 +117,9 @@ package struct AckTracker: Sendable {
 
     /// Starts waiting for acks of a write. Returns nil if too many writes are waiting already.
     package mutating func track(_ write: PendingWrite, now: Instant) -> [Effect]? {
-        let known: Holders = holders[write.log] ?? [:]
-        if isMet(write.level, at: write.through, by: known) || write.deadline <= now {
-            return [.complete(write.number, status(write.level, at: write.through, by: known))]
+        let acks: AcksByReplica = acksByLog[write.log] ?? [:]
+        if isMet(write.level, at: write.through, by: acks) || write.deadline <= now {
+            return [.complete(write.number, status(write.level, at: write.through, by: acks))]
         }
         guard waitingCount < Self.waitingMax else { return nil }
         waitingCount += 1
@@ -125,7 +128,7 @@ package struct AckTracker: Sendable {
         let commit = commit(write.log, at: write.through)
         var effects: [Effect] = commit == nil ? [.readLogEnd(write.log)] : []
         let through = commit?.last ?? write.through
-        if requested[write.log]?[write.level]?.through ?? 0 < through {
+        if (requested[write.log]?[write.level]?.through ?? 0) < through {
             requested[write.log, default: [:]][write.level] = (through, now)
             effects.append(.requestAck(write.log, through: through, write.level))
         }
@@ -133,27 +136,26 @@ package struct AckTracker: Sendable {
     }
 
     package func status(_ log: LogName, _ through: UInt64, level: AckLevel) -> Status {
-        status(level, at: through, by: holders[log] ?? [:])
+        status(level, at: through, by: acksByLog[log] ?? [:])
     }
 
-    private func status(_ level: AckLevel, at sequence: UInt64, by known: Holders) -> Status {
+    private func status(_ level: AckLevel, at sequence: UInt64, by acks: AcksByReplica) -> Status {
         var nodes: [NodeID] = []
-        nodes.reserveCapacity(known.count + 1)
-        for (node, holder) in known where holder.range.contains(sequence) { nodes.append(node) }
+        nodes.reserveCapacity(acks.count + 1)
+        for (node, ack) in acks where ack.range.contains(sequence) { nodes.append(node) }
         nodes.sort()
         nodes.insert(own, at: 0)
-        return Status(holders: nodes, isMet: isMet(level, at: sequence, by: known))
+        return Status(holders: nodes, isMet: isMet(level, at: sequence, by: acks))
     }
 
-    private func isMet(_ level: AckLevel, at sequence: UInt64, by known: Holders) -> Bool {
+    private func isMet(_ level: AckLevel, at sequence: UInt64, by acks: AcksByReplica) -> Bool {
         switch level {
         case .local: true
         case .site(let count):
-            known.values.count(where: { $0.role.isSameSite && $0.range.contains(sequence) }) + 1
+            acks.values.count(where: { $0.role.isSameSite && $0.range.contains(sequence) }) + 1
                 >= count
         case .central:
-            role.isCentral
-                || known.values.contains { $0.role.isCentral && $0.range.contains(sequence) }
+            isCentral || acks.values.contains { $0.role.isCentral && $0.range.contains(sequence) }
         }
     }
 
@@ -166,9 +168,8 @@ package struct AckTracker: Sendable {
 
     /// Whether earlier acks of the same replica already cover this one.
     package func isRedundant(_ ack: ReplicaAck) -> Bool {
-        holders[ack.log]?[ack.holder].map {
-            $0.range.through >= ack.range.through && $0.range.after <= ack.range.after
-        } ?? false
+        guard let earlier = acksByLog[ack.log]?[ack.holder]?.range else { return false }
+        return earlier.through >= ack.range.through && earlier.after <= ack.range.after
     }
 
     /// Records an ack of a local log. The caller must have verified its signature.
@@ -188,18 +189,18 @@ package struct AckTracker: Sendable {
         guard expectedHash == range.commit else {
             return (.commitMismatch, expectedHash == nil ? [.readLogEnd(log)] : [])
         }
-        if holders[log] == nil, holders.count >= Self.logsMax {
-            holders = holders.filter { waiting[$0.key] != nil }
+        if acksByLog[log] == nil, acksByLog.count >= Self.logsMax {
+            acksByLog = acksByLog.filter { waiting[$0.key] != nil }
         }
         // Extend the replica's earlier range if no gap separates it from this one.
-        let earlierStart = holders[log]?[ack.holder].flatMap {
+        let earlierStart = acksByLog[log]?[ack.holder].flatMap {
             $0.range.through >= range.after ? $0.range.after : nil
         }
         let merged = StoredRange(
             after: min(earlierStart ?? range.after, range.after), through: range.through,
             commit: range.commit)
-        holders[log, default: [:]][ack.holder] = (merged, role)
-        return (.accepted, completeWrites(in: log, expiringAt: nil))
+        acksByLog[log, default: [:]][ack.holder] = (merged, role)
+        return (.accepted, completeWrites(in: log, isExpired: { _ in false }))
     }
 
     package func isWaiting(_ log: LogName) -> Bool { waiting[log] != nil }
@@ -207,26 +208,26 @@ package struct AckTracker: Sendable {
     /// Discards the acks of a server that was removed, or that has returned, perhaps with another
     /// disk.
     package mutating func forget(_ node: NodeID) {
-        for log in holders.keys { holders[log]?[node] = nil }
+        for log in acksByLog.keys { acksByLog[log]?[node] = nil }
     }
 
-    /// Takes the result of `Effect.readLogEnd`.
     package mutating func setLogEnd(_ log: LogName, at through: UInt64, with commit: Digest) {
         if logEnds[log] == nil, logEnds.count >= Self.logsMax { logEnds = [:] }
         logEnds[log] = (through, commit)
     }
 
-    private mutating func completeWrites(in log: LogName, expiringAt now: Instant?) -> [Effect] {
+    private mutating func completeWrites(
+        in log: LogName, isExpired: (PendingWrite) -> Bool
+    ) -> [Effect] {
         guard var writes = waiting.removeValue(forKey: log) else { return [] }
-        let known: Holders = holders[log] ?? [:]
+        let acks: AcksByReplica = acksByLog[log] ?? [:]
         var effects: [Effect] = []
         writes.removeAll { write in
-            let isExpired: Bool = now.map { write.deadline <= $0 } ?? false
-            guard isExpired || isMet(write.level, at: write.through, by: known) else {
+            guard isExpired(write) || isMet(write.level, at: write.through, by: acks) else {
                 return false
             }
             effects.append(
-                .complete(write.number, status(write.level, at: write.through, by: known)))
+                .complete(write.number, status(write.level, at: write.through, by: acks)))
             return true
         }
         waitingCount -= effects.count
@@ -238,7 +239,9 @@ package struct AckTracker: Sendable {
     package mutating func tick(now: Instant) -> [Effect] {
         if waiting.isEmpty { return [] }
         var effects: [Effect] = []
-        for log in waiting.keys.sorted() { effects += completeWrites(in: log, expiringAt: now) }
+        for log in waiting.keys.sorted() {
+            effects += completeWrites(in: log, isExpired: { $0.deadline <= now })
+        }
         for (log, levels) in requested.sorted(by: { $0.key < $1.key }) {
             for (level, last) in levels.sorted(by: { $0.key.name < $1.key.name })
             where now.since(last.at) >= Self.retryInterval {

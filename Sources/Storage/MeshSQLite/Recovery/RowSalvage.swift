@@ -18,6 +18,7 @@ struct RowSalvage {
     /// Records with corrupt content but an intact hash. Such a row is still copied. The hash is
     /// needed to verify the other records of the same commit against the commit's Merkle root.
     private(set) var corruptRecords: [LogKey: Set<UInt64>] = [:]
+    /// True if the write-ahead log was corrupt and older versions of its pages were copied too.
     private(set) var usedOlderPages = false
 
     init(from image: DatabaseImage, into db: Database, root: RootDocument, cipher: RowCipher) throws
@@ -27,17 +28,17 @@ struct RowSalvage {
         var corrupt: [Int] = []
         for number in image.pageNumbers where try !image.isUnused(number) {
             let page = try image.correctedPage(number)
-            if page.isIntact { try copy(page, of: image) } else { corrupt.append(number) }
+            if page.isIntact { try copyRows(in: page, of: image) } else { corrupt.append(number) }
         }
         for number in image.pageNumbers {
             guard let page = try image.fallback(for: number) else { continue }
             usedOlderPages = true
-            try copy(page, of: image)
+            try copyRows(in: page, of: image)
         }
-        for number in corrupt { try copy(image.correctedPage(number), of: image) }
+        for number in corrupt { try copyRows(in: image.correctedPage(number), of: image) }
     }
 
-    private mutating func copy(_ page: DatabaseImage.Page, of image: DatabaseImage) throws {
+    private mutating func copyRows(in page: DatabaseImage.Page, of image: DatabaseImage) throws {
         try RawRow.scan(page, in: image) { try copy($0) }
     }
 
@@ -58,16 +59,14 @@ struct RowSalvage {
             let author = NodeID(row.bytes(1)).map {
                 Author(node: $0, generation: WriterGeneration(row.bits(2)))
             }
-            guard author.map({ SQLiteCaches.checksum(row.int(0), $0) }) == row.bits(3) else {
-                return
+            if let author, SQLiteCaches.checksum(row.int(0), author) == row.bits(3) {
+                try insert(row.values, into: "author")
             }
-            try insert(row.values, into: "author")
         case "tb": try insert(row.values, into: "meta")  // `Meta` verifies each value as it reads.
         default:
-            guard row.isIntact, let table = Self.tablesVerifiedByPage[row.columnTypes] else {
-                return
+            if row.isIntact, let table = Self.tablesVerifiedByPage[row.columnTypes] {
+                try insert(row.values, into: table)
             }
-            try insert(row.values, into: table)
         }
     }
 
@@ -92,11 +91,11 @@ struct RowSalvage {
     /// kind, 8 to 11 how it was superseded (NULL if live), 12 checksum.
     private mutating func copyRecord(_ row: RawRow) throws {
         let bytes = cipher.decrypted(row.bytes(6))
-        let hash = Record.id(of: bytes, in: root.meshID)
+        let computedHash = Record.id(of: bytes, in: root.meshID)
         let log = LogKey(scope: row.int(1), author: row.int(2))
-        func matchesChecksum(_ id: Digest) -> Bool {
+        func matchesChecksum(_ hash: Digest) -> Bool {
             var metadata = RowMetadata(
-                log: log, sequence: row.bits(3), id: id,
+                log: log, sequence: row.bits(3), id: hash,
                 merge: UInt8(truncatingIfNeeded: row.int(7)), superseded: nil)
             if case .int = row.values[8] {
                 let successor = LogKey(scope: log.scope, author: row.int(10))
@@ -107,9 +106,9 @@ struct RowSalvage {
             return metadata.checksum == row.bits(12)
         }
         var values = row.values
-        let record = matchesChecksum(hash) ? try? Record(decoding: bytes) : nil
+        let record = matchesChecksum(computedHash) ? try? Record(decoding: bytes) : nil
         if let record {
-            (values[4], values[5]) = (.text(record.key.utf8), .fixed(hash))
+            (values[4], values[5]) = (.text(record.key.utf8), .fixed(computedHash))
         } else if !matchesChecksum(Digest(row.bytes(5)) ?? .zero) {
             return
         }
@@ -130,7 +129,7 @@ struct RowSalvage {
             return
         }
         try insert(row.values, into: "batch")
-        try restoreNames(of: key, from: header)
+        try restoreScopeAndAuthor(of: key, from: header)
         // A log's first header and its signature are stored twice.
         if header.first == 1 { try insert([0, 1, 4, 5].map { row.values[$0] }, into: "beginning") }
     }
@@ -143,14 +142,15 @@ struct RowSalvage {
         guard checksum == row.bits(6), let header = try? CommitHeader(decoding: row.bytes(3)) else {
             return
         }
+        // Of several heads of one log, keep the one with the highest sequence number (`frontier`).
         try db.run(
             "DELETE FROM log WHERE scope = ? AND author = ? AND frontier < ?", row.values[0],
             row.values[1], row.values[2])
         try insert(row.values, into: "log")
-        try restoreNames(of: key, from: header)
+        try restoreScopeAndAuthor(of: key, from: header)
     }
 
-    private func restoreNames(of key: LogKey, from header: CommitHeader) throws {
+    private func restoreScopeAndAuthor(of key: LogKey, from header: CommitHeader) throws {
         let (name, author) = (Array(header.scope.description.utf8), header.author)
         try insert(
             [.int(key.scope), .text(name), .bits(Checksums.name(key.scope, name))], into: "scope")

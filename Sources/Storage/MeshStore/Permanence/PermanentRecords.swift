@@ -58,8 +58,7 @@ package struct PermanentRecords: Sendable {
         let first: FeedPosition? = PermanentRecord(name, body: body).flatMap { record in
             store.permanentSet.withLock { $0[record]?.originalPosition }
         }
-        let stored: [FeedPosition] = policies.versions.filter { $0.record.body == body }
-            .map(\.position)
+        let stored = policies.versions.filter { $0.record.body == body }.map(\.position)
         return (stored + [first].compactMap { $0 }).min() ?? .beginning
     }
 
@@ -72,6 +71,7 @@ package struct PermanentRecords: Sendable {
 
     /// Adds the copies from other servers, and the set that the last process saved. Call this
     /// before a peer can connect, and before the logs of servers with retired keys are removed.
+    /// If a step fails, `attempt` logs the error and the next step still runs.
     package func loadCopiesAndSaved() {
         store.attempt("read the copies of permanent records") {
             try load(keyPrefix: CopyCodec.keyPrefix(in:))
@@ -124,13 +124,13 @@ package struct PermanentRecords: Sendable {
         try store.records.read { snapshot in
             for scope in try snapshot.scopes() {
                 guard let prefix = keyPrefix(scope) else { continue }
-                // A stolen server may have written more under the prefix than fits in memory.
+                // A stolen server may have written more than fits in memory, so read in pages.
                 var (page, added): ([KeyState], [Entry]) = ([], [])
                 defer { enforce(added) }
                 repeat {
                     page = try snapshot.list(
-                        scope, prefix: prefix, after: page.last?.key, limit: Self.keysPerPage
-                    ) { _ in false }
+                        scope, prefix: prefix, after: page.last?.key, limit: Self.keysPerPage,
+                        isLast: { _ in false })
                     added += insert(entries(of: page.flatMap(\.versions), in: scope))
                 } while page.count == Self.keysPerPage
             }
@@ -158,11 +158,9 @@ package struct PermanentRecords: Sendable {
         var entry = Entry(record: copy.record, originalPosition: nil, endorsement: copy.endorsement)
         guard isValid(entry) else { return nil }
         // Honest servers copy a site's token revocations only to other sites, so reject this one.
-        if endorser != nil, !isCentral,
-            copy.record.name.scope.audience == .site(store.identity.certificate.ticket.site)
-        {
-            return nil
-        }
+        let isTokenRevocation: Bool = endorser != nil
+        let ownSite: Audience = .site(store.identity.certificate.ticket.site)
+        if isTokenRevocation, !isCentral, copy.record.name.scope.audience == ownSite { return nil }
         // A central server can endorse copies itself, so it drops a trusted server's endorsement. A
         // revoked endorser may have invented the revocation, so that endorsement stays. An entry
         // with an endorsement counts towards the set's limit, and the `Republisher` does not write
@@ -174,8 +172,9 @@ package struct PermanentRecords: Sendable {
     /// A record known only from a copy is invalid if a key rotation has retired its endorser.
     private func isValid(_ entry: Entry) -> Bool {
         let root: RootDocument = store.identity.root
+        let hasOriginal: Bool = entry.originalPosition != nil
         return entry.record.isValid(under: root)
-            && (entry.originalPosition != nil || entry.endorsement?.isRetired(under: root) != true)
+            && (hasOriginal || entry.endorsement?.isRetired(under: root) != true)
     }
 
     // MARK: Enforcing

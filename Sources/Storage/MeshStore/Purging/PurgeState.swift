@@ -26,7 +26,7 @@ package final class PurgeState: Sendable {
         var affectsAll = true
         /// The audiences (such as one site, or all) whose scopes have new purge lists or erasures.
         var audiences: Set<Audience> = []
-        /// The `_status` scopes with possibly new or answered requests to replace lost purge lists.
+        /// The `_status` scopes to check for sites' requests that the centre rewrite lost lists.
         var relistScopes: Set<Scope> = []
 
         var isEmpty: Bool { !affectsAll && audiences.isEmpty && relistScopes.isEmpty }
@@ -61,7 +61,6 @@ package final class PurgeState: Sendable {
         horizonPosition = Mutex(try Self.storedHorizon(in: snapshot))
     }
 
-    /// Reads the oldest position from which the feed still reports every removal.
     static func storedHorizon(in snapshot: any RecordSnapshot) throws -> FeedPosition {
         let stored: [UInt8]? = try snapshot.metadata(horizonKey)
         return stored.flatMap { FeedPosition(String(decoding: $0, as: UTF8.self)) } ?? .beginning
@@ -91,6 +90,7 @@ package final class PurgeState: Sendable {
     }
 
     /// Whether the horizon has overtaken a consumer. `start` was the horizon when it connected.
+    /// If the horizon has not moved since then, the consumer cannot have missed a deletion.
     package func isBeforeHorizon(_ position: FeedPosition, since start: FeedPosition) -> Bool {
         horizon != start && isBeforeHorizon(position)
     }
@@ -122,7 +122,7 @@ package final class PurgeState: Sendable {
         if !outcome.newRevocations.isEmpty {
             scopesToResweep.withLock { $0.formUnion(outcome.touchedKeys.wholeScopes) }
         }
-        let changedScopes = outcome.touchedKeys.scopes.filter {
+        let removalScopes = outcome.touchedKeys.scopes.filter {
             $0.namespace == PurgeList.namespace || $0.namespace == Erasure.namespace
         }
         let relistScopes: Set<Scope> = outcome.touchedKeys.wholeScopes.union(
@@ -130,7 +130,7 @@ package final class PurgeState: Sendable {
                 .map(\.scope))
         pending.withLock {
             $0.relistScopes.formUnion(relistScopes.filter(CopyCodec.isStatus))
-            $0.audiences.formUnion(changedScopes.map(\.audience))
+            $0.audiences.formUnion(removalScopes.map(\.audience))
             if outcome.touchesPolicies || !outcome.newRevocations.isEmpty { $0.affectsAll = true }
         }
     }
@@ -159,6 +159,6 @@ package final class PurgeState: Sendable {
 
 extension RecordSnapshot {
     func listAll(in scope: Scope, prefix: [UInt8]) throws -> [KeyState] {
-        try list(scope, prefix: prefix, after: nil, limit: .max) { _ in false }
+        try list(scope, prefix: prefix, after: nil, limit: .max, isLast: { _ in false })
     }
 }

@@ -121,13 +121,13 @@ package struct FileParts: Sendable {
     private func headWithoutContent(
         marker state: KeyState, erasures: ErasureSet?, _ snapshot: any RecordSnapshot
     ) throws -> HeadWithoutContent? {
-        guard state.value == nil, let copy = FileCopy(marker: state.key) else { return nil }
+        let isCopyDeleted: Bool = state.value == nil
+        guard isCopyDeleted, let copy = FileCopy(marker: state.key) else { return nil }
         for (version, _) in try snapshot.versions(of: KeyName(scope: scope, key: copy.fileKey)) {
-            guard
-                let head = FileHead(
-                    contentType: version.record.contentType, body: version.record.body),
-                head.upload == copy.upload,
-                erasures?.covers(version.record, at: version.dot) != true,
+            let record: Record = version.record
+            let isErased: Bool = erasures?.covers(record, at: version.dot) == true
+            guard let head = FileHead(contentType: record.contentType, body: record.body),
+                head.upload == copy.upload, !isErased,
                 try completeCopy(of: head, at: copy.fileKey, snapshot) == nil
             else { continue }
             return HeadWithoutContent(
@@ -139,13 +139,13 @@ package struct FileParts: Sendable {
     private func orphan(marker state: KeyState, _ snapshot: any RecordSnapshot) throws -> Orphan? {
         guard let copy = FileCopy(marker: state.key),
             let marker = state.stored.first(where: { $0.record.kind == .put }),
-            marker.merge == .register
+            marker.merge == .register  // Records under `.log` cannot be deleted.
         else { return nil }
         let isUploadFinished: Bool = marker.record.body == [FileCopy.State.closed.rawValue]
-        let versions = try snapshot.versions(of: KeyName(scope: scope, key: copy.fileKey)).map(
-            \.version)
+        let file = KeyName(scope: scope, key: copy.fileKey)
+        let versions = try snapshot.versions(of: file).map(\.version)
         for record in versions.map(\.record) where record.contentType == FileHead.contentType {
-            // A later release may write heads that this one cannot read.
+            // An unreadable head may come from a later release and need this copy, so keep it.
             guard let head = FileHead(contentType: record.contentType, body: record.body) else {
                 return nil
             }
@@ -153,8 +153,7 @@ package struct FileParts: Sendable {
             if try isUploadFinished || isComplete(copy, for: head, snapshot) { return nil }
         }
         // If the uploader's log is corrupt or forked, the file's head may merely be missing here.
-        let logHead: LogHead = try snapshot.head(
-            of: LogName(scope: scope, author: marker.dot.author))
+        let logHead = try snapshot.head(of: LogName(scope: scope, author: marker.dot.author))
         guard logHead.firstCorrupt == nil, isUploadFinished || logHead.forkStart == nil else {
             return nil
         }
