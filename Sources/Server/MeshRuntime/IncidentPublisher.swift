@@ -11,12 +11,12 @@ internal import Synchronization
 
 /// Publishes the problems that this server detects as replicated incident records for the operator,
 /// such as a cloned server, a forked log, or a bounded counter that fell below zero (its *floor*).
-/// Until then, `IncidentLog.findings` keeps the incidents and the counters that were seen negative.
+/// `IncidentLog.findings` holds the unpublished incidents and the counters that were seen negative.
 final class IncidentPublisher: Sendable {
     private struct State {
         var clones: CloneWatch = CloneWatch()
         var cloneBeacons: UInt64 = 0
-        var nextPass: Instant?
+        var nextPassAt: Instant?
         var isRunning: Bool = false
         var negativeSince: [KeyName: Instant] = [:]
     }
@@ -36,14 +36,18 @@ final class IncidentPublisher: Sendable {
         log = IncidentLog(writer.reader)
     }
 
+    private var isStoreWritable: Bool {
+        store.writeRefusal == nil && !store.statistics.isDiskFull.load(ordering: .relaxed)
+    }
+
     func countCloneBeacon() { state.withLock { $0.cloneBeacons += 1 } }
 
     /// Returns whether there is new evidence of a running clone.
     func detectClone(of engine: Engine, now: Instant) -> Bool {
         // Membership counts the gossip that has this node's signature but is not from this process.
-        let superseded: UInt64 = engine.membership.counters[.superseded]
+        let cloneGossip: UInt64 = engine.membership.counters[.superseded]
         let isCloned: Bool = state.withLock {
-            $0.clones.seesClone(sightings: superseded &+ $0.cloneBeacons, now: now)
+            $0.clones.seesClone(sightings: cloneGossip &+ $0.cloneBeacons, now: now)
         }
         guard isCloned else { return false }
         let incident: Incident = Incident(cloneOf: store.author.node, at: store.nowMs)
@@ -51,19 +55,18 @@ final class IncidentPublisher: Sendable {
         return true
     }
 
-    /// Returns the next blocking step, if there is anything to publish.
+    /// Returns a blocking job that publishes the findings; nil if none is needed or can run yet.
     func nextPass(of engine: Engine, now: Instant) -> (@Sendable () -> Void)? {
         let unpublished: Findings = log.findings
         guard !unpublished.incidents.isEmpty || !unpublished.negativeCounters.isEmpty,
-            !engine.isRevoked,
-            store.writeRefusal == nil, !store.statistics.isDiskFull.load(ordering: .relaxed)
+            !engine.isRevoked, isStoreWritable
         else { return nil }
         let lagging: Set<Scope> = Set(engine.missing.keys)
         let rights: RightsDirectory = store.rights.directory
         let overdue: Set<KeyName>? = state.withLock { state in
-            guard !state.isRunning, state.nextPass ?? now <= now else { return nil }
+            guard !state.isRunning, (state.nextPassAt ?? now) <= now else { return nil }
             state.isRunning = true
-            state.nextPass = now.advanced(by: Self.interval)
+            state.nextPassAt = now.advanced(by: Self.interval)
             return unpublished.negativeCounters.filter { counter in
                 let since: Instant = state.negativeSince[counter] ?? now
                 let isOverdue: Bool =

@@ -30,30 +30,28 @@ extension RecordSnapshot {
         isLast: (KeyState) -> Bool
     ) throws -> [KeyState] {
         var states: [KeyState] = []
-        let last = after?.utf8 ?? []
-        var start = prefix.lexicographicallyPrecedes(last) ? last : prefix
-        var including = start != last
-        // File chunks sort before nearly all other keys and are large, so skip them unread.
-        var isAtParts: Bool = try hasFileParts(in: scope, from: start)
+        let afterKey = after?.utf8 ?? []
+        var start = prefix.lexicographicallyPrecedes(afterKey) ? afterKey : prefix
+        var includesStart = start != afterKey
+        // The parts of files sort before nearly all other keys and are large, so skip them unread.
+        var isAtFileParts: Bool = try hasFileParts(in: scope, from: start)
         while states.count < limit {
-            if isAtParts { (start, including, isAtParts) = (FilePart.end, true, false) }
+            if isAtFileParts { (start, includesStart, isAtFileParts) = (FilePart.end, true, false) }
             let count = min(StoreLimits.keysPerRead, limit - states.count)
             let page = try statesSkippingTombstones(
-                in: scope, from: start, including: including, limit: count)
+                in: scope, from: start, including: includesStart, limit: count)
             for (bytes, versions) in page {
                 guard bytes.starts(with: prefix) else { return states }
                 start = bytes
-                isAtParts = bytes.starts(with: FilePart.prefix)
-                if isAtParts { continue }
-                guard let key = try? RecordKey(validating: bytes), !versions.isEmpty else {
-                    continue
-                }
+                isAtFileParts = bytes.starts(with: FilePart.prefix)
+                if isAtFileParts || versions.isEmpty { continue }
+                guard let key = try? RecordKey(validating: bytes) else { continue }
                 let state = KeyState(key, positioned: versions)
                 guard state.value != nil else { continue }
                 states.append(state)
                 if isLast(state) { return states }
             }
-            including = false
+            includesStart = false
             if page.count < count { break }
         }
         return states
@@ -74,7 +72,7 @@ extension RecordSnapshot {
         var (changes, bytes): ([StoredChange], Int) = ([], 0)
         let page = try feedWithoutFileParts(after: position, limit: limit)
         for entry in page.entries {
-            // Keys may hold many versions.
+            // A key may hold many versions, so `limit` alone does not bound the size of the page.
             if bytes > StoreLimits.pageBytes { return (changes, reached) }
             reached = entry.position
             let (scope, key, version) = entry.parts

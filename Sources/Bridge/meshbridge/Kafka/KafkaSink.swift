@@ -29,7 +29,7 @@ actor KafkaSink: Sink {
     private let namespaces: [String]
     private let encoder: CloudEventEncoder
     private var client: KafkaClient?
-    /// The ids of the deliveries in a refused record batch, which are each sent alone.
+    /// The ids of the deliveries in a refused batch. Each is resent alone to find the invalid one.
     private var suspects: Set<String> = []
 
     init(_ settings: KafkaSettings, topic: Route, namespaces: [String], encoder: CloudEventEncoder)
@@ -46,6 +46,7 @@ actor KafkaSink: Sink {
         try open()
         close()
         let permissions = KafkaPermissions(settings)
+        // The topics are known in advance only if their names depend on nothing but the namespace.
         guard topic.template.variables.allSatisfy({ $0 == .namespace }) else { return }
         let topics = namespaces.map { namespace in topic.template.render { _ in namespace } }
         for name in Set(topics).sorted() { try permissions.checkTopic(name) }
@@ -66,9 +67,10 @@ actor KafkaSink: Sink {
             let erasures = rest.prefix(while: needsSearch)
             try removeKeys(erasedBy: erasures.compactMap { PublishedErasure($0, encoder: encoder) })
             let run = erasures.isEmpty ? rest.prefix { !needsSearch($0) } : erasures
-            let end = run.lastIndex { suspects.contains($0.id) }.map { $0 + 1 } ?? run.startIndex
-            for index in run.startIndex..<end { try produce(run[index...index], report: &report) }
-            try produce(run[end...], report: &report)
+            let lastSuspect: Int? = run.lastIndex { suspects.contains($0.id) }
+            let sentAlone = run.startIndex..<(lastSuspect.map { $0 + 1 } ?? run.startIndex)
+            for index in sentAlone { try produce(run[index...index], report: &report) }
+            try produce(run[sentAlone.upperBound...], report: &report)
             rest = rest[run.endIndex...]
         }
     }
@@ -87,7 +89,7 @@ actor KafkaSink: Sink {
                     var keys = ErasedKeys(erasures)
                     try reader.read(partition: partition) { keys.add(key: $0, value: $1) }
                     try produceTombstones(for: keys, topic: name, partition: partition)
-                    if !keys.isPartial { break }
+                    if !keys.isPartial { break }  // One scan collects a limited number of keys.
                 }
             }
         }
@@ -150,14 +152,14 @@ actor KafkaSink: Sink {
         return Self.failure(
             rd_kafka_produce_tagged(
                 client.handle, topic.destination(of: delivery.event), Self.partitionByKey, key,
-                key.utf8.count, value,
-                value?.count ?? 0, header, text, tag))
+                key.utf8.count, value, value?.count ?? 0, header, text, tag))
     }
 
     private func awaitReports(of round: inout ProduceRound, on client: KafkaClient) throws {
         // Reports still arrive after a failure, and each confirmation saves a duplicate.
         var failed: (error: any Error, deadline: ContinuousClock.Instant)?
-        while round.pending > 0, failed.map({ .now < $0.deadline }) != false {
+        while round.pending > 0 {
+            if let failed, ContinuousClock.now >= failed.deadline { break }
             try Task.checkCancellation()
             do {
                 try client.poll(milliseconds: 500) {

@@ -42,7 +42,7 @@ package struct ContentExchange: Sendable {
 
     private let tuning: ContentTuning
     private(set) var peers: [UInt64: Peer] = [:]
-    private var fetches: [Digest: ReleaseDownload] = [:]
+    private var inProgress: [Digest: ReleaseDownload] = [:]
     private var seeder: ContentSeeder = ContentSeeder()
     private var scheduler: RequestScheduler
     private var nextAnnouncement: Instant
@@ -56,30 +56,30 @@ package struct ContentExchange: Sendable {
 
     package mutating func takeEffects() -> [Effect] { exchange(&effects, with: []) }
 
-    package var isIdle: Bool { fetches.isEmpty }
+    package var isIdle: Bool { inProgress.isEmpty }
 
-    /// `chunksMissing` is `Int.max` until the manifest has arrived.
+    /// Until the manifest has supplied the `layout` (list of chunks), `chunksMissing` is `Int.max`.
     package func progress(_ manifest: Digest) -> (bytes: UInt64, chunksMissing: Int)? {
-        fetches[manifest].map { ($0.storedBytes, $0.layout == nil ? .max : $0.missing) }
+        inProgress[manifest].map { ($0.storedBytes, $0.layout == nil ? .max : $0.missing) }
     }
 
     /// The bytes that have arrived of each wanted release; empty outside the download hours.
     package var downloads: [Digest: UInt64] {
-        isWANOpen ? fetches.mapValues { $0.storedBytes &+ UInt64($0.manifestBytes.count) } : [:]
+        isWANOpen ? inProgress.mapValues { $0.storedBytes &+ UInt64($0.manifestBytes.count) } : [:]
     }
 
     /// The indices of the chunks that a download still needs, in order.
     package func missing(_ manifest: Digest) -> [Range<Int>] {
-        guard let fetch = fetches[manifest] else { return [] }
-        return fetch.chunks.indices.filter { fetch.chunks[$0] != .stored }.ranges
+        guard let download = inProgress[manifest] else { return [] }
+        return download.chunks.indices.filter { download.chunks[$0] != .stored }.ranges
     }
 
     /// The missing chunks that no peer can supply; empty while a request is outstanding.
     package func unavailableChunks(_ manifest: Digest) -> [Digest] {
-        guard let fetch = fetches[manifest], let layout = fetch.layout,
-            !fetch.chunks.contains(.requested)
+        guard let download = inProgress[manifest], let layout = download.layout,
+            !download.chunks.contains(.requested)
         else { return [] }
-        var indices: [Int] = fetch.chunks.indices.filter { fetch.chunks[$0] == .missing }
+        var indices: [Int] = download.chunks.indices.filter { download.chunks[$0] == .missing }
         for peer in peers.values {
             guard let offer = peer.inventory.trustedOffer(of: manifest, tuning) else { continue }
             let unavailable: Set<Int> = peer.inventory.unavailable[manifest] ?? []
@@ -129,11 +129,10 @@ package struct ContentExchange: Sendable {
         if let wanBytesPerSecond { scheduler.refill(bytesPerSecond: wanBytesPerSecond, at: now) }
         if nextAnnouncement <= now {
             nextAnnouncement = now.advanced(by: tuning.announceInterval)
-            for manifest in fetches.keys.sorted() {
-                guard let unannounced = fetches[manifest]?.unannounced, !unannounced.isEmpty else {
-                    continue
-                }
-                fetches[manifest]?.unannounced = []
+            for manifest in inProgress.keys.sorted() {
+                let unannounced: [Int] = inProgress[manifest]?.unannounced ?? []
+                if unannounced.isEmpty { continue }
+                inProgress[manifest]?.unannounced = []
                 let links = links { $0.isLAN && $0.inventory.offers[manifest]?.isComplete != true }
                 offer(manifest, only: unannounced, to: links)
             }
@@ -146,21 +145,21 @@ package struct ContentExchange: Sendable {
     package mutating func markComplete(_ manifest: Digest, audience: Audience) {
         let wasComplete: Bool = seeder.isComplete(manifest)
         seeder.add(manifest, audience: audience, isComplete: true)
-        fetches[manifest] = nil
+        inProgress[manifest] = nil
         if !wasComplete { offer(manifest, to: peers.keys.sorted()) }
     }
 
     package mutating func forget(_ manifest: Digest) {
         seeder.remove(manifest)
-        fetches[manifest] = nil
+        inProgress[manifest] = nil
     }
 
     /// Starts a download. `old` is a stored release that may share most of its content.
     package mutating func startDownload(
         _ manifest: Digest, byteCount: Int, audience: Audience, old: Digest?, now: Instant
     ) {
-        guard fetches[manifest] == nil, !seeder.isComplete(manifest) else { return }
-        fetches[manifest] = ReleaseDownload(
+        guard inProgress[manifest] == nil, !seeder.isComplete(manifest) else { return }
+        inProgress[manifest] = ReleaseDownload(
             manifest, byteCount: byteCount, audience: audience, old: old)
         sendRequests(now)
     }
@@ -168,13 +167,14 @@ package struct ContentExchange: Sendable {
     /// Starts requesting chunks, once the host has reserved space for them.
     package mutating func startChunks(_ manifest: Digest, _ store: some ContentStore, now: Instant)
     {
-        guard let layout = store.layout(manifest), let fetch = fetches[manifest] else { return }
-        fetches[manifest]?.setLayout(layout, old: fetch.old.flatMap(store.layout)) {
+        guard let layout = store.layout(manifest) else { return }
+        guard let download = inProgress[manifest] else { return }
+        inProgress[manifest]?.setLayout(layout, old: download.old.flatMap(store.layout)) {
             store.hasChunk(manifest, $0)
         }
-        seeder.add(manifest, audience: fetch.audience, isComplete: false)
+        seeder.add(manifest, audience: download.audience, isComplete: false)
         offer(manifest, to: links(where: \.isLAN))
-        if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
+        if inProgress[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
         sendRequests(now)
     }
 
@@ -183,12 +183,11 @@ package struct ContentExchange: Sendable {
         _ manifest: Digest, _ index: Int, bytes: [UInt8], store: inout some ContentStore
     ) -> Bool {
         if seeder.isComplete(manifest) { return true }
-        guard fetches[manifest]?.chunks.indices.contains(index) == true else { return false }
-        if fetches[manifest]?.chunks[index] == .stored { return true }
-        guard storeChunks(bytes, as: [index], of: manifest, store: &store) == .stored else {
-            return false
-        }
-        if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
+        guard inProgress[manifest]?.chunks.indices.contains(index) == true else { return false }
+        if inProgress[manifest]?.chunks[index] == .stored { return true }
+        let result = storeChunks(bytes, as: [index], of: manifest, store: &store)
+        guard result == .stored else { return false }
+        if inProgress[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
         return true
     }
 
@@ -201,7 +200,7 @@ package struct ContentExchange: Sendable {
     private mutating func offer(
         _ manifest: Digest, only unannounced: [Int]? = nil, to links: [UInt64]
     ) {
-        let states: [ReleaseDownload.ChunkState] = fetches[manifest]?.chunks ?? []
+        let states: [ReleaseDownload.ChunkState] = inProgress[manifest]?.chunks ?? []
         let chunks: [Range<Int>] = (unannounced ?? states.indices.filter { states[$0] == .stored })
             .ranges
         for link in links {
@@ -212,31 +211,32 @@ package struct ContentExchange: Sendable {
     }
 
     private mutating func sendRequests(_ now: Instant) {
-        guard !fetches.isEmpty else { return }
+        guard !inProgress.isEmpty else { return }
         let lanFirst: [UInt64] = links(where: \.isLAN) + links { !$0.isLAN }
-        for (manifest, var fetch) in fetches.sorted(by: { $0.key < $1.key }) {
+        for (manifest, var download) in inProgress.sorted(by: { $0.key < $1.key }) {
             for link in lanFirst {
+                // Take the peer out temporarily, so that `peers` holds only the other peers.
                 guard peers[link]?.inventory.trustedOffer(of: manifest, tuning) != nil,
                     var peer = peers.removeValue(forKey: link)
                 else { continue }
                 var messages: [ContentMessage] = []
-                if fetch.layout == nil {
-                    messages = scheduler.requestManifest(for: &fetch, from: &peer, now: now)
+                if download.layout == nil {
+                    messages = scheduler.requestManifest(for: &download, from: &peer, now: now)
                 } else if peer.isLAN || isWANOpen {
                     messages = scheduler.requestChunks(
-                        for: &fetch, from: &peer, others: Array(peers.values),
+                        for: &download, from: &peer, others: Array(peers.values),
                         isRateLimited: wanBytesPerSecond != nil, now: now)
                 }
                 peers[link] = peer
                 effects += messages.map { .send(link, $0) }
             }
-            fetches[manifest] = fetch
+            inProgress[manifest] = download
         }
     }
 
     private mutating func requeue(_ request: RequestWindow.Request) {
-        if request.chunks.isEmpty { fetches[request.manifest]?.isManifestRequested = false }
-        fetches[request.manifest]?.requeue(request.chunks)
+        if request.isForManifest { inProgress[request.manifest]?.isManifestRequested = false }
+        inProgress[request.manifest]?.requeue(request.chunks)
     }
 
     // MARK: Receiving
@@ -253,7 +253,7 @@ package struct ContentExchange: Sendable {
         defer { sendRequests(now) }
         switch message {
         case .offer(let manifest, let offer):
-            let isAccepted = peers[link]?.inventory.add(offer, of: manifest, wanted: fetches)
+            let isAccepted = peers[link]?.inventory.add(offer, of: manifest, wanted: inProgress)
             if isAccepted == false { counters.add(.offerOverLimit) }
         case .get(let id, let manifest, let wanted):
             let response = seeder.response(
@@ -263,7 +263,7 @@ package struct ContentExchange: Sendable {
             guard let request = peers[link]?.window.complete(id, at: now) else {
                 return counters.add(.answerUnasked)
             }
-            if request.chunks.isEmpty {
+            if request.isForManifest {
                 receiveManifest(response, of: request.manifest, from: link, now: now)
             } else {
                 receiveChunks(response, to: request, from: link, store: &store, now: now)
@@ -274,26 +274,26 @@ package struct ContentExchange: Sendable {
     private mutating func receiveManifest(
         _ response: ContentMessage.Response, of manifest: Digest, from link: UInt64, now: Instant
     ) {
-        guard var fetch = fetches[manifest], fetch.layout == nil else {
+        guard var download = inProgress[manifest], download.layout == nil else {
             return counters.add(.answerLate)
         }
-        defer { fetches[manifest] = fetch }
-        fetch.isManifestRequested = false
+        defer { inProgress[manifest] = download }
+        download.isManifestRequested = false
         guard case .bytes(let part) = response, !part.isEmpty,
-            fetch.manifestBytes.count + part.count <= fetch.manifestByteCount
+            download.manifestBytes.count + part.count <= download.manifestByteCount
         else {
             return markUnavailable([PeerInventory.manifestIndex], of: manifest, on: link, now: now)
         }
         count(bytes: part.count, from: link)
-        fetch.manifestBytes += part
-        guard fetch.manifestBytes.count == fetch.manifestByteCount else { return }
-        if Manifest.id(ofManifest: fetch.manifestBytes) == manifest {
+        download.manifestBytes += part
+        guard download.manifestBytes.count == download.manifestByteCount else { return }
+        if Manifest.id(ofManifest: download.manifestBytes) == manifest {
             // Nothing more is requested until the host calls `startChunks`.
-            fetch.isManifestRequested = true
-            effects.append(.manifest(manifest, fetch.manifestBytes))
+            download.isManifestRequested = true
+            effects.append(.manifest(manifest, download.manifestBytes))
         } else {
             counters.add(.manifestWrong)
-            fetch.manifestBytes = []
+            download.manifestBytes = []
             peers[link]?.inventory.recordCorruption(of: manifest)
         }
     }
@@ -303,7 +303,7 @@ package struct ContentExchange: Sendable {
         store: inout some ContentStore, now: Instant
     ) {
         let manifest: Digest = request.manifest
-        guard fetches[manifest] != nil else { return counters.add(.answerLate) }
+        guard inProgress[manifest] != nil else { return counters.add(.answerLate) }
         peers[link]?.isSlow = false
         let bytes: [UInt8]
         switch response {
@@ -311,13 +311,13 @@ package struct ContentExchange: Sendable {
             bytes = payload
             count(bytes: payload.count, from: link)
         case .patch(let patch):
-            guard let old = fetches[manifest]?.old,
+            guard let old = inProgress[manifest]?.old,
                 let base = store.concatenate(request.base, of: old),
                 let patched = patch.apply(to: base)
             else {
                 // The local base of the patch is damaged or gone, so request whole chunks next.
                 counters.add(.baseLacking)
-                for index in request.chunks { fetches[manifest]?.bases[index] = nil }
+                for index in request.chunks { inProgress[manifest]?.bases[index] = nil }
                 return requeue(request)
             }
             bytes = patched
@@ -337,7 +337,7 @@ package struct ContentExchange: Sendable {
             requeue(request)
             return effects.append(.unwritable(manifest))
         }
-        if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
+        if inProgress[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
     }
 
     private enum StoreResult { case stored, corrupt, unwritable }
@@ -346,7 +346,7 @@ package struct ContentExchange: Sendable {
     private mutating func storeChunks(
         _ bytes: [UInt8], as indices: [Int], of manifest: Digest, store: inout some ContentStore
     ) -> StoreResult {
-        guard let chunks = fetches[manifest]?.layout?.chunks,
+        guard let chunks = inProgress[manifest]?.layout?.chunks,
             bytes.count == indices.reduce(0, { $0 + Int(chunks[$1].byteCount) })
         else { return .corrupt }
         var rest: ArraySlice<UInt8> = bytes[...]
@@ -355,7 +355,7 @@ package struct ContentExchange: Sendable {
             rest = rest.dropFirst(chunk.count)
             guard Manifest.id(of: chunk) == chunks[index].id else { return .corrupt }
             guard store.write(manifest, index, bytes: chunk) else { return .unwritable }
-            fetches[manifest]?.markStored(index)
+            inProgress[manifest]?.markStored(index)
         }
         return .stored
     }

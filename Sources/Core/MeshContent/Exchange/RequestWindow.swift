@@ -15,6 +15,7 @@ struct RequestWindow {
         var base: [Int] = []
         var byteCount: Int = 0
         let sentAt: Instant
+        var isForManifest: Bool { chunks.isEmpty }
     }
 
     private static let stepBytes: Int = 8 << 10

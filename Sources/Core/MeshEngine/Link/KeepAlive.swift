@@ -19,7 +19,7 @@ struct KeepAlive {
     subscript(id: LinkID) -> Liveness? { states[id]?.liveness }
 
     mutating func add(_ link: Link, now: Instant) {
-        var liveness = Liveness(estimate: link.origin.roundTrip, now: now)
+        var liveness = Liveness(estimatedRoundTrip: link.origin.roundTrip, now: now)
         liveness.isMetered = link.isMetered
         // Only the end that asked for metering adapts the ping interval.
         if link.isMetered {

@@ -41,8 +41,8 @@ package struct LinkMachine: ~Copyable {
         case closed
     }
 
-    /// A dial that reaches one of these servers stops before the last handshake message, so that
-    /// their existing link is not replaced.
+    /// Servers that are already linked. A dial that reaches one of them stops before the last
+    /// handshake message, so that the existing link is not replaced.
     package var avoided: Set<NodeID> = []
     private let identity: LinkIdentity
     private let isInitiator: Bool
@@ -60,11 +60,11 @@ package struct LinkMachine: ~Copyable {
     private var consumed = 0
     private var sending: CipherState?
     private var receiving: CipherState?
-    private var partial: [UInt8] = []
+    private var partialMessage: [UInt8] = []
     /// Nil if this end does not offer compression.
     private let codec: Zstd?
     private var peerCompresses = false
-    private var hasAnswered: Bool = false
+    private var hasSentSecondMessage: Bool = false
     private var compressor: MessageCompressor?
     private var rootSender: RootSender?
     private var rootReceiver: RootReceiver?
@@ -74,7 +74,6 @@ package struct LinkMachine: ~Copyable {
     ///   - ephemeral: a key pair that is used only for this link.
     ///   - epochsBack: see `EpochSelector`.
     ///   - codec: compresses messages if the peer is in another site and also offers compression.
-    ///   - versions: the wire versions to offer.
     package init(
         identity: LinkIdentity, isInitiator: Bool, expecting expected: NodeID?,
         ephemeral: AgreementKey, epochsBack: Int = 0, codec: Zstd? = nil,
@@ -109,7 +108,7 @@ package struct LinkMachine: ~Copyable {
         switch error {
         case .noCommonVersion: isInitiator ? [] : preamble()
         case .unknownEpoch: isInitiator ? [] : preamble() + [0, 0]
-        case .handshake where !isInitiator && !hasAnswered: [0, 0]
+        case .handshake where !isInitiator && !hasSentSecondMessage: [0, 0]
         default: []
         }
     }
@@ -147,13 +146,12 @@ package struct LinkMachine: ~Copyable {
             received = []
             throw error
         }
-        if consumed > 0 {
-            received.removeFirst(consumed)
-            consumed = 0
-        }
+        received.removeFirst(consumed)
+        consumed = 0
         return events
     }
 
+    /// Like each function that it calls, returns true if there may be more input to process.
     private mutating func step(_ events: inout [Event]) throws(LinkError) -> Bool {
         switch phase {
         case .preamble: try readPreamble(&events)
@@ -181,11 +179,11 @@ package struct LinkMachine: ~Copyable {
         }
         wireVersion = min(high, versions.upperBound)
         var reader = WireReader(Array(bytes[6..<12]))
-        let epoch = (try? reader.u32()) ?? 0
+        let peerEpoch = (try? reader.u32()) ?? 0
         peerCompresses = ((try? reader.u16()) ?? 0) & CompressionFormat.offerFlag != 0
         // Use the newest epoch that both ends may have.
-        self.epoch = min(epoch, offeredEpoch)
-        guard let secret = identity.secrets[self.epoch] else { throw .unknownEpoch(epoch) }
+        epoch = min(peerEpoch, offeredEpoch)
+        guard let secret = identity.secrets[epoch] else { throw .unknownEpoch(peerEpoch) }
         // The handshake authenticates both preambles, so neither can be modified in transit.
         let own = preamble()
         var prologue = SigningContext.link.label + identity.root.meshID.array
@@ -248,7 +246,7 @@ package struct LinkMachine: ~Copyable {
             try send(&events) { handshake throws(NoiseError) in try handshake.writeSecond(ownHello)
             }
             phase = .third
-            hasAnswered = true
+            hasSentSecondMessage = true
         default:
             try finishHandshake(try LinkHello(decoding: payload), current.peerKey, events: &events)
         }
@@ -271,12 +269,13 @@ package struct LinkMachine: ~Copyable {
         let isPeerNewer = (root.version, root.hasAllowlist ? 1 : 0) < (hello.rootVersion, 1)
         let sendsRoot: Bool = isPeerOlder && root.hasAllowlist
         let receivesRoot: Bool = isPeerNewer && hello.isRootComplete
-        let certificate = sendsRoot || receivesRoot ? nil : try validate(hello, provenKey)
+        let transfersRoot: Bool = sendsRoot || receivesRoot
+        let certificate = transfersRoot ? nil : try validate(hello, provenKey)
         if phase == .second {
             let ownHello = LinkHello(identity).encoded
             try send(&events) { handshake throws(NoiseError) in try handshake.writeThird(ownHello) }
         }
-        guard let salt = split() else { return }
+        guard let salt = deriveCipherStates() else { return }
         if let certificate {
             phase = .open
             // Within a site, bandwidth is cheaper than the CPU time for compression.
@@ -315,7 +314,8 @@ package struct LinkMachine: ~Copyable {
     /// Receives the peer's newer root document, which must be its first message.
     private mutating func readRoot(_ events: inout [Event]) throws(LinkError) -> Bool {
         guard let (bytes, hasMore) = try decryptFrame() else { return false }
-        if try rootReceiver?.append(bytes) == true { events.append(.transferringRoot) }
+        let hasProgressed: Bool = try rootReceiver?.append(bytes) == true
+        if hasProgressed { events.append(.transferringRoot) }
         guard !hasMore, let root = try rootReceiver.take()?.finish() else { return true }
         events.append(.newRoot(root))
         events.append(.ended(.rootWasTaken(root.version)))
@@ -344,10 +344,8 @@ package struct LinkMachine: ~Copyable {
         return certificate
     }
 
-    /// Derives the cipher states of both directions from the finished handshake.
-    ///
     /// - Returns: the salt with which both ends compute short hashes.
-    private mutating func split() -> Salt? {
+    private mutating func deriveCipherStates() -> Salt? {
         guard let handshake else { return nil }
         let keys = handshake.split()
         sending = keys.sending
@@ -376,13 +374,13 @@ package struct LinkMachine: ~Copyable {
 
     private mutating func readFrame(_ events: inout [Event]) throws(LinkError) -> Bool {
         guard let (bytes, hasMore) = try decryptFrame() else { return false }
-        partial += bytes
-        guard partial.count <= LinkSpecification.messageBytesMax else {
-            throw .badLength(partial.count)
+        partialMessage += bytes
+        guard partialMessage.count <= LinkSpecification.messageBytesMax else {
+            throw .badLength(partialMessage.count)
         }
         if !hasMore {
-            events.append(.message(try compressor?.decompress(partial) ?? partial))
-            partial = []
+            events.append(.message(try compressor?.decompress(partialMessage) ?? partialMessage))
+            partialMessage = []
         }
         return true
     }

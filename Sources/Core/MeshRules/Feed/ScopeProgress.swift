@@ -25,6 +25,8 @@ package struct ScopeProgress: Sendable {
         case invalidated
     }
 
+    private static let unknownHash: UInt64 = 0
+
     private var logs: [LogTag: LogProgress] = [:]
     private var status: ScopeStatus
     /// The consumer's copy of `status`, from which `takeChanges` detects a change.
@@ -48,7 +50,7 @@ package struct ScopeProgress: Sendable {
             advanceFrontier(log.author, to: delivered.through)
             logs[LogTag(log.author)]?.commitHash = delivered.commit
         }
-        guard logs.count == checkpoint.counts[scope] ?? 0 else { return nil }
+        guard logs.count == (checkpoint.counts[scope] ?? 0) else { return nil }
     }
 
     /// Adds a name/value pair that the consumer has stored. Returns false if it is malformed.
@@ -124,7 +126,6 @@ package struct ScopeProgress: Sendable {
         status.filterHash = filterHash
     }
 
-    /// Treats a cursor that the server accepted as one from another server.
     mutating func discardCursor() { resume(with: .foreign, filterHash: status.filterHash) }
 
     /// All scopes share one cursor. Call this if the cursor may pass this scope's unsent records.
@@ -132,7 +133,6 @@ package struct ScopeProgress: Sendable {
 
     package mutating func requireReset() { status.flags.insert(.isResetting) }
 
-    /// Forgets what was delivered.
     package mutating func beginReset() {
         changedLogs.formUnion(logs.keys)
         (logs, logsAheadOfServer) = ([:], [])
@@ -182,23 +182,23 @@ package struct ScopeProgress: Sendable {
         for (tag, progress) in logs {
             guard let (log, head) = storedLogs[tag] else {
                 // A finished log was dropped on purpose. Any other absent log has yet to arrive.
-                if declaredEndsByTag[tag] ?? 0 >= progress.highest {
+                if (declaredEndsByTag[tag] ?? 0) >= progress.highest {
                     set(nil, for: tag)
                 } else {
                     logsAheadOfServer.insert(tag)
                 }
                 continue
             }
-            if head.forkStart ?? .max <= progress.frontier {
+            let isPastFork: Bool = (head.forkStart ?? .max) <= progress.frontier
+            let isPastCorruption: Bool = (head.firstCorrupt ?? .max) <= progress.frontier
+            if isPastFork {
                 isSameHistory = false
-            } else if head.frontier < progress.highest
-                || head.firstCorrupt ?? .max <= progress.frontier
-            {
+            } else if head.frontier < progress.highest || isPastCorruption {
                 logsAheadOfServer.insert(tag)
-            } else if progress.commitHash != 0 {
-                let id = try Self.shortCommitHash(
+            } else if progress.commitHash != Self.unknownHash {
+                let hash = try Self.shortCommitHash(
                     containing: progress.frontier, of: log, head, commitHash)
-                if id != 0, id != progress.commitHash { isSameHistory = false }
+                if hash != Self.unknownHash, hash != progress.commitHash { isSameHistory = false }
             }
         }
         return isSameHistory
@@ -226,7 +226,7 @@ package struct ScopeProgress: Sendable {
         guard sequence > progress.frontier, !logsAheadOfServer.contains(tag) else { return }
         if hasStates { status.flags.insert(.statesMayBeAhead) }
         recordGap(author, through: sequence)
-        (progress.frontier, progress.commitHash) = (sequence, 0)
+        (progress.frontier, progress.commitHash) = (sequence, Self.unknownHash)
         progress.highest = max(progress.highest, sequence)
         set(progress, for: tag)
     }
@@ -245,7 +245,8 @@ package struct ScopeProgress: Sendable {
         _ log: LogName, at head: LogHead, commitHash: (LogName, UInt64) throws -> Digest?
     ) rethrows {
         let tag = LogTag(log.author)
-        guard var progress = logs[tag], progress.commitHash == 0, !logsAheadOfServer.contains(tag)
+        guard var progress = logs[tag], progress.commitHash == Self.unknownHash,
+            !logsAheadOfServer.contains(tag)
         else { return }
         if let fork = head.forkStart {
             progress.frontier = min(progress.frontier, max(fork, 1) - 1)
@@ -279,13 +280,12 @@ package struct ScopeProgress: Sendable {
         changedLogs.insert(tag)
     }
 
-    /// Returns 0 if the commit is unknown, as `LogProgress.commitHash` expects.
     private static func shortCommitHash(
         containing sequence: UInt64, of log: LogName, _ head: LogHead,
         _ lookUp: (LogName, UInt64) throws -> Digest?
     ) rethrows -> UInt64 {
-        guard sequence > 0 else { return 0 }
+        guard sequence > 0 else { return unknownHash }
         let id = sequence == head.frontier ? head.id : try lookUp(log, sequence)
-        return id.map { ProgressText.abbreviation(of: $0.array) } ?? 0
+        return id.map { ProgressText.abbreviation(of: $0.array) } ?? unknownHash
     }
 }

@@ -20,7 +20,7 @@ struct RetryCorrector {
     }
 
     /// - Parameters:
-    ///   - repair: Must have loaded all that it needs.
+    ///   - repair: The duplicated requests. Their data must already be loaded into `work`.
     ///   - deferred: Receives the duplicate increments that cannot be cancelled yet.
     func correct(
         _ repair: RetryRepair, deferred: inout DeferredDuplicates, with writer: inout LogWriter,
@@ -39,24 +39,25 @@ struct RetryCorrector {
         let affectedKeys: Set<KeyName> = repair.valueKeys.union(repair.counters)
         for key in affectedKeys.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
             // If this node may no longer write, correction is left to the other server.
-            guard let policy = admission.policy(for: key.scope, in: &work) else { continue }
-            if policy.policy.merge == .counter {
-                let pending: Set<Increment> = cancel(
-                    repair.duplicates(of: key, work, context), of: key, under: policy.id,
+            guard let current = admission.policy(for: key.scope, in: &work) else { continue }
+            if current.policy.merge == .counter {
+                let deferredIncrements: Set<Increment> = cancel(
+                    repair.duplicates(of: key, work, context), of: key, under: current.id,
                     with: &writer, in: &work, followUps: &followUps)
-                let postponed = (repair.remoteIncrements[key] ?? []).filter {
-                    pending.contains($0.increment)
+                let evidence = (repair.remoteIncrements[key] ?? []).filter {
+                    deferredIncrements.contains($0.increment)
                 }
-                work.counts.retriesUnverified += deferred.add(postponed, to: key)
+                let droppedCount: Int = deferred.add(evidence, to: key)
+                work.counts.retriesUnverified += droppedCount
                 continue
             }
             let plan = VersionRepair(
                 versions: repair.versions(of: key, work),
                 generations: work.generations(in: key.scope),
                 node: context.node, nowMilliseconds: wallMilliseconds)
-            for correction in plan.corrections where correction.merge == policy.policy.merge {
+            for correction in plan.corrections where correction.merge == current.policy.merge {
                 reassert(
-                    correction, of: key.scope, under: policy.id, with: &writer, in: &work,
+                    correction, of: key.scope, under: current.id, with: &writer, in: &work,
                     followUps: &followUps)
             }
         }

@@ -17,7 +17,7 @@ package struct Expirer {
         let hasMoreFeed: Bool
     }
 
-    private static let saveIntervals: ClosedRange<UInt64> = 2000...600_000
+    private static let saveIntervalsMs: ClosedRange<UInt64> = 2000...600_000
 
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -29,8 +29,8 @@ package struct Expirer {
     private var opened: (uptime: UInt64, at: Instant)?
     private var saved = ExpiryQueue.Progress()
     private var position: FeedPosition = .beginning
-    /// `changeCount` when the feed was last read to its end; nil if it has not been yet.
-    private var changeCountAtFeedEnd: Int?
+    /// `ttlChanges` when the feed was last read to its end; nil if it has not been yet.
+    private var ttlChangesAtFeedEnd: Int?
     /// A wall clock reading that peers have confirmed, in milliseconds since 1970. The monotonic
     /// clock advances it, so a change of the system clock has no effect until peers confirm it.
     package var confirmedClock: (wall: UInt64, at: Instant)?
@@ -46,10 +46,10 @@ package struct Expirer {
 
     /// Whether `step` has anything to do. This reads no disk.
     package var hasWork: Bool {
-        changeCountAtFeedEnd != changeCount || queue.mayHaveDueTimers(at: time)
+        ttlChangesAtFeedEnd != ttlChanges || queue.mayHaveDueTimers(at: time)
     }
 
-    private var changeCount: Int { store.statistics.counts.ttlChanges }
+    private var ttlChanges: Int { store.statistics.counts.ttlChanges }
 
     private var time: ExpiryTime {
         func elapsed(since start: Instant) -> UInt64 {
@@ -92,7 +92,7 @@ package struct Expirer {
         do {
             return try work(&self)
         } catch let error as ExpiryQueue.Corruption {
-            (opened, changeCountAtFeedEnd) = (nil, nil)
+            (opened, ttlChangesAtFeedEnd) = (nil, nil)
             try queue.removeAll()
             throw error
         }
@@ -100,17 +100,17 @@ package struct Expirer {
 
     /// Saves the feed position and the total uptime. A crash loses the uptime since the last save,
     /// and delays every timer by that much. The time between saves is therefore a tenth of the wait
-    /// for the next timer, clamped to `saveIntervals`.
+    /// for the next timer, clamped to `saveIntervalsMs`.
     package mutating func saveProgress(isStopping: Bool) throws {
         guard opened != nil, store.writeRefusal == nil else { return }
         // If no lifetime has changed, skip to the feed's end. Read that end first: the store raises
-        // `changeCount` before it extends the feed, so the count includes every change up to `end`.
+        // `ttlChanges` before it extends the feed, so the count includes every change up to `end`.
         let end: FeedPosition = store.lastPosition
-        if changeCountAtFeedEnd == changeCount { position = max(position, end) }
+        if ttlChangesAtFeedEnd == ttlChanges { position = max(position, end) }
         guard hasTimers || position != saved.position else { return }
         let wait: UInt64 = max(queue.nextCheck ?? .max, saved.totalUptime) - saved.totalUptime
         let interval: UInt64 = min(
-            max(wait / 10, Self.saveIntervals.lowerBound), Self.saveIntervals.upperBound)
+            max(wait / 10, Self.saveIntervalsMs.lowerBound), Self.saveIntervalsMs.upperBound)
         if isStopping || time.totalUptime >= saved.totalUptime + interval {
             try commit([:], at: position)
         }
@@ -125,10 +125,10 @@ package struct Expirer {
 
     /// Updates the timers of the keys in the feed's next page. Returns false at the feed's end.
     private mutating func readFeedPage() throws -> Bool {
-        let count: Int = changeCount
-        guard count != changeCountAtFeedEnd else { return false }
+        let count: Int = ttlChanges
+        guard count != ttlChangesAtFeedEnd else { return false }
         guard let (names, end) = try keys.changed(after: position) else {
-            changeCountAtFeedEnd = count
+            ttlChangesAtFeedEnd = count
             return false
         }
         let timers: [ExpiryQueue.ID: ExpiryTimer] = try queue.timers(names.map(ExpiryQueue.id))
@@ -153,7 +153,7 @@ package struct Expirer {
             guard let key = try keys.key(of: old) else { continue }
             var timer = ExpiryTimer(key.lifetime, in: old.scope, continuing: old, at: time)
             if let overdue = timer.overdue(at: time) {
-                timer.postpone(at: time)
+                timer.postpone(at: time)  // Check again later, in case no tombstone is written now.
                 if turns.mayExpire(
                     writtenBy: timer.dot.author.node, homeSite: key.homeSite, overdue: overdue)
                 {
@@ -172,12 +172,12 @@ package struct Expirer {
         for (name, error) in results {
             let id: ExpiryQueue.ID = ExpiryQueue.id(of: name)
             switch error?.cause {
-            case nil: updates[id]?.new = nil
+            case nil: updates[id]?.new = nil  // The key has expired, so delete its timer.
             // The key was written meanwhile, or an operator has taken away the right to write.
             case .preconditionFailed?, .notGranted?, .revoked?, .leaving?: break
             // A namespace that takes no deletions must not hold up the timers of the others.
             case .unknownNamespace?, .wrongMerge?, .repairing?: break
-            // The timer stays due, so the failure lasts until its cause is fixed.
+            // Drop the update. The timer stays due, so each step fails until the cause is fixed.
             default: (updates[id], failure) = (nil, error)
             }
         }
