@@ -47,8 +47,10 @@ struct PeerRules: Sendable {
         let lockedIssues = keyRequestIssues(of: server).merging(
             witnessed.filter { $0.code == .locked })
         let status = correctedStatus(server, isLocked: !lockedIssues.isEmpty)
+        let isAlive: Bool = status.state == .alive
         let codeIssues = healthCodeIssues(of: server)
         let selfReported: [HealthIssue] = status.selfReportedIssues
+        // A channel distributes releases of content, such as a catalogue, to the servers.
         let lateChannels: [String?] = selfReported.filter { $0.code == .contentBehind }.map {
             $0.text(.channel)
         }
@@ -66,27 +68,21 @@ struct PeerRules: Sendable {
             issues.append(HealthIssue(.versionIncompatible, server.name))
         }
         issues += lockedIssues
-        if lockedIssues.isEmpty, let absence = unreachableIssue(of: status) {
-            issues.append(absence)
-        }
-        if status.state == .alive, let issue = reports.linkBlockedIssue(of: server) {
-            issues.append(issue)
-        }
+        if lockedIssues.isEmpty, let issue = unreachableIssue(of: status) { issues.append(issue) }
+        if isAlive, let issue = reports.linkBlockedIssue(of: server) { issues.append(issue) }
         if let issue = reports.unreachableInSiteIssue(of: status) { issues.append(issue) }
         issues += codeIssues.filter { $0.code.kind == .fault }
         issues += codeIssues.filter { $0.code.kind != .fault }
         issues += channels.compactMap { $0.issue(of: server.name) }
-        if status.state == .alive, let issue = lagOrSilenceIssue(of: server) {
-            issues.append(issue)
-        }
-        if status.state == .alive, status.report?.isBackupOverdue == true {
+        if isAlive, let issue = lagOrSilenceIssue(of: server) { issues.append(issue) }
+        if isAlive, status.report?.isBackupOverdue == true {
             issues.append(HealthIssue(.backupOverdue, server.name))
         }
         // The health report may predate a channel's status. Drop issues of up-to-date channels.
         let currentChannels: [String?] = channels.filter { $0.state == .current }.map(\.channel)
         issues = issues.merging(
             selfReported.filter { !currentChannels.contains($0.text(.channel)) })
-        let hasEvidence = status.state == .alive && status.isReportFresh
+        let hasEvidence = isAlive && status.isReportFresh
         return ServerHealth(
             status: status, issues: issues, channels: channels,
             checksWithoutEvidence: hasEvidence ? [] : allChecks.subtracting([.link]))
@@ -122,12 +118,13 @@ struct PeerRules: Sendable {
     private func keyRequestIssues(of server: ServerFacts) -> [HealthIssue] {
         server.keyRequests.filter { request in
             request.age <= Self.keyRequestGapMax
-                || server.status.reportAge.map { $0 >= request.age } ?? true
+                || (server.status.reportAge.map { $0 >= request.age } ?? true)
         }
         .map { HealthIssue(.locked, server.name, with: [.address: .text($0.address)]) }
     }
 
     /// The clock offset of `server`, if excessive. A site never reports a central server's clock.
+    /// If our own clock is wrong (`facts.clockError`), the offset says nothing about `server`.
     private func clockError(of server: ServerFacts) -> Duration? {
         guard facts.clockError == nil, facts.thisServer.isCentral || !server.isCentral,
             let offset = server.clockOffset, max(offset, .zero - offset) > Self.clockTolerance
@@ -138,10 +135,10 @@ struct PeerRules: Sendable {
     private func healthCodeIssues(of server: ServerFacts) -> [HealthIssue] {
         // Omit `linkBlocked`, which is shown on the server that cannot be reached. Omit
         // `seedSilent` once the centre is found, as an unresponsive seed address then does no harm.
-        let hasCentre = facts.thisServer.isCentral ? !server.isCentral : facts.centre.hasPath
+        let hasFoundCentre = facts.thisServer.isCentral ? !server.isCentral : facts.centre.hasPath
         let offset = clockError(of: server)
         let healthCodes = server.status.healthCodes.filter {
-            $0 != .linkBlocked && !($0 == .seedSilent && hasCentre)
+            $0 != .linkBlocked && !($0 == .seedSilent && hasFoundCentre)
                 && !($0 == .clockWrong && offset != nil)
         }
         var issues = healthCodes.map { reports.issue(for: $0, of: server.status) }
@@ -153,9 +150,9 @@ struct PeerRules: Sendable {
 
     private func lagOrSilenceIssue(of server: ServerFacts) -> HealthIssue? {
         let status = server.status
+        let unsyncedFor: Duration = server.syncAge ?? status.inStateFor ?? .zero
         if let lag = status.lag, lag.count > Self.lagTolerance,
-            !status.healthCodes.contains(.behind),
-            server.syncAge ?? status.inStateFor ?? .zero >= PendingRecords.stallThreshold
+            !status.healthCodes.contains(.behind), unsyncedFor >= PendingRecords.stallThreshold
         {
             return HealthIssue(lagOf: status)
         }
@@ -173,6 +170,7 @@ struct PeerRules: Sendable {
         case .away:
             var lastCodes =
                 server.report?.healthCodes.filter { $0 != .linkBlocked }.map(\.name) ?? []
+            // An empty subject means that the issue concerns the reporting server itself.
             for issue in server.report?.issues ?? []
             where issue.subject.isEmpty && !lastCodes.contains(issue.code) {
                 lastCodes.append(issue.code)

@@ -86,7 +86,7 @@ final class CatchUpMonitor: Sendable {
         store.report(operation: "track the database's catch-up with peers", error: error)
     }
 
-    /// Returns a blocking job that checks and saves the progress, or nil if none is due.
+    /// Returns a *pass*, a blocking job that checks and saves the progress; nil if none is due.
     func nextPass(of engine: Engine) -> (@Sendable () -> Void)? {
         if store.rights.directory.isCatchingUp { isFinished.store(false, ordering: .relaxed) }
         if isFinished.load(ordering: .relaxed) { return nil }
@@ -96,8 +96,9 @@ final class CatchUpMonitor: Sendable {
             return nil
         }
         let tick: Int = ticks.wrappingAdd(1, ordering: .relaxed).oldValue
-        let isDue: Bool = tick.isMultiple(of: Self.ticksPerCounterCheck)
-        guard isDue || scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty || hasUnsavedState,
+        let isCounterCheckDue: Bool = tick.isMultiple(of: Self.ticksPerCounterCheck)
+        let awaitsScopes: Bool = scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty
+        guard isCounterCheckDue || awaitsScopes || hasUnsavedState,
             !isPassPending.exchange(true, ordering: .relaxed)
         else { return nil }
         let peers = SyncedPeers(engine.peers, exchanges: engine.syncStates, site: store.site)
@@ -156,10 +157,11 @@ final class CatchUpMonitor: Sendable {
     /// Whether `markerFile` should exist. On a server's first start, the file also stays until the
     /// counters have caught up, so that the removal of the file means that the server is ready.
     private var needsMarker: Bool {
-        markerExists.load(ordering: .relaxed) && store.rights.directory.isFirstStart
+        (markerExists.load(ordering: .relaxed) && store.rights.directory.isFirstStart)
             ? isBehind : scopes.isNewOrRestored
     }
 
+    /// False while a stalled or read-only disk has suspended the store, as nothing can be saved.
     private var hasUnsavedState: Bool {
         store.suspension == nil
             && (savedCounterState.withLock { $0 } != counterState.currentValue
@@ -193,8 +195,8 @@ package struct SyncedPeers: Sendable {
     package init(_ peers: [PeerStatus], exchanges: [NodeID: PeerSyncState], site: String) {
         let synced: [Ticket] = peers.filter { exchanges[$0.certificate.node]?.lastInSync != nil }
             .map(\.certificate.ticket)
-        sufficeForCatchUp =
-            !synced.isEmpty && synced.count == peers.count || synced.contains { $0.site == site }
+        let areAllInSync: Bool = !synced.isEmpty && synced.count == peers.count
+        sufficeForCatchUp = areAllInSync || synced.contains { $0.site == site }
         includeCentre = synced.contains(where: \.isCentral)
     }
 }

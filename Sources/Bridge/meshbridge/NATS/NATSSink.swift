@@ -12,7 +12,7 @@ import MeshClient
 /// works after any delay. JetStream's own deduplication covers only messages still in flight.
 actor NATSSink: CheckpointingSink {
     /// The most IDs that `publishedAhead` holds. This is several times the largest batch.
-    private static let aheadMax = 5000
+    private static let idCountMax = 5000
     private static let idleCheckInterval = Duration.seconds(5)
 
     private let executor = BlockingExecutor("nats-sink")
@@ -57,6 +57,7 @@ actor NATSSink: CheckpointingSink {
         NATSStream(connection: try NATSConnection(settings), name: settings.stream)
     }
 
+    /// Tests the permissions that the sink needs. A `probe` changes nothing at the broker.
     func check() throws {
         let events = try connect()
         let journal = NATSJournal.stream(beside: events, sinkName: sinkName)
@@ -79,17 +80,17 @@ actor NATSSink: CheckpointingSink {
         let (progress, savedSequence, savedIDs) = try journal.load(for: state)
         var unsavedIDs: [String] = []
         let start = max((savedSequence ?? state.last) &+ 1, state.first)
-        for position in stride(from: start, through: state.last, by: 1).prefix(Self.aheadMax) {
-            let message = try stream.entry(position)?.message
+        for sequence in stride(from: start, through: state.last, by: 1).prefix(Self.idCountMax) {
+            let message = try stream.entry(sequence)?.message
             if message?.contentType == CloudEventEncoder.contentType, let id = message?.id {
                 unsavedIDs.append(StreamOrdering.deliveryID(of: id))
             }
         }
         (self.stream, self.journal, self.progress) = (stream, journal, progress)
         (lastStreamSequence, streamCreatedAt, uncommitted) = (state.last, state.created, ([], 0))
-        publishedAhead = (savedIDs + unsavedIDs).suffix(Self.aheadMax)
+        publishedAhead = (savedIDs + unsavedIDs).suffix(Self.idCountMax)
         ordering.update(state)
-        try save(nil)
+        try saveCheckpoint()
     }
 
     func loadProgress() -> FeedProgress { progress }
@@ -99,7 +100,7 @@ actor NATSSink: CheckpointingSink {
         try stream.requireOpen().connection.requireConnected()
         // A stream with work-queue retention deletes messages once they are consumed. After a
         // crash, `open` could not read the IDs of deleted messages, so save the IDs in the journal.
-        if uncommitted.ids.count > uncommitted.saved { try save(nil) }
+        if uncommitted.ids.count > uncommitted.saved { try saveCheckpoint() }
         guard .now > checkedAt + Self.idleCheckInterval else { return }
         try journal?.requireLock()
         try requireSameStream()
@@ -188,9 +189,9 @@ actor NATSSink: CheckpointingSink {
             })
         var previous: StreamResponse?
         for ((index, id), response) in zip(unsent, responses) {
-            if case .stored(let position) = response {
-                guard position > lastStreamSequence else { throw streamReplacedError }
-                lastStreamSequence = position
+            if case .stored(let sequence) = response {
+                guard sequence > lastStreamSequence else { throw streamReplacedError }
+                lastStreamSequence = sequence
             }
             let outcome = try ordering.outcome(of: response, after: previous, id: id)
             if case .confirmed = outcome { uncommitted.ids.append(id) }
@@ -201,15 +202,15 @@ actor NATSSink: CheckpointingSink {
     func commit(_ update: FeedProgressUpdate, of progress: FeedProgress) throws {
         (self.progress, uncommitted) = (progress, ([], 0))
         ordering.endBatch()
-        try save(update)
+        try saveCheckpoint(update)
     }
 
-    private func save(_ update: FeedProgressUpdate?) throws {
+    private func saveCheckpoint(_ update: FeedProgressUpdate? = nil) throws {
         let ids = uncommitted.ids
         let omitsIDList = try isIDListSaved && ids.isEmpty && !journal.requireOpen().needsSnapshot
-        let base = Checkpoint(
+        let checkpoint = Checkpoint(
             sequence: lastStreamSequence, ahead: omitsIDList ? nil : publishedAhead + ids)
-        try journal?.append(update, of: progress, base: base)
+        try journal?.append(update, of: progress, base: checkpoint)
         (isIDListSaved, uncommitted.saved) = (ids.isEmpty, ids.count)
     }
 }

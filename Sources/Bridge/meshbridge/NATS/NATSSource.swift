@@ -12,23 +12,23 @@ actor NATSSource: Source {
 
     private let settings: NATSSettings
     private let subject: String?
-    private let name: String
-    private let record: SessionRecord
+    private let consumerName: String
+    private let savedSession: SessionRecord
     private var consumer: NATSConsumer?
     private var subscription: OpaquePointer?
     private var unacknowledged: [(handle: OpaquePointer, sequence: UInt64)] = []
     private var filter: String?
     private var streamCreated: Int64?
-    /// Every message up to this sequence number is stored, filtered out or part of a known gap.
+    /// Every message up to this sequence number is stored, filtered out or known to be lost.
     private var position: UInt64 = 0
     private var checkedAt = ContinuousClock.now
-    private var gap: String?  // A data loss message that has not been reported yet.
+    private var unreportedLoss: String?
 
     init(_ settings: NATSSettings, subject: String?, consumer: String, record: SessionRecord) {
         self.settings = settings
         self.subject = subject
-        self.record = record
-        name = consumer
+        savedSession = record
+        consumerName = consumer
     }
 
     private var spec: NATSStream.Spec {
@@ -37,7 +37,7 @@ actor NATSSource: Source {
 
     private func connect() throws -> NATSConsumer {
         let stream = NATSStream(connection: try NATSConnection(settings), name: settings.stream)
-        return NATSConsumer(stream: stream, name: name)
+        return NATSConsumer(stream: stream, name: consumerName)
     }
 
     func check() throws {
@@ -64,59 +64,62 @@ actor NATSSource: Source {
             var options = jsSubOptions()
             jsSubOptions_Init(&options)
             options.Stream = arena.string(settings.stream)
-            options.Consumer = arena.string(name)
+            options.Consumer = arena.string(consumerName)
             try NATSConnection.check(
                 js_PullSubscribe(
-                    &subscription, connection.jetStream, subject ?? "", name, nil, &options, nil
-                ))
+                    &subscription, connection.jetStream, subject ?? "", consumerName, nil, &options,
+                    nil))
         }
     }
 
     /// Creates the stream and the consumer if necessary, and reports messages lost in the meantime.
     private func resume(_ consumer: NATSConsumer) async throws -> NATSConsumer.State {
-        let previous = try await record.load()
+        let previousSession = try await savedSession.load()
         let stream = try consumer.stream.ensure(spec)
-        let names = "\(settings.stream) \(name) "
-        let session = names + String(stream.created)
-        let isKnown = previous?.hasPrefix(names) == true  // Whether we used this consumer before.
+        // A session includes the stream's creation time, which reveals a replaced stream.
+        let sessionPrefix = "\(settings.stream) \(consumerName) "
+        let session = sessionPrefix + String(stream.created)
+        let wasUsedBefore = previousSession?.hasPrefix(sessionPrefix) == true
         if stream.created != streamCreated || stream.last < position { position = 0 }
         streamCreated = stream.created
-        let isMissing = try consumer.state() == nil
-        if isMissing {
+        let isConsumerMissing = try consumer.state() == nil
+        if isConsumerMissing {
             // A work queue holds only unread messages, and a consumer must start at the first.
             try consumer.create(filter: subject, after: stream.removesConsumed ? 0 : position)
         }
         let state = try consumer.requireState()
         filter = state.filter
-        if position == 0, !(isMissing && isKnown) { position = state.position }
-        if isKnown || state.hasDelivered { noteDrops(in: stream) }
-        if isKnown, previous != session, !state.hasDelivered {
-            gap = "NATS: the stream \(settings.stream) was replaced; any unread messages are lost"
+        // Without a position of our own, use the consumer's, unless it was lost and recreated.
+        if position == 0, !(isConsumerMissing && wasUsedBefore) { position = state.position }
+        if wasUsedBefore || state.hasDelivered { noteDroppedMessages(in: stream) }
+        if wasUsedBefore, previousSession != session, !state.hasDelivered {
+            unreportedLoss =
+                "NATS: the stream \(settings.stream) was replaced; any unread messages are lost"
         }
-        try await record.reportLoss(gap)
-        gap = nil
-        if previous != session { try await record.save(session) }
+        try await savedSession.reportLoss(unreportedLoss)
+        unreportedLoss = nil
+        if previousSession != session { try await savedSession.save(session) }
         return state
     }
 
-    private func noteDrops(in stream: StreamState) {
+    private func noteDroppedMessages(in stream: StreamState) {
         let count = stream.dropped(after: position, filter: filter)
         guard count > 0 else { return }
         position += count
-        gap =
+        unreportedLoss =
             "NATS: the stream \(settings.stream) dropped up to \(count) messages "
             + "before the source read them"
     }
 
     /// Compares the stream with what the source has read. A pull request reveals neither dropped
     /// messages nor a deleted consumer.
-    private func inspect() throws {
+    private func checkForLoss() throws {
         let consumer = try consumer.requireOpen()
         let stream = try consumer.stream.requireState()
         guard stream.created == streamCreated else {
             throw BridgeError("NATS: the stream \(settings.stream) was replaced")
         }
-        noteDrops(in: stream)
+        noteDroppedMessages(in: stream)
         if unacknowledged.isEmpty, try consumer.requireState().isDrained { position = stream.last }
         checkedAt = .now
     }
@@ -145,9 +148,9 @@ actor NATSSource: Source {
             $1.sequence == position &+ UInt64($0 + 1)
         }
         if !isContiguous || (unacknowledged.isEmpty && .now > checkedAt + Self.idleCheckInterval) {
-            try inspect()
+            try checkForLoss()
         }
-        received.gap = gap.take()
+        received.gap = unreportedLoss.take()
         return received
     }
 
@@ -168,12 +171,12 @@ actor NATSSource: Source {
             defer { jsMsgMetaData_Destroy(metadata) }
             unacknowledged.append((handle, metadata?.pointee.Sequence.Stream ?? 0))
             try NATSConnection.check(status)
-            guard let position = metadata?.pointee else { continue }
+            guard let delivery = metadata?.pointee else { continue }
             var message = Message(nats: handle)
             // The timestamp keeps ids unique if the stream is deleted and created again.
-            message.id = message.id ?? "\(position.Timestamp)-\(position.Sequence.Stream)"
+            message.id = message.id ?? "\(delivery.Timestamp)-\(delivery.Sequence.Stream)"
             received.messages.append(message)
-            received.waiting = position.NumPending
+            received.waiting = delivery.NumPending
         }
     }
 

@@ -55,23 +55,23 @@ package struct DiskWatch: Sendable {
     /// The time that the process was seen running. All other times are on this scale.
     private var clock: Duration = .zero
     private var lastTick: Instant?
-    private var running: Probe?
-    private var probeStarted: Duration = .zero - probeInterval
-    private var syncStarted: Duration = .zero
+    private var runningProbe: Probe?
+    private var probeStartedAt: Duration = .zero - probeInterval
+    private var syncStartedAt: Duration = .zero
     private var completedWrites: Int = 0
-    private var writeCompleted: Duration = .zero
-    private var writeStarted: Duration?
+    private var writeCompletedAt: Duration = .zero
+    private var writeStartedAt: Duration?
     private var stalledSince: Duration?
-    private var lastFull: Duration?
+    private var lastFullAt: Duration?
     private var refusal: Outcome?
-    /// The times of the latest syncs, as long as each was slow.
+    /// The durations of the latest syncs, as long as each was slow.
     private var slowSyncs: [Duration] = []
 
     package init() {}
 
     /// A disk that has run out of inodes counts as working, because it is only full.
     package var condition: DiskCondition {
-        stalledSince != nil ? .stalled : refusal == .refused ? .readOnly : .working
+        stalledSince != nil ? .stalled : (refusal == .refused ? .readOnly : .working)
     }
 
     package var stallDuration: Duration { clock - (stalledSince ?? clock) }
@@ -81,7 +81,7 @@ package struct DiskWatch: Sendable {
         slowSyncs.count == Self.slowSyncsNeeded ? slowSyncs.min() : nil
     }
 
-    package var isFull: Bool { lastFull.map { clock - $0 < Self.fullHoldTime } ?? false }
+    package var isFull: Bool { lastFullAt.map { clock - $0 < Self.fullHoldTime } ?? false }
 
     /// Advances the time. Call it several times a second.
     ///
@@ -89,38 +89,37 @@ package struct DiskWatch: Sendable {
     package mutating func tick(_ activity: Activity, at now: Instant) -> Probe? {
         clock += min(now.since(lastTick ?? now), Self.maxTickGap)
         lastTick = now
-        if activity.isFull { lastFull = clock }
+        if activity.isFull { lastFullAt = clock }
         if activity.completedWrites != completedWrites {
-            (completedWrites, writeCompleted, writeStarted) = (activity.completedWrites, clock, nil)
+            completedWrites = activity.completedWrites
+            (writeCompletedAt, writeStartedAt) = (clock, nil)
         }
-        writeStarted = activity.isWriting ? writeStarted ?? clock : nil
+        writeStartedAt = activity.isWriting ? (writeStartedAt ?? clock) : nil
         if isProbeOverdue || isWriteOverdue { stalledSince = stalledSince ?? clock }
 
-        guard running == nil, clock - probeStarted >= Self.probeInterval else { return nil }
-        let needsSync: Bool =
-            activity.isWriting || activity.isReading || stalledSince != nil || !slowSyncs.isEmpty
-            || clock - syncStarted >= Self.idleSyncInterval
-        running = refusal != nil ? .reopen : needsSync ? .sync : .access
-        probeStarted = clock
-        if running == .sync { syncStarted = clock }
-        return running
+        guard runningProbe == nil, clock - probeStartedAt >= Self.probeInterval else { return nil }
+        let isBusy: Bool = activity.isWriting || activity.isReading
+        let isSuspect: Bool = stalledSince != nil || !slowSyncs.isEmpty
+        let needsSync: Bool = isBusy || isSuspect || clock - syncStartedAt >= Self.idleSyncInterval
+        runningProbe = refusal != nil ? .reopen : (needsSync ? .sync : .access)
+        probeStartedAt = clock
+        if runningProbe == .sync { syncStartedAt = clock }
+        return runningProbe
     }
 
-    /// Takes the result of the running probe.
-    ///
-    /// Only a prompt answer from the device ends a stall, so a crawling disk does not flap.
+    /// Only a prompt answer from the device ends a stall, so a very slow disk stays `stalled`.
     package mutating func probeFinished(_ outcome: Outcome) {
-        let isPrompt: Bool = clock - probeStarted < Self.probeDeadline
-        if running != .access, isPrompt, outcome != .inconclusive, !isWriteOverdue {
+        let isPrompt: Bool = clock - probeStartedAt < Self.probeDeadline
+        if runningProbe != .access, isPrompt, outcome != .inconclusive, !isWriteOverdue {
             stalledSince = nil
         }
-        if running == .sync {
-            let time: Duration = clock - probeStarted
+        if runningProbe == .sync {
+            let time: Duration = clock - probeStartedAt
             slowSyncs =
                 time < Self.slowSyncTime ? [] : (slowSyncs + [time]).suffix(Self.slowSyncsNeeded)
         }
-        if running == .reopen, outcome == .accepted { needsRestart = true }
-        running = nil
+        if runningProbe == .reopen, outcome == .accepted { needsRestart = true }
+        runningProbe = nil
         recordRefusal(outcome)
     }
 
@@ -130,10 +129,10 @@ package struct DiskWatch: Sendable {
     }
 
     private var isProbeOverdue: Bool {
-        running != nil && clock - max(probeStarted, writeCompleted) >= Self.probeDeadline
+        runningProbe != nil && clock - max(probeStartedAt, writeCompletedAt) >= Self.probeDeadline
     }
 
     private var isWriteOverdue: Bool {
-        writeStarted.map { clock - $0 >= Self.writeDeadline } ?? false
+        writeStartedAt.map { clock - $0 >= Self.writeDeadline } ?? false
     }
 }

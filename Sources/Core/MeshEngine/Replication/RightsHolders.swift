@@ -22,7 +22,7 @@ struct RightsHolders {
     private var sites: [String: Set<NodeID>]
     private var nodesByShortID: [UInt64: NodeID] = [:]
     private var startedAt: Instant?
-    private var reachable: Set<NodeID> = []
+    private var previouslyRunning: Set<NodeID> = []
 
     init(own: Certificate) {
         self.own = own
@@ -127,8 +127,8 @@ struct RightsHolders {
     private mutating func syncIfNeighbourDied(links: LinkTable, replicator: inout Replicator) {
         let running: [NodeID] = directory.servers(of: own.ticket.site)
             .filter { $0.state != .former && !$0.isUnreachable }.map(\.node)
-        defer { reachable = Set(running) }
-        guard running.first == own.node, !reachable.isSubset(of: running) else { return }
+        defer { previouslyRunning = Set(running) }
+        guard running.first == own.node, !previouslyRunning.isSubset(of: running) else { return }
         for link in links.filter(\.isSameSite) { replicator.requestRound(link.id) }
     }
 

@@ -45,9 +45,8 @@ struct Roster {
         revocations[certificate.node] ?? tickets.revocation(of: certificate.ticket)?.encoded
     }
 
-    /// Rejects a connection if either end is revoked, and returns whether it did.
-    ///
-    /// The peer is sent the revocation, or it would dial again and again.
+    /// Rejects a connection if either end is revoked, and returns whether it did. The peer is sent
+    /// the revocation, because otherwise the peer would keep dialling.
     func rejectIfRevoked(_ id: LinkID, peer: Certificate, _ out: inout Output) -> Bool {
         guard let document = revocation(of: own) ?? revocation(of: peer) else { return false }
         if !isSelfRevoked { out.count(.linkRevoked) }
@@ -58,11 +57,11 @@ struct Roster {
 
     /// Rejects a peer whose ticket another node used first, and returns whether it did.
     mutating func rejectIfTicketUsed(_ id: LinkID, peer: Certificate, _ out: inout Output) -> Bool {
-        let wasKnown: Bool = tickets.reusedTickets[peer.node] != nil
+        let wasReuseKnown: Bool = tickets.reusedTickets[peer.node] != nil
         guard case .alreadyUsed(let firstUser) = recordTicketUse(peer, &out) else { return false }
         out.count(.linkTicketUsed)
         // An operator needs the stored certificate to revoke it.
-        if !wasKnown, tickets.reusedTickets[peer.node] != nil {
+        if !wasReuseKnown, tickets.reusedTickets[peer.node] != nil {
             out.request(.saveCertificate(id, peer.encoded))
         }
         // The first user's certificate is the proof.
@@ -98,6 +97,7 @@ struct Roster {
         guard isRevoked(node) || recordTicketUse(certificate, &out) == .firstUse else {
             return false
         }
+        // A node whose old ticket was revoked may rejoin with a newer, valid ticket.
         if revocation(of: certificate) == nil, names.isNewer(certificate) {
             membership.forgetRevoked(node)
         }
@@ -120,12 +120,12 @@ struct Roster {
         guard ticket.grants.contains(where: { $0.verb == .read }) else {
             return membership.retire(node, now: now)
         }
-        let isCancelled: Bool = tickets.revocation(of: ticket) != nil
-        let change: NameHolders.Change = names.claim(certificate, isCancelled: isCancelled)
+        let isTicketRevoked: Bool = tickets.revocation(of: ticket) != nil
+        let change: NameHolders.Change = names.claim(certificate, isCancelled: isTicketRevoked)
         if let displaced = change.displaced { membership.retire(displaced, now: now) }
         if let reinstated = change.reinstated { membership.reinstate(reinstated, now: now) }
         if names.hasName(node) { membership.reinstate(node, now: now) }
-        if isCancelled, !names.hasNewer(node, than: [ticket.serial]) {
+        if isTicketRevoked, !names.hasNewer(node, than: [ticket.serial]) {
             membership.revoke(node, now: now)
         }
     }
@@ -141,7 +141,7 @@ struct Roster {
             departed.insert(node)
             out.request(.saveDeparture(node, presence?.encoded))
         } else if departed.remove(node) != nil {
-            out.request(.saveDeparture(node, nil))
+            out.request(.saveDeparture(node, nil))  // Deletes the stored departure.
         }
     }
 

@@ -53,7 +53,7 @@ package struct RightsDirectory: Sendable {
         case catchUpNeeded
         /// The running process was restored from a snapshot, and lacks the decrements made since.
         case restored
-        /// The database has caught up in these scopes; nil stands for all.
+        /// These scopes are confirmed to have all decrements. Nil means all, and ends the catch-up.
         case confirmed(Set<Scope>?)
         /// No earlier process has used this server's identity.
         case firstStart
@@ -76,7 +76,7 @@ package struct RightsDirectory: Sendable {
     package private(set) var shardMap: ShardMap?
     package private(set) var released: Set<NodeID> = []
     package private(set) var isStarting: Bool = false
-    /// The scopes that have caught up so far; nil if no catch-up is in progress.
+    /// The scopes confirmed to have all decrements so far; nil if no catch-up is in progress.
     package private(set) var confirmedScopes: Set<Scope>?
     package private(set) var isFirstStart: Bool = false
     /// The servers of this site (*neighbours*) that are gone for good, except central servers.
@@ -146,6 +146,7 @@ package struct RightsDirectory: Sendable {
     }
     package var awaitsFormerServers: Bool { !awaitedFormerServers.isEmpty }
     package var mayLackDecrements: Bool { isCatchingUp || awaitsFormerServers }
+    /// Whether there are no past decrements to recover, either our own or a former neighbour's.
     package var hasNoHistory: Bool { isFirstStart && formerNeighbours.isEmpty }
 
     /// Whether `scope` may lack decrements. If so, this server must not use its rights in `scope`.
@@ -156,7 +157,7 @@ package struct RightsDirectory: Sendable {
         isStarting || released.contains(own) || !mayUse(custody(of: own))
     }
 
-    /// Maps each server whose rights nobody can use to the unreachable server that is the cause.
+    /// Maps each server with unusable rights to the unreachable server at fault, by `shortID`.
     package var blockerByOwner: [UInt64: UInt64] {
         var blockerByOwner: [UInt64: UInt64] = [:]
         for record in memberCustodies {
@@ -164,7 +165,7 @@ package struct RightsDirectory: Sendable {
             // server is former or released, check `heir` in its place. This applies even after a
             // released server has returned, because a release cannot end while `heir` is down.
             let needed: [Server] = [record.holder, record.giver].compactMap { node in
-                released.contains(node) ? heir : members.first { $0.node == node } ?? heir
+                released.contains(node) ? heir : (members.first { $0.node == node } ?? heir)
             }
             blockerByOwner[CounterCell.Transfer.shortID(of: record.owner)] =
                 needed.first(where: \.isUnreachable)?.shortID
@@ -193,10 +194,10 @@ package struct RightsDirectory: Sendable {
         for siteName in relevant {
             for server in servers(of: siteName) where server.state == .former {
                 if awaitedFormerServers.contains(server.node) { continue }
-                // A shard of the centre has no servers after a split, so use the scope's new shard.
+                // If a central shard was split and has no servers left, use the scope's new shard.
                 let fallback: String? = server.isCentral ? shard : nil
                 succession.successors[server.shortID] =
-                    oldestServer(of: siteName) ?? fallback.flatMap(oldestServer)
+                    earliestEnrolled(of: siteName) ?? fallback.flatMap(earliestEnrolled)
             }
         }
         for node in releasedAndUnreachable {
@@ -221,7 +222,7 @@ package struct RightsDirectory: Sendable {
         }
     }
 
-    private func oldestServer(of site: String) -> UInt64? {
+    private func earliestEnrolled(of site: String) -> UInt64? {
         servers(of: site).first { $0.state != .former }?.shortID
     }
 

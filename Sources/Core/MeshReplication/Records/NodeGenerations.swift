@@ -153,7 +153,7 @@ package struct ScopeGenerations: Hashable, Sendable {
 
     /// Whether a summary lists a log at least up to a sequence number.
     package func isSummarised(_ author: Author, through sequence: UInt64) -> Bool {
-        nodes[author.node]?.summarisedEnd(of: author.generation) ?? 0 >= max(sequence, 1)
+        (nodes[author.node]?.summarisedEnd(of: author.generation) ?? 0) >= max(sequence, 1)
     }
 
     /// The ends of the logs in a log's lineage. A version vector that names the log covers them.

@@ -22,9 +22,7 @@ struct ReplayLookup {
     /// The receipts that this server returned before, unless corruption has destroyed the writes.
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
         guard let identity = part.identity, let entry = work.idempotencyEntry(part.entryKeys.own)
-        else {
-            return nil
-        }
+        else { return nil }
         guard entry.requestHash == identity.contentHash else { throw .idempotencyMismatch }
         let isLost: Bool = zip(part.writes, entry.receipts).contains { write, receipt in
             guard let dot = receipt.dot, missingRecords.includes(dot, in: part.scope) else {
@@ -37,13 +35,13 @@ struct ReplayLookup {
 
     /// For each part of a request, its receipts if a neighbour's records show that it was applied.
     func neighbourReceipts(for parts: [RequestPart], in work: Workspace) -> [[Receipt]?] {
-        let recorded: [[Receipt]?] = parts.map { neighbourEntryReceipts(for: $0, in: work) }
-        if recorded.allSatisfy({ $0 == nil }) { return recorded }
-        let attempts: [Attempt] = zip(parts, recorded).flatMap { part, receipts in
+        let entryReceipts: [[Receipt]?] = parts.map { neighbourEntryReceipts(for: $0, in: work) }
+        if entryReceipts.allSatisfy({ $0 == nil }) { return entryReceipts }
+        let attempts: [Attempt] = zip(parts, entryReceipts).flatMap { part, receipts in
             self.attempts(of: part, receipts: receipts ?? [], in: work)
         }
-        if attempts.isEmpty { return recorded }
-        return zip(parts, recorded).map { part, receipts in
+        if attempts.isEmpty { return entryReceipts }
+        return zip(parts, entryReceipts).map { part, receipts in
             receipts ?? inferredReceipts(for: part, from: attempts, in: work)
         }
     }
@@ -71,6 +69,7 @@ struct ReplayLookup {
         in work: Workspace
     ) -> WriteRefusal {
         switch refusal {
+        // The counter is high enough, and only this server's share of it is too small.
         case .floor(let shortage) where !shortage.isValueTooLow: return refusal
         case .floor(let shortage) where rights.isCatchingUp(on: shortage.missingRights.scope):
             return .outcomeUnknown(.rightsUnconfirmed)
@@ -101,9 +100,9 @@ struct ReplayLookup {
     func isKeyReusedAtNeighbour(by part: RequestPart, in work: Workspace) -> Bool {
         guard let identity = part.identity,
             let entry = work.idempotencyEntry(part.entryKeys.neighbours),
-            let attempts = entry.attempts
+            let storedFingerprint = entry.attempts?.fingerprint
         else { return false }
-        return attempts.fingerprint != identity.fingerprint
+        return storedFingerprint != identity.fingerprint
             && !isRevoked(entry, of: part.scope, in: work)
     }
 
@@ -116,9 +115,9 @@ struct ReplayLookup {
         let live: [RecordVersion] = work.liveVersions(write.key, in: part.scope)
         for version in live {
             let record: Record = version.record
+            let hasSameType = record.kind == write.kind && record.contentType == write.contentType
             guard let requestInfo = RequestInfo(record.extensions), requestInfo.id == identity.id,
-                requestInfo.index == part.start + index, record.kind == write.kind,
-                record.contentType == write.contentType, record.body == write.body
+                requestInfo.index == part.start + index, hasSameType, record.body == write.body
             else { continue }
             return Receipt(
                 dot: version.dot, live: live.map(\.dot), isNew: requestInfo.isNew,
@@ -239,7 +238,7 @@ struct ReplayLookup {
     private func isRevoked(_ entry: IdempotencyEntry, of scope: Scope, in work: Workspace) -> Bool {
         entry.receipts.contains { receipt in
             guard let dot = receipt.dot else { return false }
-            return dot.sequence > work.revokedLogs.end(of: dot.author, in: scope) ?? .max
+            return dot.sequence > (work.revokedLogs.end(of: dot.author, in: scope) ?? .max)
         }
     }
 

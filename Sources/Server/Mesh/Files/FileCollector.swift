@@ -42,34 +42,36 @@ struct FileCollector: Sendable {
     /// Runs until the task is cancelled. It is throttled because a round reads every marker.
     func run(on scheduler: some JobScheduler) async {
         var pending: [Scope: PendingCopies] = [:]
-        var wasMissing: Bool = false
+        var lackedContent: Bool = false
         var centreAliveSince: Instant?
         await scheduler.run(every: grace / 2, .throttled(factor: 20, limit: grace * 6)) {
             // A new or restored database may lack heads until it has caught up with a peer.
             guard !store.accessScopes.isNewOrRestored else { return }
-            let node = await engine.snapshot()
-            centreAliveSince = isCentreAlive(node) ? centreAliveSince ?? node.at : nil
-            let centreAliveFor: Duration = centreAliveSince.map(node.at.since) ?? .zero
+            let mesh = await engine.snapshot()
+            centreAliveSince = isCentreAlive(mesh) ? (centreAliveSince ?? mesh.at) : nil
+            let centreAliveFor: Duration = centreAliveSince.map(mesh.at.since) ?? .zero
             let scopes = try writableScopes()
-            let earlier: [Scope: PendingCopies] = exchange(&pending, with: [:])
+            let earlierByScope: [Scope: PendingCopies] = exchange(&pending, with: [:])
             for scope in scopes where !Task.isCancelled {
-                let last: PendingCopies = earlier[scope] ?? PendingCopies()
+                let earlier: PendingCopies = earlierByScope[scope] ?? PendingCopies()
                 // If `sweep` is skipped or fails, remember missing content but forget the orphans.
-                pending[scope] = PendingCopies(headsWithoutContent: last.headsWithoutContent)
+                pending[scope] = PendingCopies(headsWithoutContent: earlier.headsWithoutContent)
                 do {
                     if try store.repairs.isRepairing(scope) { continue }
                     pending[scope] = try await sweep(
-                        scope, last, node: node, centreAliveFor: centreAliveFor)
+                        scope, earlier, mesh: mesh, centreAliveFor: centreAliveFor)
                 } catch {
                     if Task.isCancelled { return }
                     store.report(operation: "free the space of deleted files", error: error)
                 }
             }
-            let isMissing: Bool = pending.values.contains { scope in
-                scope.headsWithoutContent.values.contains { node.at.since($0) >= grace }
+            let lacksContent: Bool = pending.values.contains { scope in
+                scope.headsWithoutContent.values.contains { mesh.at.since($0) >= grace }
             }
-            if isMissing != wasMissing { engine.post(.maintenance(.fileContentMissing(isMissing))) }
-            wasMissing = isMissing
+            if lacksContent != lackedContent {
+                engine.post(.maintenance(.fileContentMissing(lacksContent)))
+            }
+            lackedContent = lacksContent
         } onFailure: {
             store.report(operation: "find the namespaces with files", error: $0)
         }
@@ -87,12 +89,12 @@ struct FileCollector: Sendable {
 
     /// Runs one round over a scope, and returns what is left for later rounds.
     private func sweep(
-        _ scope: Scope, _ earlier: PendingCopies, node: NodeSnapshot, centreAliveFor: Duration
+        _ scope: Scope, _ earlier: PendingCopies, mesh: NodeSnapshot, centreAliveFor: Duration
     ) async throws -> PendingCopies {
         let position: FeedPosition = store.lastPosition
         if earlier.cleanAt == position { return earlier }
         let parts = FileParts(of: scope, in: store)
-        var (waiting, next): (PendingCopies, [UInt8]?) = (PendingCopies(), FileCopy.markerPrefix)
+        var (pending, next): (PendingCopies, [UInt8]?) = (PendingCopies(), FileCopy.markerPrefix)
         // An upload in progress can become an orphan without any write, so do not set `cleanAt`.
         var hasActiveUpload: Bool = false
         while let start = next {
@@ -108,26 +110,26 @@ struct FileCollector: Sendable {
                 let involved: Set<NodeID> = orphan.fileReplacedBy.union([orphan.author.node])
                 guard isResponsible(in: scope, involved: involved) else { continue }
                 let since: Instant? = earlier.orphans[orphan.copy]
-                if let since, mayDelete(orphan, since: since, node: node) {
+                if let since, mayDelete(orphan, since: since, mesh: mesh) {
                     try await delete(orphan.copy, from: parts)
-                } else if waiting.orphans.count < Self.pendingMax {
-                    waiting.orphans[orphan.copy] = since ?? node.at
+                } else if pending.orphans.count < Self.pendingMax {
+                    pending.orphans[orphan.copy] = since ?? mesh.at
                 }
             }
             for file in page.headsWithoutContent
             where isResponsible(in: scope, involved: file.deletedBy) {
-                let since: Instant = earlier.headsWithoutContent[file.copy] ?? node.at
+                let since: Instant = earlier.headsWithoutContent[file.copy] ?? mesh.at
                 await recover(
-                    file, from: parts, since: since, node: node, centreAliveFor: centreAliveFor)
-                guard waiting.headsWithoutContent.count < Self.pendingMax else { continue }
-                waiting.headsWithoutContent[file.copy] = since
+                    file, from: parts, since: since, mesh: mesh, centreAliveFor: centreAliveFor)
+                guard pending.headsWithoutContent.count < Self.pendingMax else { continue }
+                pending.headsWithoutContent[file.copy] = since
             }
             await Task.yield()
         }
-        if !hasActiveUpload, waiting.orphans.isEmpty, waiting.headsWithoutContent.isEmpty {
-            waiting.cleanAt = position
+        if !hasActiveUpload, pending.orphans.isEmpty, pending.headsWithoutContent.isEmpty {
+            pending.cleanAt = position
         }
-        return waiting
+        return pending
     }
 
     /// Restores a head's missing content as a new copy.
@@ -137,12 +139,12 @@ struct FileCollector: Sendable {
     /// central servers: an order to erase the file may be on its way, and would miss a new copy.
     private func recover(
         _ file: FileParts.HeadWithoutContent, from parts: FileParts, since: Instant,
-        node: NodeSnapshot, centreAliveFor: Duration
+        mesh: NodeSnapshot, centreAliveFor: Duration
     ) async {
-        let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
+        let isOverdue: Bool = mesh.at.since(since) >= grace * OrphanedCopy.takeoverFactor
         guard file.deletedBy.contains(store.author.node) || isOverdue,
             // A busy server may never be found in sync, so being online long enough also counts.
-            hasSyncedWithCentre(since: since, node: node) || (isOverdue && centreAliveFor >= grace)
+            hasSyncedWithCentre(since: since, mesh: mesh) || (isOverdue && centreAliveFor >= grace)
         else { return }
         do {
             try await FileRecovery(file: file, parts: parts, writer: writer).run()
@@ -156,42 +158,45 @@ struct FileCollector: Sendable {
         return certificate.ticket.isCentral || involved.contains(certificate.node)
     }
 
-    private func mayDelete(_ orphan: FileParts.Orphan, since: Instant, node: NodeSnapshot) -> Bool {
-        let member: Member? = node.members[orphan.author.node]
-        let writer: OrphanedCopy.Writer =
+    private func mayDelete(_ orphan: FileParts.Orphan, since: Instant, mesh: NodeSnapshot) -> Bool {
+        let member: Member? = mesh.members[orphan.author.node]
+        let uploader: OrphanedCopy.Writer =
             if orphan.author.node == store.author.node {
                 orphan.author == store.author ? .thisGeneration : .earlierGeneration
             } else {
                 member?.state == .left || member?.state == .revoked ? .formerServer : .otherServer
             }
-        return OrphanedCopy(writer: writer, isUploadFinished: orphan.isUploadFinished).isDue(
-            age: node.at.since(since), grace: grace,
-            hasSynced: hasSynced(with: member?.site ?? store.site, since: since, node: node))
+        return OrphanedCopy(writer: uploader, isUploadFinished: orphan.isUploadFinished).isDue(
+            age: mesh.at.since(since), grace: grace,
+            hasSynced: hasSynced(with: member?.site ?? store.site, since: since, mesh: mesh))
     }
 
     /// Whether a head written at `site` before `since` would have arrived here by now.
-    private func hasSynced(with site: String, since: Instant, node: NodeSnapshot) -> Bool {
-        let others: [Member] = node.members.values.filter {
+    private func hasSynced(with site: String, since: Instant, mesh: NodeSnapshot) -> Bool {
+        let others: [Member] = mesh.members.values.filter {
             $0.node != store.author.node && $0.state != .left && $0.state != .revoked
         }
-        return isCentreAlive(node) && (others.isEmpty || !node.peers.isEmpty)
-            && others.allSatisfy { $0.site != site || $0.state == .alive }
-            && node.peers.allSatisfy { peer in peer.syncState.lastInSync.map { $0 > since } ?? false
-            }
+        let isIsolated: Bool = !others.isEmpty && mesh.peers.isEmpty
+        let isSiteAlive: Bool = others.allSatisfy { $0.site != site || $0.state == .alive }
+        return isCentreAlive(mesh) && isSiteAlive && !isIsolated
+            && wereInSync(mesh.peers, after: since)
+    }
+
+    private func wereInSync(_ peers: [PeerStatus], after start: Instant) -> Bool {
+        peers.allSatisfy { peer in peer.syncState.lastInSync.map { $0 > start } ?? false }
     }
 
     /// Whether all central peers were in sync after `since`. With no central peer, all peers count.
-    private func hasSyncedWithCentre(since: Instant, node: NodeSnapshot) -> Bool {
-        let central: [PeerStatus] = node.peers.filter { $0.syncState.certificate.ticket.isCentral }
+    private func hasSyncedWithCentre(since: Instant, mesh: NodeSnapshot) -> Bool {
+        let central: [PeerStatus] = mesh.peers.filter { $0.syncState.certificate.ticket.isCentral }
         if central.isEmpty, store.identity.certificate.ticket.isCentral { return true }
-        let sources: [PeerStatus] = central.isEmpty ? node.peers : central
-        return isCentreAlive(node) && !sources.isEmpty
-            && sources.allSatisfy { peer in peer.syncState.lastInSync.map { $0 > since } ?? false }
+        let sources: [PeerStatus] = central.isEmpty ? mesh.peers : central
+        return isCentreAlive(mesh) && !sources.isEmpty && wereInSync(sources, after: since)
     }
 
-    private func isCentreAlive(_ node: NodeSnapshot) -> Bool {
+    private func isCentreAlive(_ mesh: NodeSnapshot) -> Bool {
         store.identity.certificate.ticket.isCentral
-            || node.members.values.contains { $0.isCentral && $0.state == .alive }
+            || mesh.members.values.contains { $0.isCentral && $0.state == .alive }
     }
 
     /// The marker goes last, so that the next round finishes an interrupted deletion.

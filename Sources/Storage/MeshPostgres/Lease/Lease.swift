@@ -33,7 +33,7 @@ final class Lease: Sendable {
 
     init(_ settings: PostgresSettings) {
         self.settings = settings
-        // PostgreSQL has no row at the physical address (0,0).
+        // Until `acquire` succeeds, the token is empty and the physical address matches no row.
         let placeholder = LeaseRow(store: settings.store, token: [], ctid: "(0,0)", feedLimit: 0)
         state = Mutex(LeaseState(row: placeholder))
         writer = ConnectionPool(settings, size: 1)
@@ -84,7 +84,7 @@ final class Lease: Sendable {
             throw recordFailure(PostgresFailure(.timedOut, reason), isOutage: false)
         }
         let leaseCheck = makeLeaseCheck(
-            current, isLocking: false, accepted: current.counter.commits...Int.max)
+            current, isLocking: false, expectedCommits: current.counter.commits...Int.max)
         do {
             return try Transaction.run(.read, on: readers, openingCheck: leaseCheck, body: body)
         } catch let failure as PostgresFailure {
@@ -97,7 +97,7 @@ final class Lease: Sendable {
         if let error = availability.error { throw error }
         let current: LeaseState = state.withLock { $0 }
         let leaseCheck = makeLeaseCheck(
-            current, isLocking: false, accepted: current.counter.commits...Int.max)
+            current, isLocking: false, expectedCommits: current.counter.commits...Int.max)
         return try Transaction.snapshot(settings, openingCheck: leaseCheck)
     }
 
@@ -119,9 +119,9 @@ final class Lease: Sendable {
                 {
                     let canRetry = [.conflict, .duplicate, .disconnected].contains(failure.kind)
                     let isOutage = failure.isConnectionError || failure.kind == .readOnly
-                    guard canRetry, attempt < Self.attemptsMax,
-                        !isOutage
-                            || (attempt < Self.outageAttemptsMax && availability == .available)
+                    let canRetryOutage =
+                        attempt < Self.outageAttemptsMax && availability == .available
+                    guard canRetry, attempt < Self.attemptsMax, !isOutage || canRetryOutage
                     else { throw recordFailure(failure, isOutage: isOutage) }
                     if failure.kind == .conflict { usleep(.random(in: 0...1000 << attempt)) }
                 }
@@ -137,7 +137,7 @@ final class Lease: Sendable {
         var resultInDoubt: T?
         do {
             let leaseCheck = makeLeaseCheck(
-                current, isLocking: true, accepted: commitsBefore...commitsBefore)
+                current, isLocking: true, expectedCommits: commitsBefore...commitsBefore)
             return try Transaction.run(.write, on: writer, openingCheck: leaseCheck) {
                 transaction in
                 let result: T = try body(transaction)
@@ -146,7 +146,8 @@ final class Lease: Sendable {
                     commits: commitsBefore + 1,
                     feedEnd: feedEnd.map { result[keyPath: $0] } ?? current.counter.feedEnd)
                 counter.replace(current.counter, in: transaction)
-                // Back-to-back writes can starve the renewal timer, so a write renews too.
+                // Back-to-back writes can starve the timer, so a write renews the lease too. This
+                // also raises `feedLimit`, the upper bound on feed positions in the lease row.
                 let renews: Bool =
                     counter.feedEnd > current.row.feedLimit
                     || current.isRenewalDue(lease: settings.lease, now: .now)
@@ -176,13 +177,13 @@ final class Lease: Sendable {
     /// Finds the outcome of a COMMIT whose response was lost.
     ///
     /// This renews the lease. The renewal needs the lock on the lease row, and therefore waits for
-    /// the unanswered transaction to end. The renewal is also the later commit. With synchronous
-    /// replication, a successful renewal thus proves that the replica has both transactions.
+    /// the unanswered transaction to end. A synchronous replica receives commits in order, so a
+    /// successful renewal also proves that the replica has the earlier transaction.
     private func hasCommitted(after commitsBefore: Int) throws -> Bool {
         let deadline = ContinuousClock.now + settings.lease
         while true {
             do {
-                return try renew(accepted: commitsBefore...commitsBefore + 1) > commitsBefore
+                return try renew(expectedCommits: commitsBefore...commitsBefore + 1) > commitsBefore
             } catch let failure as PostgresFailure {
                 let error = recordFailure(failure, isOutage: true)
                 guard ContinuousClock.now < deadline, failure.kind != .missing else { throw error }
@@ -192,9 +193,9 @@ final class Lease: Sendable {
     }
 
     /// Renews the lease, and returns the store's number of committed transactions.
-    private func renew(accepted: ClosedRange<Int>) throws -> Int {
+    private func renew(expectedCommits: ClosedRange<Int>) throws -> Int {
         let current: LeaseState = state.withLock { $0 }
-        let leaseCheck = makeLeaseCheck(current, isLocking: true, accepted: accepted)
+        let leaseCheck = makeLeaseCheck(current, isLocking: true, expectedCommits: expectedCommits)
         return try Transaction.run(.write, on: writer, openingCheck: leaseCheck) { transaction in
             let counterQuery: Deferred<CommitCounter> = transaction.commitCounter()
             // A restore may have begun during the outage.
@@ -206,10 +207,10 @@ final class Lease: Sendable {
     }
 
     /// Returns a check that this process holds the lease and that the commit count is in
-    /// `accepted`. The first statement may have to wait for another transaction. Only a later
+    /// `expectedCommits`. The first statement may wait for another transaction. Only a later
     /// statement can see that transaction's changes, so a second statement reads the count.
     private func makeLeaseCheck(
-        _ current: LeaseState, isLocking: Bool, accepted: ClosedRange<Int>
+        _ current: LeaseState, isLocking: Bool, expectedCommits: ClosedRange<Int>
     ) -> Transaction.OpeningCheck {
         Transaction.OpeningCheck(statements: [
             current.row.ownershipQuery(isLocking: isLocking),
@@ -218,11 +219,12 @@ final class Lease: Sendable {
             guard let ownership: Row = results[0].first, !ownership.isNull(0) else {
                 throw PostgresFailure.missing("the database has no store \(current.row.store)")
             }
-            let storedCommits: Int? = ownership.bool(0) ? CommitCounter(results[1]).commits : nil
+            let holdsLease: Bool = ownership.bool(0)
+            let storedCommits: Int? = holdsLease ? CommitCounter(results[1]).commits : nil
             let lossReason: String? = self.state.withLock { state in
                 state.lossReason =
                     state.lossReason
-                    ?? LeaseState.lossReason(found: storedCommits, accepted: accepted)
+                    ?? LeaseState.lossReason(found: storedCommits, accepted: expectedCommits)
                 return state.lossReason
             }
             if let lossReason { throw StoreError.unavailable(lossReason) }
@@ -251,12 +253,10 @@ final class Lease: Sendable {
         writeLock.withLock { _ in
             let current = state.withLock { $0 }
             if current.isClosed || current.lossReason != nil { return false }
-            guard current.outage != nil || current.isRenewalDue(lease: settings.lease, now: .now)
-            else {
-                return true
-            }
-            do { _ = try renew(accepted: current.counter.commits...current.counter.commits) } catch
-            {
+            let isDue: Bool = current.isRenewalDue(lease: settings.lease, now: .now)
+            guard isDue || current.outage != nil else { return true }
+            let commits: Int = current.counter.commits
+            do { _ = try renew(expectedCommits: commits...commits) } catch {
                 if let failure = error as? PostgresFailure {
                     _ = recordFailure(failure, isOutage: true)
                 }
@@ -273,9 +273,8 @@ final class Lease: Sendable {
                 return state
             }
             defer { for pool in [writer, readers] { pool.close() } }
-            if current.isClosed || current.row.token.isEmpty || current.outage?.kind == .timedOut {
-                return
-            }
+            let wasAcquired: Bool = !current.row.token.isEmpty
+            guard wasAcquired, !current.isClosed, current.outage?.kind != .timedOut else { return }
             // If this fails, the lease simply expires. The UPDATE does nothing while the store has
             // `HotRowOverlay` rows. Version 0.2.0 cannot read such rows, and must not take over.
             try? Transaction.run(.write, on: writer) { transaction in

@@ -30,7 +30,7 @@ package struct Purger: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private var timers: [Scope: Timer] = [:]
-    private var centreRevocations: [UInt64]?
+    private var cachedRevocationTimes: [UInt64]?
     private var nextRun = Timer(start: 0, wait: .zero)
     private var archiveTimer: Timer = Timer(start: 0, wait: .zero)
 
@@ -38,8 +38,7 @@ package struct Purger: Sendable {
 
     /// Whether `run` has anything to look at. It does not read the database.
     package var isDue: Bool {
-        nextRun.remaining(at: store.nowMs) == .zero
-            || !store.purging.pending.withLock(\.isEmpty)
+        nextRun.remaining(at: store.nowMs) == .zero || !store.purging.pending.withLock(\.isEmpty)
     }
 
     /// Purges the scopes that are due, and prunes the archive of `DiscardedRecords`.
@@ -60,7 +59,7 @@ package struct Purger: Sendable {
         timers = timers.filter {
             !changes.audiences.contains($0.key.audience) && !changes.relistScopes.contains($0.key)
         }
-        if changes.affectsAll { centreRevocations = nil }
+        if changes.affectsAll { cachedRevocationTimes = nil }
         if changes.affectsAll { archiveTimer = Timer(start: 0, wait: .zero) }
         nextRun = Timer(start: now, wait: Self.retryDelay)
         // Run at least once per shortest retention period, as a new scope may appear at any time.
@@ -70,7 +69,7 @@ package struct Purger: Sendable {
         var failure: (any Error)?
         for scope in try store.scopes()
         where !scope.isBuiltIn || (isCentral && CopyCodec.isStatus(scope)) {
-            if timers[scope]?.remaining(at: now) ?? .zero == .zero {
+            if (timers[scope]?.remaining(at: now) ?? .zero) == .zero {
                 try pause()
                 do {
                     let delay: Duration? = try store.purging.exclusively {
@@ -103,24 +102,25 @@ package struct Purger: Sendable {
     private mutating func work(
         on scope: Scope, _ conditions: PurgeConditions, pause: @escaping () throws -> Void
     ) throws -> Duration? {
-        let revocationTimes: [UInt64] = try centreRevocations ?? readCentreRevocations()
-        centreRevocations = revocationTimes
+        let revocationTimes: [UInt64] = try cachedRevocationTimes ?? readCentreRevocations()
+        cachedRevocationTimes = revocationTimes
         guard scope.isBuiltIn else {
             var purge: ScopePurge? = try ScopePurge(scope, in: writer, pause: pause)
             return try purge?.run(conditions, revokedCentres: revocationTimes.count)
         }
-        let wasCentreRevoked: Bool = revocationTimes.contains {
+        let revokedRecently: Bool = revocationTimes.contains {
             .milliseconds(max(conditions.now, $0) - min(conditions.now, $0))
                 < PurgeLedger.relistPeriod
         }
         return try RelistReview(
-            writer: writer, now: conditions.now, wasCentreRevoked: wasCentreRevoked, pause: pause
+            writer: writer, now: conditions.now, wasCentreRevoked: revokedRecently, pause: pause
         ).run(in: scope)
     }
 
     /// Returns the times at which central servers were revoked. If this server replaced a revoked
     /// central server, it may never have received that server's certificate. A revoked server
-    /// without a known certificate therefore counts as central.
+    /// without a known certificate therefore counts as central. A revocation of unused tickets
+    /// has the node ID zero, and is ignored.
     private func readCentreRevocations() throws -> [UInt64] {
         guard store.identity.certificate.ticket.isCentral else { return [] }
         return try store.allRevocations().filter { revocation in
@@ -132,7 +132,7 @@ package struct Purger: Sendable {
     private func forgetOldNotices(at now: UInt64) throws {
         let lifetime = Self.noticeLifetime
         // A feed position normally shows its age, but not after the clock was set back. So also
-        // keep a timeline, which notes the end of the feed once a day.
+        // keep a timeline, which notes the end of the feed once a day (`waitMax`).
         let timeline = try writer.purges.updateTimeline(
             "notices", at: now, interval: Self.waitMax, span: lifetime)
         let lastOldPosition = timeline.lastPosition(olderThan: lifetime, at: now)

@@ -75,7 +75,7 @@ package struct AccessScopes {
     }
 
     /// Treats a scope as complete, because no other server can supply it.
-    package func confirm(_ scope: Scope) { record(.confirmed, of: scope) }
+    package func confirm(_ scope: Scope) { saveFinding(.confirmed, of: scope) }
 
     /// Checks whether the records that a peer was seen to have are now stored here too.
     package func recheck() throws {
@@ -83,34 +83,33 @@ package struct AccessScopes {
         if pendingComparisons.isEmpty { return }
         try store.readDigests { index in
             for (scope, agreement) in pendingComparisons {
-                guard let evidence = try Self.evidence(in: agreement, for: scope, index),
-                    evidence != .differs
+                guard let finding = try Self.finding(in: agreement, for: scope, index),
+                    finding != .differs
                 else { continue }
-                record(evidence, of: scope, awaiting: agreement)
+                saveFinding(finding, of: scope, awaiting: agreement)
             }
         }
     }
 
     func record(_ agreement: ScopeAgreement, in index: some RecordIndex) throws {
         for scope in unconfirmed {
-            guard let evidence = try Self.evidence(in: agreement, for: scope, index) else {
-                continue
-            }
+            guard let finding = try Self.finding(in: agreement, for: scope, index) else { continue }
             // A comparison can be repeated later only if the peer sent its Merkle roots.
-            record(evidence, of: scope, awaiting: agreement.canRecheck ? agreement : nil)
+            saveFinding(finding, of: scope, awaiting: agreement.canRecheck ? agreement : nil)
         }
     }
 
-    private func record(
-        _ evidence: CatchUp.Finding, of scope: Scope, awaiting agreement: ScopeAgreement? = nil
+    private func saveFinding(
+        _ finding: CatchUp.Finding, of scope: Scope, awaiting agreement: ScopeAgreement? = nil
     ) {
         store.accessState.withLock { state in
-            state.catchUp.record(evidence, of: scope)
-            state.pendingComparisons[scope] = evidence == .confirmed ? nil : agreement
+            state.catchUp.record(finding, of: scope)
+            state.pendingComparisons[scope] = finding == .confirmed ? nil : agreement
         }
     }
 
-    private static func evidence(
+    /// Returns nil if the peer's message says nothing about `scope`, so the last finding stands.
+    private static func finding(
         in agreement: ScopeAgreement, for scope: Scope, _ index: some RecordIndex
     ) throws -> CatchUp.Finding? {
         guard let isEqual = try agreement.isEqual(scope, in: index) else { return nil }
@@ -124,14 +123,16 @@ package struct AccessScopes {
 
 extension StoreReader {
     /// Responds to a peer's anti-entropy message, and records which scopes it proves complete here.
-    package func answer(_ turn: SyncMessage, in session: inout SyncSession) throws
+    package func answer(_ message: SyncMessage, in session: inout SyncSession) throws
         -> SyncSession.Outcome
     {
         try readDigests { index in
-            var outcome = try session.receive(turn, index)
+            var outcome = try session.receive(message, index)
+            // At the start of a round, ask again for the missing parts of counter logs.
             if session.messagesReceived == 1 { outcome.backfills = historyGaps }
             guard let agreement = outcome.scopeAgreement else { return outcome }
             try accessScopes.record(agreement, in: index)
+            // After a rebuild, a gap that the peer has too may turn out not to be a loss.
             try recovery.withLock { $0 }?.peerAgrees {
                 try agreement.isEqual($0, in: index) == true
             }
