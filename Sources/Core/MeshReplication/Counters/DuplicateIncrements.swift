@@ -72,7 +72,7 @@ package struct DuplicateIncrements: Sendable {
         // a duplicate in an older version of this node's cell.
         let unlisted = toKeep.filter { duplicate in
             (hasAllCells || duplicate.generation == author.generation)
-                && !isListed(duplicate.increment, by: duplicate.generation)
+                && !listed(by: duplicate.generation).contains(duplicate.increment)
         }
         for start in stride(from: 0, to: unlisted.count, by: CounterSpecification.pinnedMax) {
             listAgain(Array(unlisted[start...].prefix(CounterSpecification.pinnedMax)))
@@ -83,10 +83,8 @@ package struct DuplicateIncrements: Sendable {
         cells.filter { $0.author.node == author.node }.map(\.cell)
     }
 
-    private func isListed(_ increment: Increment, by generation: WriterGeneration) -> Bool {
-        ownCells.flatMap(\.entries).contains {
-            $0.generation == generation && $0.listed.contains(increment)
-        }
+    private func listed(by generation: WriterGeneration) -> [Increment] {
+        ownCells.flatMap(\.entries).filter { $0.generation == generation }.flatMap(\.listed)
     }
 
     /// Whether readers count `increment` once, because this node and a lower node both list it.
@@ -160,12 +158,19 @@ package struct DuplicateIncrements: Sendable {
         var cell = incremented(by: adjustment(duplicates, amount: 0))
         // Building the cell can push another generation's copy out of its list, so pin that too.
         let newPins: [[Increment]] = cell.entries.map { entry in
+            let listedBefore: [Increment] = listed(by: entry.generation)
             let applied = duplicates.filter {
-                $0.generation == entry.generation || isListed($0.increment, by: entry.generation)
+                $0.generation == entry.generation || listedBefore.contains($0.increment)
             }
             return applied.map(\.increment).filter { !entry.listed.contains($0) }
         }
-        var excess = cell.entries.reduce(newPins.joined().count) { $0 + $1.pinned.count }
+        let newPinCount: Int = newPins.joined().count
+        if newPinCount > CounterSpecification.pinnedMax {
+            // An increment that this node applied twice takes two pins. Correct as many as fit.
+            failureCount += 1
+            return listAgain(Array(duplicates.dropLast()))
+        }
+        var excess = cell.entries.reduce(newPinCount) { $0 + $1.pinned.count }
         excess -= CounterSpecification.pinnedMax
         for index in cell.entries.indices {
             let dropped = min(max(0, excess), cell.entries[index].pinned.count)

@@ -174,7 +174,8 @@ struct RetryRepair {
         }
     }
 
-    /// The uncancelled increments that this node and a neighbour (a failover peer) both applied.
+    /// The uncancelled increments that this node and a neighbour (a failover peer) both applied,
+    /// or that this node applied in two writer generations.
     func duplicates(
         of name: KeyName, _ work: Workspace, _ context: RuleContext
     ) -> [DuplicateIncrements.Duplicate] {
