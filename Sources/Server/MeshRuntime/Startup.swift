@@ -50,7 +50,7 @@ struct Startup {
 
     /// A server's *rights* are the share of a bounded counter that it may spend. A neighbour (a
     /// server of the same site) may have taken them over while this server was down. The rights are
-    /// therefore suspended, with `.starting(true)`, until this server hears from its neighbours.
+    /// therefore suspended, with `.starting(true)`, until a sync with the site ends or times out.
     private func suspendRights() -> [Input] {
         // Load which servers' rights an operator has reassigned, and which this one has taken over.
         store.attempt("read the releases of counter rights", store.rights.load)

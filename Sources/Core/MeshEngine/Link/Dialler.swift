@@ -106,9 +106,9 @@ struct Dialler {
             links.unordered.count(where: \.isSameSite) > MembershipSpecification.rings
         else { return }
         let surplus: [Link] = links.filter { link in
-            let isOffOverlay: Bool = link.isSameSite && !membership.isOverlayNeighbour(link.node)
+            guard link.isSameSite, own.node < link.node else { return false }
             let isOldEnough: Bool = now.since(link.since) > tuning.linkAgeMin
-            return isOffOverlay && isOldEnough && own.node < link.node && !isBusy(link.id)
+            return isOldEnough && !isBusy(link.id) && !membership.isOverlayNeighbour(link.node)
         }
         if let link = surplus.first { out.close(link, .notInOverlay) }
     }
