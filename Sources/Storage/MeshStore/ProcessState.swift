@@ -139,7 +139,7 @@ final class ProcessState: Sendable {
 
     // MARK: Detecting rollbacks
 
-    /// After a clock jump, clears the watermark instead, so that a restart uses new logs.
+    /// Saves the watermark, or clears it after a clock jump so that a restart uses new logs.
     func saveWatermark(at position: FeedPosition) {
         values.withLock {
             let watermark = WriteWatermark(

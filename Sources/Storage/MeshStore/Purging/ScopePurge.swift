@@ -21,6 +21,7 @@ internal import Synchronization
 /// 3. `PurgeSweep` hides or deletes the listed records, and the ledger is updated.
 struct ScopePurge {
     private static let retryDelayMax = Duration.seconds(300)
+    /// Applies to a dropped namespace, and on a server that is catching up.
     private static let urgentRetryDelayMax = Duration.seconds(10)
 
     private let writer: StoreWriter

@@ -125,9 +125,8 @@ package struct FileParts: Sendable {
         guard isCopyDeleted, let copy = FileCopy(marker: state.key) else { return nil }
         for (version, _) in try snapshot.versions(of: KeyName(scope: scope, key: copy.fileKey)) {
             let record: Record = version.record
-            let isErased: Bool = erasures?.covers(record, at: version.dot) == true
             guard let head = FileHead(contentType: record.contentType, body: record.body),
-                head.upload == copy.upload, !isErased,
+                head.upload == copy.upload, erasures?.covers(record, at: version.dot) != true,
                 try completeCopy(of: head, at: copy.fileKey, snapshot) == nil
             else { continue }
             return HeadWithoutContent(
