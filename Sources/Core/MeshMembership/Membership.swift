@@ -264,7 +264,6 @@ package struct Membership: Sendable {
 
     // MARK: Failure detection
 
-    /// The failure detector's read-only view of the members.
     private var peers: FailureDetector.Peers { FailureDetector.Peers(table: table, keys: keys) }
 
     private func isProbedSuspect(_ node: NodeID) -> Bool {

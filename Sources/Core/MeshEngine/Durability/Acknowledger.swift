@@ -121,7 +121,7 @@ struct Acknowledger {
         for effect in effects {
             switch effect {
             case .requestAck(let log, let through, let level):
-                requestAcks(log, through: through, level: level, links: links, hedgeStart, &out)
+                requestAcks(of: log, through: through, level: level, links: links, hedgeStart, &out)
             case .readLogEnd(let log):
                 // No peer has asked (nil), and sequence number 0 selects the log's last commit.
                 if pendingLookups.insert(log).inserted { out.request(.findCommit(nil, log, 0)) }
@@ -133,8 +133,8 @@ struct Acknowledger {
     }
 
     private mutating func requestAcks(
-        _ log: LogName, through: UInt64, level: AckLevel, links: LinkTable, _ hedgeStart: Instant?,
-        _ out: inout Output
+        of log: LogName, through: UInt64, level: AckLevel, links: LinkTable,
+        _ hedgeStart: Instant?, _ out: inout Output
     ) {
         let replicas: [Link] = links.ids(carryingSite: links.own.ticket.site)
             .compactMap { links[$0] }.filter { $0.peer.replicates(log.scope) }

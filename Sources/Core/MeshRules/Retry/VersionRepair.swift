@@ -52,13 +52,14 @@ struct VersionWithAttempts {
 ///
 /// 1. A client sends x = 1 to server A, which stalls.
 /// 2. The client retries at B, and then writes x = 2 there.
-/// 3. A applies x = 1. This *stale* version overwrites x = 2, or becomes its sibling.
+/// 3. A applies x = 1. This *late attempt* is stale, yet overwrites x = 2 or becomes its sibling.
 /// 4. B *reasserts* x = 2: it writes it again, with a version vector that covers A's record.
 ///
 /// A server reasserts only its own writes. A record's `part` is its field name, or empty for the
 /// whole object. See the design in `Documentation/Internals/Retries.md`.
 struct VersionRepair {
-    /// How long `arrivedLate` can undo a retry. Later, clients may rely on the retry's value.
+    /// A repair that rests on timestamps alone is made only this soon after the late attempt.
+    /// Later, clients may have come to rely on the attempt's value.
     static let restoreWindowMilliseconds: UInt64 = 600_000
 
     /// A record to write, and the versions that it is meant to supersede.
@@ -99,7 +100,7 @@ struct VersionRepair {
 
     /// Whether `version` is newer than the request that wrote `duplicate`. Normally the test is
     /// whether the author of `version` had seen any attempt of the request.
-    private func isLater(_ version: VersionWithAttempts, than duplicate: VersionWithAttempts)
+    private func isNewer(_ version: VersionWithAttempts, than duplicate: VersionWithAttempts)
         -> Bool
     {
         if version.isSameWrite(as: duplicate) { return false }
@@ -123,9 +124,9 @@ struct VersionRepair {
     }
 
     /// Whether the order of events was: a request's first attempt, then `version`, then the recent
-    /// retry `attempt`. The author of `version` may not have seen the request at all, so this test
+    /// late `attempt`. The author of `version` may not have seen the request at all, so this test
     /// uses timestamps instead of version vectors.
-    private func arrivedLate(_ attempt: VersionWithAttempts, after version: VersionWithAttempts)
+    private func isStaleByTime(_ attempt: VersionWithAttempts, after version: VersionWithAttempts)
         -> Bool
     {
         let applied = attempt.stored.record.stamp
@@ -140,7 +141,7 @@ struct VersionRepair {
         return versions.first { $0.stored.dot == dot }?.stored
     }
 
-    /// The late retries that are live alongside `version`, although `version` is the newer write.
+    /// The late attempts that are live alongside `version`, although `version` is the newer write.
     private func staleSiblings(of version: VersionWithAttempts) -> [VersionWithAttempts] {
         let record = version.stored.record
         return versions.filter { other in
@@ -149,11 +150,11 @@ struct VersionRepair {
                 other.stored.merge == .fields && other.isWholeKey
                 && other.stored.record.kind == .put && record.kind == .put
             return other.isLive && other.stored.merge == version.stored.merge && !isObjectMarker
-                && other.stored.record.part == record.part && isLater(version, than: other)
+                && other.stored.record.part == record.part && isNewer(version, than: other)
         }
     }
 
-    /// The stale retries that overwrote `version`; empty if a legitimate write overwrote it too.
+    /// The late attempts that overwrote `version`; empty if a legitimate write overwrote it too.
     private func staleOverwriters(of version: VersionWithAttempts) -> [VersionWithAttempts] {
         var stale: [VersionWithAttempts] = []
         for other in versions
@@ -161,11 +162,11 @@ struct VersionRepair {
             version.stored.mergeInput, generations: generations)
         {
             if other.isSameWrite(as: version) { return [] }
-            if isLater(version, than: other) || arrivedLate(other, after: version) {
+            if isNewer(version, than: other) || isStaleByTime(other, after: version) {
                 stale.append(other)
                 continue
             }
-            // A reassertion takes over the version vectors of the stale retries that it replaces,
+            // A reassertion takes over the version vectors of the late attempts that it replaces,
             // and so can cover `version` by accident. Ignore `other` if this is what happened.
             guard let reassertion = other.reassertion, original(of: other) != nil,
                 !reassertion.staleWrites.contains(where: { $0.dot == version.write.dot })
@@ -174,7 +175,7 @@ struct VersionRepair {
         return stale
     }
 
-    /// A late retry can add fields to an object that was since deleted or recreated. Returns a
+    /// A late attempt can add fields to an object that was since deleted or recreated. Returns a
     /// tombstone for each stale field. Reasserting the whole object instead would also supersede
     /// valid fields by the same author.
     private func fieldDeletions(for object: VersionWithAttempts) -> [Correction] {
@@ -184,7 +185,7 @@ struct VersionRepair {
             .compactMap { part, siblings in
                 guard siblings.contains(where: { $0.stored.record.kind == .put }),
                     siblings.allSatisfy({
-                        $0.stored.merge == object.stored.merge && isLater(object, than: $0)
+                        $0.stored.merge == object.stored.merge && isNewer(object, than: $0)
                     })
                 else { return nil }
                 return correction(of: object, deletingField: part, over: siblings)
