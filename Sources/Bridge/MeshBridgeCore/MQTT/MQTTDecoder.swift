@@ -13,7 +13,7 @@ package struct MQTTDecoder: Sendable {
     /// The bytes of the current packet that are still to come; nil within its header.
     private var remaining: Int?
     private var body: [UInt8] = []
-    private var omitted = 0
+    private var omitted = 0  // The bytes skipped at the end of an oversized packet.
 
     package init(_ version: MQTTVersion) { self.version = version }
 

@@ -29,11 +29,11 @@ package struct StatusClaim: Sendable {
     private var ownsPrimary = false
     /// The latest primary record of another process, until that process stops or falls silent.
     private var rival: SeenStatus?
-    private var lastForeign: ConnectorStatus?
+    private var lastRivalStatus: ConnectorStatus?  // Outlasts `rival`, so no record counts twice.
     private var isRivalAlive = false
     private var overwrites = 0
     private var secondary: SeenStatus?
-    private var written: SeenStatus?  // The status that this process wrote last.
+    private var ownWrite: SeenStatus?  // The status that this process wrote last.
 
     package init(instance: String?) { self.instance = instance }
 
@@ -43,29 +43,30 @@ package struct StatusClaim: Sendable {
     ) {
         (self.role, self.now) = (role, now)
         let primary = records.first { $0.secondary != true }
-        let second = records.first { $0.secondary == true }
-        if second != secondary?.status {
-            secondary = second.map { SeenStatus(status: $0, at: now) }
+        let newSecondary = records.first { $0.secondary == true }
+        if newSecondary != secondary?.status {
+            secondary = newSecondary.map { SeenStatus(status: $0, at: now) }
         }
         ownsPrimary = primary?.instance == instance
-        if let primary, !ownsPrimary, primary != lastForeign {
+        if let primary, !ownsPrimary, primary != lastRivalStatus {
             if primary.instance != rival?.status.instance { overwrites = 0 }
-            if role == .active, primary.state != .standby, written != nil { overwrites += 1 }
-            (rival, lastForeign) = (SeenStatus(status: primary, at: now), primary)
-            isRivalAlive = hasObserved
+            if role == .active, primary.state != .standby, ownWrite != nil { overwrites += 1 }
+            (rival, lastRivalStatus) = (SeenStatus(status: primary, at: now), primary)
+            isRivalAlive = hasObserved  // The first record seen may be that of a dead process.
         }
         if let last = rival, primary == nil || last.status.state == .stopped || isSilent(last) {
             rival = nil
         }
-        let isRivalFenced = second?.state == .standby && second?.instance == rival?.status.instance
-        if role == .standby || isRivalFenced { overwrites = 0 }
+        let isRivalOnStandby =
+            newSecondary?.state == .standby && newSecondary?.instance == rival?.status.instance
+        if role == .standby || isRivalOnStandby { overwrites = 0 }
         hasObserved = true
     }
 
     package var slot: StatusSlot {
         guard role != .active, !ownsPrimary, let rival else { return .primary }
-        let outranksUs = role == .standby && rival.status.state != .standby
-        return isRivalAlive || outranksUs ? .secondary : .primary
+        let rivalOutranksUs = role == .standby && rival.status.state != .standby
+        return isRivalAlive || rivalOutranksUs ? .secondary : .primary
     }
 
     /// Whether another process is writing the record of this active one.
@@ -87,20 +88,20 @@ package struct StatusClaim: Sendable {
     package func report(_ status: ConnectorStatus) -> ConnectorStatus? {
         var status = status
         status.secondary = slot == .secondary ? true : nil
-        guard let written else { return status }
+        guard let ownWrite else { return status }
         // Reclaim the record at once, except from a known duplicate, which would do the same.
         let isDisplaced = slot == .primary && !ownsPrimary && duplicate == nil
-        let isDue = now - written.at >= Self.reportInterval
-        return isDisplaced || isDue || status.hasUrgentChange(since: written.status) ? status : nil
+        let isDue = now - ownWrite.at >= Self.reportInterval
+        return isDisplaced || isDue || status.hasUrgentChange(since: ownWrite.status) ? status : nil
     }
 
     package mutating func didWrite(_ status: ConnectorStatus) {
-        written = SeenStatus(status: status, at: now)
+        ownWrite = SeenStatus(status: status, at: now)
     }
 
     /// The status to write at shutdown, or nil if another process owns the primary record.
     package func lastReport(_ status: ConnectorStatus) -> ConnectorStatus? {
-        guard slot == .primary, written != nil || rival == nil else { return nil }
+        guard slot == .primary, ownWrite != nil || rival == nil else { return nil }
         var status = status
         (status.state, status.error, status.duplicate) = (.stopped, nil, nil)
         return status

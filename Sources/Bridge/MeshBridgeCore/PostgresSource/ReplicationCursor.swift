@@ -6,18 +6,18 @@
 /// The stream starts at the slot, which a crash of PostgreSQL can move back. The changes named in
 /// the checkpoint must then appear again, which proves that the database has the same history.
 ///
-/// The end of a batch is stored before the batch is written. After a crash the first batch reaches
-/// at least as far, and has only each record's latest value, so no record reverts to an older one.
+/// The end of a batch is stored before the batch is written. After a crash, the first batch must
+/// reach that stored end. A batch holds only each record's latest value, so no record reverts.
 package struct ReplicationCursor: Sendable {
     private typealias Change = ReplicationCheckpoint.Change
 
     package private(set) var position: ReplicationCheckpoint.Position
     /// All transactions before this have been read.
-    package private(set) var read: LSN
+    package private(set) var readEnd: LSN
     private var expected: [Change]  // The checkpoint's changes that have not reappeared yet.
     /// The change being read. It is nil between transactions.
     private var current: Change?
-    private var latest: Change?  // The last change that `admitChange` accepted.
+    private var lastAdmitted: Change?
 
     package init(
         _ position: ReplicationCheckpoint.Position?, slot: ReplicationSlot?, server: String,
@@ -28,12 +28,13 @@ package struct ReplicationCursor: Sendable {
         guard position.version == version else { throw .definitionChanged }
         guard let slot, let start = slot.confirmed else { throw .slotLost }
         guard start <= position.confirmed else { throw .slotAhead }
-        let known = [position.applied, position.attempted].compactMap(\.self)
+        let checkpointed = [position.applied, position.attempted].compactMap(\.self)
+        // A slot before the snapshot, or a WAL that lacks known positions, suggests a restore.
         guard start >= position.snapshot, position.confirmed <= slot.end,
-            known.allSatisfy({ $0.commit < slot.end })
+            checkpointed.allSatisfy({ $0.commit < slot.end })
         else { throw .otherHistory }
-        (self.position, read, latest) = (position, start, position.applied)
-        expected = known.filter { $0.commit >= start }
+        (self.position, readEnd, lastAdmitted) = (position, start, position.applied)
+        expected = checkpointed.filter { $0.commit >= start }
     }
 
     package var mayEndBatch: Bool { expected.isEmpty }
@@ -42,7 +43,7 @@ package struct ReplicationCursor: Sendable {
     /// The columns for which some record may already hold a value from a later transaction. They
     /// must be queried from the table, because the stream's value could be older.
     package var columnsReadAhead: Set<String> {
-        Set(position.readAhead.filter { $0.value > current?.commit ?? read }.keys)
+        Set(position.readAhead.filter { $0.value > (current?.commit ?? readEnd) }.keys)
     }
 
     package mutating func markReadAhead(_ columns: [String], until end: LSN) {
@@ -64,11 +65,12 @@ package struct ReplicationCursor: Sendable {
             throw SnapshotNeeded.otherHistory
         }
         expected.removeAll { $0 == current }
-        if let latest, (current.commit, current.ordinal) <= (latest.commit, latest.ordinal) {
+        if let last = lastAdmitted, (current.commit, current.ordinal) <= (last.commit, last.ordinal)
+        {
             return false
         }
         guard current.commit >= position.confirmed else { throw SnapshotNeeded.otherHistory }
-        latest = current
+        lastAdmitted = current
         return true
     }
 
@@ -81,15 +83,15 @@ package struct ReplicationCursor: Sendable {
     package mutating func reach(_ end: LSN) throws(SnapshotNeeded) {
         guard current == nil else { return }
         if let next = expected.first, next.commit < end { throw .otherHistory }
-        read = max(read, end)
+        readEnd = max(readEnd, end)
     }
 
     /// Notes that the admitted changes are about to be written. It requires `mayEndBatch`.
-    package mutating func markAttempted() { position.attempted = latest }
+    package mutating func markAttempted() { position.attempted = lastAdmitted }
 
     /// Notes that the admitted changes are durable. It requires `mayEndBatch`.
     package mutating func markApplied() {
-        (position.applied, position.attempted) = (latest, nil)
-        position.confirmed = max(position.confirmed, read)
+        (position.applied, position.attempted) = (lastAdmitted, nil)
+        position.confirmed = max(position.confirmed, readEnd)
     }
 }

@@ -18,7 +18,6 @@ package struct Relation: Equatable, Sendable {
     package let identity: [Int]
 }
 
-/// An insert, an update or a delete.
 package struct RowChange: Equatable, Sendable {
     package let relation: UInt32
     /// Nil for an insert, and for an update that keeps the replica identity.

@@ -51,7 +51,7 @@ package struct SourceRequirements {
         if !isMet { problems.append((problem, fix)) }
     }
 
-    private func list(_ names: Set<String>) -> String {
+    private func sqlList(_ names: Set<String>) -> String {
         table.columns.filter { names.contains($0.name) }.map(\.quotedName).joined(separator: ", ")
     }
 
@@ -84,19 +84,20 @@ package struct SourceRequirements {
     }
 
     private mutating func checkKeys(_ mapping: Mapping) {
+        // A partial index counts only if the mapping, too, selects a subset of the rows.
         let isUnique = table.uniqueIndexes.contains {
             $0.columns.isSubset(of: mapping.addressFields)
                 && (!$0.isPartial || !mapping.conditionFields.isEmpty)
         }
         require(
             isUnique, "Two rows could share a record; change the key or add an index",
-            fix: "CREATE UNIQUE INDEX ON \(table.quotedName) (\(list(mapping.addressFields)))")
+            fix: "CREATE UNIQUE INDEX ON \(table.quotedName) (\(sqlList(mapping.addressFields)))")
         for partition in table.partitions {
             let name = partition.quotedName
             require(
                 partition.isLogged, "The WAL omits \(name)", fix: "ALTER TABLE \(name) SET LOGGED")
             let missing = mapping.routingFields.subtracting(partition.identity)
-            let problem = "The replica identity lacks \(list(missing))"
+            let problem = "The replica identity lacks \(sqlList(missing))"
             if table.barredFromIdentity.isEmpty {
                 require(missing.isEmpty, problem, fix: "ALTER TABLE \(name) REPLICA IDENTITY FULL")
             } else {
@@ -114,17 +115,18 @@ package struct SourceRequirements {
                 "The publication \(name) omits rows, columns or operations, "
                     + "or sets publish_via_partition_root; use another")
         }
-        // Refuse to publish a table whose replica identity would make PostgreSQL fail its updates.
-        let barred = table.barredFromIdentity
+        // PostgreSQL 18 fails updates if a published replica identity has a generated column.
+        let generated = table.barredFromIdentity
         let isSafe = table.partitions.allSatisfy {
-            barred.isEmpty || !$0.identity.isEmpty && $0.identity.isDisjoint(with: barred)
+            generated.isEmpty || (!$0.identity.isEmpty && $0.identity.isDisjoint(with: generated))
         }
         guard isSafe else {
             return require(
                 false, "Publishing the table would fail its updates; \(Self.indexAdvice)")
         }
+        let isPublicationMissing = catalog.ownsPublication == nil
         setup =
-            catalog.ownsPublication == nil
+            isPublicationMissing
             ? "CREATE PUBLICATION \(name) FOR TABLE \(table.reference)"
             : "ALTER PUBLICATION \(name) ADD TABLE \(table.reference)"
         if table.isPartitioned, !table.uniqueIndexes.contains(where: \.isPrimary) {
@@ -133,7 +135,8 @@ package struct SourceRequirements {
                 fix: setup)
         }
         let isAllowed = table.isOwned && (catalog.ownsPublication ?? catalog.mayCreate)
-        require(settings.publication == nil && isAllowed, "Publish the table", fix: setup)
+        let isManagedByBridge = settings.publication == nil
+        require(isManagedByBridge && isAllowed, "Publish the table", fix: setup)
     }
 }
 

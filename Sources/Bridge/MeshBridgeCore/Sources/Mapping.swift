@@ -4,7 +4,8 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshQuery
 
-/// How a source turns a message into a write.
+/// How a source turns a broker's message or a table's row into a write to a record. The record's
+/// *address* is its namespace, site and key. The *conditions* are `filter` and `deleteWhen`.
 package struct Mapping: Sendable {
     package enum Operation: String, CaseIterable, Sendable { case put, patch, increment, delete }
 
@@ -18,17 +19,17 @@ package struct Mapping: Sendable {
     /// Replaces the message's own id.
     let id: Template<MessageVariable>?
     package let operation: Operation
-    let amount: Template<MessageVariable>?
+    let amount: Template<MessageVariable>?  // Set if and only if `operation` is `.increment`.
     /// The default for messages without a content type.
     let contentType: String
-    let separator: Unicode.Scalar
+    let separator: Unicode.Scalar  // Divides the levels of a topic.
     let filter: ValueSelector?
     let deleteWhen: ValueSelector?
     /// Suppresses the warning that `filter` and `deleteWhen` exclude every message.
     package let allowsNoMatch: Bool
     /// The fields to store: the first that is not null is used. If empty, the whole body is stored.
     let valuePaths: [FieldPath]
-    let empty: EmptyMessage
+    let empty: EmptyMessage  // What to do with a message whose body has no bytes.
 
     var deletesConditionally: Bool { deleteWhen != nil || empty == .delete }
 
@@ -36,13 +37,12 @@ package struct Mapping: Sendable {
         namespace.variables + (site?.variables ?? []) + key.variables
     }
 
-    /// The top-level members of the body on which namespace, site and key depend.
+    /// The top-level members of the body on which the address depends.
     package var addressFields: Set<String> { Set(addressPaths.compactMap(\.first)) }
 
-    /// The top-level members of the body that `filter` and `delete_when` read.
+    /// The top-level members of the body that the conditions read.
     package var conditionFields: Set<String> { Set(conditionPaths.compactMap(\.first)) }
 
-    /// The paths in the body that the address, the selectors and `value` read.
     var paths: [[String]] { addressPaths + conditionPaths + valuePaths.map(\.names) }
 
     private var addressPaths: [[String]] {
@@ -70,9 +70,8 @@ package struct Mapping: Sendable {
     /// An example address for testing write permissions. It is nil if the namespace or the site
     /// depends on the message.
     package var sample: (namespace: String, site: String?, key: String)? {
-        guard let namespace = namespace.constant, site?.variables.isEmpty != false else {
-            return nil
-        }
+        let siteVariables: [MessageVariable] = site?.variables ?? []
+        guard let namespace = namespace.constant, siteVariables.isEmpty else { return nil }
         return (namespace, site?.constant, key.render { _ in "check" })
     }
 
@@ -86,14 +85,14 @@ package struct Mapping: Sendable {
                 "the log '\(policy.name)' has no deletions; remove 'delete_when' and 'empty: delete'"
             )
         }
-        let kinds: [String] =
+        let supportedMergeKinds: [String] =
             switch operation {
             case .put: ["register", "fields", "log"]
             case .patch: ["fields"]
             case .increment: ["counter"]
             case .delete: ["register", "fields"]
             }
-        guard !kinds.contains(policy.merge) else { return }
+        guard !supportedMergeKinds.contains(policy.merge) else { return }
         throw BridgeError(
             "the operation '\(operation.rawValue)' does not apply to the \(policy.merge) '\(policy.name)'"
         )
@@ -101,7 +100,8 @@ package struct Mapping: Sendable {
 
     /// The write for a message, or nil if the message is to be ignored.
     ///
-    /// - Parameter ownSource: `BridgeIdentity.eventSource`. Writing such events back would loop.
+    /// - Parameter ownSource: the prefix of the CloudEvents `source` of this mesh's own events.
+    ///   Those events are ignored, because writing them back would publish them again.
     /// - Throws: why the message can never be written.
     package func write(for received: Message, ownSource: String) throws(BridgeError) -> MappedWrite?
     {
@@ -116,7 +116,7 @@ package struct Mapping: Sendable {
         var parsed =
             (try? ParsedMessage.unwrapping(message, ownSource: ownSource)) ?? ParsedMessage(message)
         if let id, let text = try? render(id, for: parsed) { parsed.setID(text) }
-        guard let write = try? addressed(.delete, by: parsed) else { return nil }
+        guard let write = try? makeWrite(.delete, addressedBy: parsed) else { return nil }
         return RecordAddress(write)
     }
 
@@ -126,7 +126,8 @@ package struct Mapping: Sendable {
         return try admits(Self.parse(row: row, topic: ""))
     }
 
-    /// Whether the selectors let a message be written. Nil if they do not decide about it.
+    /// Whether the conditions let a message be written. Returns nil if there are no conditions,
+    /// if they cannot be evaluated, or if the message is ignored regardless of them.
     func admits(_ message: Message, ownSource: String) -> Bool? {
         guard filter != nil || deleteWhen != nil,
             let parsed = try? ParsedMessage.unwrapping(message, ownSource: ownSource)
@@ -147,7 +148,7 @@ package struct Mapping: Sendable {
 
     /// The deletion of a row, which needs to contain only the `addressFields`.
     package func deletion(row: [UInt8], topic: String) throws(BridgeError) -> MappedWrite {
-        try addressed(.delete, by: Self.parse(row: row, topic: topic))
+        try makeWrite(.delete, addressedBy: Self.parse(row: row, topic: topic))
     }
 
     /// A row is not truncated like a message, because even an oversized one has an address.
@@ -168,7 +169,7 @@ package struct Mapping: Sendable {
             if let deleteWhen { deletes = try parsed.matches(deleteWhen, setting: "delete_when") }
         }
         if let id { parsed.setID(try render(id, for: parsed)) }
-        return try addressed(deletes ? .delete : effect(of: parsed), by: parsed)
+        return try makeWrite(deletes ? .delete : effect(of: parsed), addressedBy: parsed)
     }
 
     private func render(_ template: Template<MessageVariable>, for parsed: ParsedMessage)
@@ -179,7 +180,7 @@ package struct Mapping: Sendable {
         }
     }
 
-    private func addressed(_ effect: MappedWrite.Effect, by parsed: ParsedMessage)
+    private func makeWrite(_ effect: MappedWrite.Effect, addressedBy parsed: ParsedMessage)
         throws(BridgeError) -> MappedWrite
     {
         let write = MappedWrite(
@@ -216,8 +217,8 @@ package struct Mapping: Sendable {
                 "the value has \(body.count) bytes; the limit is \(Self.valueBytesMax)")
         }
         if operation == .patch { return .patch(body) }
-        // The message's own type describes the whole body.
-        let ownType = valuePaths.isEmpty ? parsed.message.contentType : nil
-        return .put(body, contentType: ownType ?? contentType)
+        // The message's content type describes the whole body, so it does not apply to one field.
+        let messageType = valuePaths.isEmpty ? parsed.message.contentType : nil
+        return .put(body, contentType: messageType ?? contentType)
     }
 }

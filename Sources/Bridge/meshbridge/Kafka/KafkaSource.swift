@@ -17,13 +17,10 @@ actor KafkaSource: Source {
     private let topics: [String]
     private let group: String
     private var client: KafkaClient?
-    /// The consumer lag, by topic and partition.
-    private var waiting: [String: UInt64] = [:]
+    private var lagByPartition: [String: UInt64] = [:]
 
     init(_ settings: KafkaSettings, topics: [String], group: String) {
-        self.settings = settings
-        self.topics = topics
-        self.group = group
+        (self.settings, self.topics, self.group) = (settings, topics, group)
     }
 
     func check() throws {
@@ -34,7 +31,7 @@ actor KafkaSource: Source {
         try permissions.checkGroup(group, reading: names.first)
     }
 
-    func close() { (client, waiting) = (nil, [:]) }
+    func close() { (client, lagByPartition) = (nil, [:]) }
 
     func open() throws {
         let client = try KafkaClient(
@@ -75,15 +72,15 @@ actor KafkaSource: Source {
             let (partition, offset) = (record.pointee.partition, record.pointee.offset)
             var (low, high): (Int64, Int64) = (0, 0)
             rd_kafka_get_watermark_offsets(client.handle, message.topic, partition, &low, &high)
-            waiting["\(message.topic) \(partition)"] = UInt64(clamping: high &- offset &- 1)
+            lagByPartition["\(message.topic) \(partition)"] = UInt64(clamping: high &- offset &- 1)
         }
         try client.poll(milliseconds: 0)
         received.gap = client.offsetReset.take().map {
             "Kafka: the group's offset no longer exists, so messages may be lost: \($0)"
         }
-        if count == 0 { waiting = [:] }
+        if count == 0 { lagByPartition = [:] }
         if count > 0, received.messages.isEmpty, received.gap == nil { try acknowledge() }
-        received.waiting = waiting.values.reduce(0, &+)
+        received.waiting = lagByPartition.values.reduce(0, &+)
         return received
     }
 

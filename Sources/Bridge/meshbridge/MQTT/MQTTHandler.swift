@@ -3,7 +3,6 @@
 import MeshBridgeCore
 import NIOCore
 
-/// The broker has ended the connection.
 struct MQTTDisconnection: Error, CustomStringConvertible {
     let reason: MQTTReason?
 
@@ -92,9 +91,8 @@ final class MQTTHandler: ChannelDuplexHandler {
         fail(Dialer.reason(of: error), context)
     }
 
-    /// - Parameter required: the broker's keep-alive time, which overrides ours.
-    private func startPinging(_ required: Int?, _ context: ChannelHandlerContext) {
-        let seconds = required.flatMap { $0 > 0 ? $0 : nil } ?? keepAliveSeconds
+    private func startPinging(_ brokerKeepAliveSeconds: Int?, _ context: ChannelHandlerContext) {
+        let seconds = brokerKeepAliveSeconds.flatMap { $0 > 0 ? $0 : nil } ?? keepAliveSeconds
         let interval = TimeAmount.milliseconds(Int64(seconds) * 500)  // Half the keep-alive time.
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         pinger?.cancel()

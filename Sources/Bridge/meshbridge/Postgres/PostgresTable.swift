@@ -119,9 +119,7 @@ final class PostgresTable {
                 """, text: event.scope, snapshot)
         }
         guard let author = event.author, let generation = event.life, let last = event.sequence
-        else {
-            return nil
-        }
+        else { return nil }
         return try attempt(
             """
             DELETE FROM \(name) WHERE scope = $1::text AND entry <> '' AND author = $2::text

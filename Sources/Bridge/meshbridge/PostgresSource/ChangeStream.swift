@@ -55,7 +55,7 @@ final class ChangeStream {
 
     /// Advances the slot as far as a stored position allows. This also serves as the heartbeat.
     func confirm(_ stored: ReplicationCheckpoint.Position?) throws {
-        let position = min(stored?.confirmed ?? 0, cursor.read)
+        let position = min(stored?.confirmed ?? 0, cursor.readEnd)
         try connection.send(
             ReplicationMessage.confirmation(of: position, unixMs: WallClock.milliseconds))
         isReplyWanted = false

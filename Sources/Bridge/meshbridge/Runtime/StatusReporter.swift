@@ -7,17 +7,18 @@ import MeshClient
 /// Passes operators' requests to a connector's monitor, and writes its status to the mesh. The
 /// active process writes the primary status record, and a standby writes the secondary one.
 actor StatusReporter {
-    /// Also limits how often a flapping connector writes.
+    /// The status is written at most once per tick, however often it changes.
     private static let tick = Duration.milliseconds(500)
-    /// An idle connector reads this often, to notice a second process.
+    /// How often the status records are read, to notice another process with the same bridge name.
     private static let readInterval = Duration.seconds(5)
     private static let contestedReadInterval = Duration.seconds(1)
+    private static let plausibleLagSeconds: ClosedRange<Double> = 0...1e9
 
     private let monitor: Monitor
     private let mesh: MeshSession
     private let started = ContinuousClock.now
     private var nextRead = ContinuousClock.now
-    private var claim: StatusClaim
+    private var claim: StatusClaim  // Decides which status record to write, and when.
 
     init(monitor: Monitor, mesh: MeshSession) {
         self.monitor = monitor
@@ -27,28 +28,28 @@ actor StatusReporter {
 
     /// Restores the previous process's status and requests. The connector must not start earlier.
     func load() async throws {
-        try await mesh.require([])
-        guard let old = try await read() else { return }
-        inherit(old)
-        // A sink cannot measure its lag while the target that holds its progress is down. The last
-        // reported lag is a lower bound.
-        if old.lagEvents > 0, (0...1e9).contains(old.lagSeconds) {
-            monitor.setLag(events: old.lagEvents, age: .seconds(old.lagSeconds))
+        try await mesh.require([])  // Checks only the bridge's own namespace.
+        guard let previous = try await refreshFromMesh() else { return }
+        inheritFigures(from: previous)
+        // A sink cannot measure its lag while the target that holds its progress is down. So start
+        // from the last reported lag, which is a lower bound.
+        if previous.lagEvents > 0, Self.plausibleLagSeconds.contains(previous.lagSeconds) {
+            monitor.setLag(events: previous.lagEvents, age: .seconds(previous.lagSeconds))
         }
     }
 
     func run() async {
-        var failure: String?
+        var lastFailure: String?
         while (try? await Task.sleep(for: Self.tick)) != nil {
-            monitor.countStall()
+            monitor.countStall()  // Keeps the failure metric rising while the connector is stuck.
             do {
-                try await exchange()
-                failure = nil
+                try await refreshAndReportIfDue()
+                lastFailure = nil
             } catch {
-                if !Task.isCancelled, failure != describe(error) {
+                if !Task.isCancelled, lastFailure != describe(error) {
                     Log.warning(monitor.name, "cannot store the status: \(describe(error))")
                 }
-                failure = describe(error)
+                lastFailure = describe(error)
                 try? await Task.sleep(for: .seconds(2))
             }
         }
@@ -61,41 +62,42 @@ actor StatusReporter {
         } catch { Log.warning(monitor.name, "cannot store the last status: \(describe(error))") }
     }
 
-    private func exchange() async throws {
-        if monitor.takeNewControls() { nextRead = .now }
-        guard .now >= nextRead || claim.report(monitor.reading.status) != nil else { return }
+    private func refreshAndReportIfDue() async throws {
+        if monitor.takeNewControls() { nextRead = .now }  // An operator's request may be waiting.
+        let isWriteDue = claim.report(monitor.reading.status) != nil
+        guard .now >= nextRead || isWriteDue else { return }
         let role = monitor.reading.condition.role
-        let primary = try await read()
+        let primary = try await refreshFromMesh()
         let reading = monitor.reading
-        // If the role changed during the read, the choice of status record is out of date.
+        // `claim` chose the status record for `role`. If the role has changed since, do not write.
         guard reading.hasStarted, reading.condition.role == role else { return }
-        if role == .standby, let primary { inherit(primary) }
-        let keys = monitor.keys
-        if claim.shouldDeleteSecondary { try await write(.delete(keys.secondaryStatus)) }
+        if role == .standby, let primary { inheritFigures(from: primary) }
+        if claim.shouldDeleteSecondary { try await write(.delete(monitor.keys.secondaryStatus)) }
         guard let status = claim.report(reading.status) else { return }
-        try await write(
-            .put(claim.slot == .primary ? keys.status : keys.secondaryStatus, json: status))
+        let key = claim.slot == .primary ? monitor.keys.status : monitor.keys.secondaryStatus
+        try await write(.put(key, json: status))
         claim.didWrite(status)
     }
 
-    /// Reads the requests and the status records, and returns the primary one.
-    private func read() async throws -> ConnectorStatus? {
+    /// Updates `monitor` and `claim` from the status records and the control records (operators'
+    /// requests, and any report of lost data, called a gap). Returns the primary status record.
+    private func refreshFromMesh() async throws -> ConnectorStatus? {
         let (keys, before) = (monitor.keys, monitor.reading.condition)
         let controls = try await mesh.controls(keys)
-        let site = try await mesh.statuses(
+        let siteStatuses = try await mesh.statuses(
             under: before.role == .standby ? ConnectorKeys.statusPrefix : keys.status)
-        let own = site.filter { $0.name == before.reported.name }
-        let primary = own.first { $0.secondary != true }
-        claim.observe(own, as: before.role, now: .now - started)
+        let connectorStatuses = siteStatuses.filter { $0.name == before.reported.name }
+        let primary = connectorStatuses.first { $0.secondary != true }
+        claim.observe(connectorStatuses, as: before.role, now: .now - started)
         let duplicate = claim.duplicate
         if let duplicate, before.reported.duplicate == nil {
             Log.warning(monitor.name, "a second bridge of this name is running: \(duplicate)")
         }
-        monitor.setSite(site)
+        monitor.setSite(siteStatuses)
         monitor.setWarning("requests", controls.unreadable.map { "cannot read the record \($0)" })
         monitor.update { condition in
             condition.reported.duplicate = duplicate
-            // Keep any newer gap (report of lost data) that the connector stored during the read.
+            // Keep any newer gap that the connector stored during the read.
             if condition.storedGap == before.storedGap { condition.storedGap = controls.gap }
             if condition.role != .active { condition.inherit(primary?.answers ?? []) }
             condition.receive(controls.requests)
@@ -105,9 +107,9 @@ actor StatusReporter {
     }
 
     /// Copies the figures that a process cannot measure itself until it is connected.
-    private func inherit(_ old: ConnectorStatus) {
-        monitor.setDeadLetters(old.deadLetters)
-        if let erasures = old.erasures { monitor.setErasures(erasures) }
+    private func inheritFigures(from previous: ConnectorStatus) {
+        monitor.setDeadLetters(previous.deadLetters)
+        if let erasures = previous.erasures { monitor.setErasures(erasures) }
     }
 
     /// Waits for the write even if the task is cancelled. An abandoned write could arrive late, and

@@ -20,8 +20,7 @@ final class LagMeter: Sendable {
     private struct State {
         var isCaughtUp: Bool = false
         var isDelayed: Bool = false
-        /// When the sink was first seen to have pending erasures.
-        var erasuresSince: ContinuousClock.Instant?
+        var erasuresFirstSeen: ContinuousClock.Instant?
     }
 
     private let progress: ProgressStore
@@ -38,7 +37,7 @@ final class LagMeter: Sendable {
         state.withLock {
             $0.isCaughtUp = isCaughtUp
             guard isCaughtUp else { return }
-            $0.erasuresSince = nil
+            $0.erasuresFirstSeen = nil
             if !$0.isDelayed { monitor.setLag(events: 0, age: nil) }
         }
     }
@@ -90,8 +89,8 @@ final class LagMeter: Sendable {
             state.isDelayed = isDelayed
             monitor.setDelay(isDelayed ? Self.delayReason : nil)
             guard isDelayed || !state.isCaughtUp else { return monitor.setLag(events: 0, age: nil) }
-            state.erasuresSince = erasures == 0 ? nil : state.erasuresSince ?? ContinuousClock.now
-            let ages: [Duration?] = [backlog.age, state.erasuresSince?.duration(to: .now)]
+            state.erasuresFirstSeen = erasures == 0 ? nil : (state.erasuresFirstSeen ?? .now)
+            let ages: [Duration?] = [backlog.age, state.erasuresFirstSeen?.duration(to: .now)]
             monitor.setLag(events: backlog.events &+ erasures, age: ages.compactMap { $0 }.max())
         }
     }

@@ -3,11 +3,11 @@
 import MeshBridgeCore
 import MeshClient
 
-/// Loads and saves a sink's change feed position. A *checkpointing* sink stores the position at its
+/// Loads and saves a sink's progress in the change feed. A *checkpointing* sink stores it at the
 /// target, beside the delivered data. Any other sink stores it in the mesh.
 actor ProgressStore {
     private static let saveInterval = Duration.seconds(2)
-    /// How often the position is saved if the feed's cursor has moved but no scope has progressed.
+    /// How often the progress is saved if only its cursor (the place in the feed) has moved.
     private static let cursorInterval = Duration.seconds(600)
 
     private let filter: FeedFilter
@@ -17,8 +17,8 @@ actor ProgressStore {
     private let monitor: Monitor
     private let journal: MeshProgressJournal
     private(set) var current: SinkProgress?
-    /// The position found in the mesh at startup, or after this process was last a standby.
-    private var recorded: FeedProgress?
+    /// The progress found in the mesh at startup, or after this process was last a standby.
+    private var foundInMesh: FeedProgress?
     private var savedAt = ContinuousClock.now
     private var retryAt = ContinuousClock.now
     /// How many delivered events would be sent again after a crash.
@@ -28,18 +28,15 @@ actor ProgressStore {
         filter: FeedFilter, destination: SinkDestination, connection: SinkConnection,
         mesh: MeshSession, monitor: Monitor
     ) {
-        self.filter = filter
-        self.destination = destination
-        self.connection = connection
-        self.monitor = monitor
-        self.mesh = mesh
+        (self.filter, self.destination, self.connection) = (filter, destination, connection)
+        (self.mesh, self.monitor) = (mesh, monitor)
         journal = MeshProgressJournal(mesh: mesh, keys: monitor.keys)
     }
 
     /// Call this before the target is opened. For a new sink with `start: now`, it saves the feed's
     /// current end in the mesh, so that no event is missed while the target is down.
     func prepare() async throws {
-        guard recorded == nil, filter.startsNow || !connection.isCheckpointing else { return }
+        guard foundInMesh == nil, filter.startsNow || !connection.isCheckpointing else { return }
         var progress = SinkProgress(try await journal.load(), filter: filter)
         if filter.startsNow, progress.isNew {
             progress = try await mesh.site.ask(within: .seconds(60)) { [progress] client in
@@ -53,7 +50,7 @@ actor ProgressStore {
             }
             try await journal.save(progress.takeUnsaved(), of: progress.progress)
         }
-        recorded = progress.progress
+        foundInMesh = progress.progress
         if !connection.isCheckpointing { current = progress }
     }
 
@@ -61,13 +58,13 @@ actor ProgressStore {
     func load() async throws {
         if let stored = try await connection.loadProgress() {
             current = SinkProgress(stored, filter: filter)
-            if let recorded { current?.startIfNew(at: recorded) }
+            if let foundInMesh { current?.startIfNew(at: foundInMesh) }
         }
         current?.bind(to: destination)
     }
 
-    /// Discards the cached position. Call this when another bridge has taken over.
-    func forget() { (current, recorded, unsavedEvents) = (nil, nil, 0) }
+    /// Discards the cached progress. Call this when another bridge has taken over.
+    func forget() { (current, foundInMesh, unsavedEvents) = (nil, nil, 0) }
 
     func advance(by update: FeedProgressUpdate, events: Int, isCaughtUp: Bool) async throws {
         current?.advance(by: update, isCaughtUp: isCaughtUp)
@@ -75,7 +72,7 @@ actor ProgressStore {
         if events > 0 || needsSaving { try await commit() }
     }
 
-    /// Completes the preceding sends of a checkpointing sink.
+    /// Makes a checkpointing sink commit the events sent so far, together with the progress.
     func commit() async throws {
         guard connection.isCheckpointing, let update = current?.takeUnsaved(), let current else {
             return
@@ -106,7 +103,7 @@ actor ProgressStore {
         } catch {
             current?.restore(update)
             guard !Task.isCancelled else { return }
-            // Attempts that time out must leave most of the time to deliveries.
+            // A slow attempt delays deliveries, so wait four times its duration before the next.
             retryAt = .now + Self.saveInterval + began.duration(to: .now) * 4
             monitor.setWarning("progress", "cannot store the progress: \(describe(error))")
         }
