@@ -33,11 +33,11 @@ import Testing
     }
 
     @Test func `activates by the earlier of two disputed clocks and reverts by the later`() {
-        let (fast, right) = (
+        let (fast, accurate) = (
             clock(trueTime + day, .dispute(offset: -day)), clock(trueTime, .dispute(offset: day))
         )
-        #expect(fast.now == trueTime && right.now == trueTime)
-        #expect(fast.latestPossible == trueTime + day && right.latestPossible == trueTime + day)
+        #expect(fast.now == trueTime && accurate.now == trueTime)
+        #expect(fast.latestPossible == trueTime + day && accurate.latestPossible == trueTime + day)
     }
 
     @Test func `reverts no activation if it shows a time before the releases were signed`() {
@@ -65,6 +65,7 @@ import Testing
 
     init() throws { channel = Channel(try TestMesh()) }
 
+    /// `time` is the local time of activation. An empty `time` activates the release immediately.
     private func release(_ version: UInt64, at time: String = "", to audience: Audience = .all)
         -> Release
     {
@@ -75,6 +76,7 @@ import Testing
     }
 
     /// Starts a server that has stored these releases. Each rolls back to the one before it.
+    /// A coordinator is a server that directs the rollout, and so stores every site's releases.
     private func start(
         _ releases: [Release], active: Release, isCoordinator: Bool = false
     ) -> (rollout: ContentRollout, effects: [RolloutEffect]) {
@@ -102,7 +104,7 @@ import Testing
         #expect(rollout.evictable(at: time).map(\.number.version) == [2, 8])
     }
 
-    @Test func `keeps at the centre what another site still needs`() {
+    @Test func `keeps at a coordinator what another site still needs`() {
         // Site a needs version 6, site b needs 12 and its rollback 10, and all others need 4.
         let releases =
             [release(2), release(4), release(6, to: .site("a"))]

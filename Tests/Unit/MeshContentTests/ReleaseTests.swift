@@ -14,12 +14,12 @@ struct Channel {
     let keys: [SigningKey]
     let delegation: PublisherDelegation
 
-    init(_ mesh: TestMesh, name: String = "menu", epoch: UInt32 = 1, roots: Int = 2) {
+    init(_ mesh: TestMesh, name: String = "menu", epoch: UInt32 = 1, rootSignatures: Int = 2) {
         self.mesh = mesh
         keys = (0..<2).map { TestMesh.key(UInt8(100 + $0), UInt8(truncatingIfNeeded: epoch)) }
         delegation = PublisherDelegation(
             channel: name, epoch: epoch, threshold: 2, keys: keys.map(\.publicKey.id),
-            root: mesh.root, signers: (0..<roots).map { TestMesh.key(201 + UInt8($0), 0) })
+            root: mesh.root, signers: (0..<rootSignatures).map { TestMesh.key(201 + UInt8($0), 0) })
     }
 
     func release(
@@ -84,9 +84,10 @@ struct Channel {
             try SignedRelease(
                 decoding: channel.sign(channel.release(2), by: 1).encoded, root: mesh.root)
         }
-        let weak = Channel(mesh, roots: 1)
+        let underSigned = Channel(mesh, rootSignatures: 1)
         #expect(throws: ReleaseError.belowThreshold(1, of: 2)) {
-            try SignedRelease(decoding: weak.sign(weak.release(2)).encoded, root: mesh.root)
+            try SignedRelease(
+                decoding: underSigned.sign(underSigned.release(2)).encoded, root: mesh.root)
         }
         let foreign = Channel(try TestMesh(seed: 9))
         #expect(throws: ReleaseError.self) {
@@ -96,6 +97,7 @@ struct Channel {
 
     @Test func `is rejected if its channel or epoch differs from its delegation's`() throws {
         let channel = Channel(try TestMesh())
+        // The highest version number gets the same error, as it leaves no number for a rollback.
         for release in [
             channel.release(2, channel: "prices"), channel.release(2, epoch: 2),
             channel.release(.max),
@@ -112,21 +114,25 @@ struct Channel {
         }
     }
 
+    /// An epoch numbers a channel's delegations. A thief of the publish keys can use up the version
+    /// numbers of one epoch, so the releases of the next delegation must still win.
     @Test func `of a later epoch outranks every version of an earlier epoch`() {
-        let stolen = ReleaseNumber(epoch: 1, version: .max - 1)
-        #expect(stolen < ReleaseNumber(epoch: 2, version: 2))
+        let highestOfFirstEpoch = ReleaseNumber(epoch: 1, version: .max - 1)
+        #expect(highestOfFirstEpoch < ReleaseNumber(epoch: 2, version: 2))
         #expect(ReleaseNumber("2.17") == ReleaseNumber(epoch: 2, version: 17))
         #expect(ReleaseNumber("2") == nil && ReleaseNumber("2.x") == nil)
     }
 
+    /// A release reaches the sites in stages, which are numbered from 0.
     @Test func `assigns a site to the first stage that includes it`() {
         let release = Channel(try! TestMesh()).release(
             2, stages: [.sites(["s1"]), .group("north"), .percent(30), .all])
         #expect(release.stage(of: "s1", groups: []) == 0)
         #expect(release.stage(of: "s9", groups: ["north"]) == 1)
         let sites = (0..<1000).map { "shop-\($0)" }
-        let early = sites.count { release.stage(of: $0, groups: []) == 2 }
-        #expect((250...350).contains(early))
+        let sitesInPercentStage = sites.count { release.stage(of: $0, groups: []) == 2 }
+        // Stage 2 takes about 30 % of the 1,000 sites, and stage 3 takes the rest.
+        #expect((250...350).contains(sitesInPercentStage))
         #expect(sites.allSatisfy { [2, 3].contains(release.stage(of: $0, groups: [])) })
     }
 }

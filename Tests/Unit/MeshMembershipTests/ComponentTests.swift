@@ -9,7 +9,7 @@ import Testing
 
 private let tuning: MembershipTuning = MembershipTuning()
 private let mesh: MeshID = TestMesh.bytes(9, 9)
-private let first: Presence.Version = Presence.Version(incarnation: 1, counter: 1)
+private let firstVersion: Presence.Version = Presence.Version(incarnation: 1, counter: 1)
 
 private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
 
@@ -45,6 +45,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
 @Suite struct `The member table` {
     @Test func `keeps its indexes consistent with a member's state`() {
         var table = makeTable()
+        // The overlay holds this node and the alive or suspect members of its site: 0, 1 and 2.
         #expect(table.overlay.count == 3 && table.suspectOrAway.isEmpty)
         table.setState(.suspect, of: id(1), now: at(1))
         #expect(table.overlay.count == 3 && table.suspectOrAway == [id(1)])
@@ -62,7 +63,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         #expect(!isInserted && table[node] == nil)
     }
 
-    @Test func `shows a site's member to that site and the centre only`() {
+    @Test func `shows a site's member to that site and central nodes only`() {
         let table = makeTable()
         // Node 1 is visible to node 2 of its own site and to the central node 9, but not to node 7.
         let visible = [2, 7, 9].map { peer in
@@ -86,7 +87,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
     }
 
     /// Describes actions as text. For example, "ping 1" is a ping that is sent to node 1.
-    private func names(_ actions: [FailureDetector.Action]) -> [String] {
+    private func describe(_ actions: [FailureDetector.Action]) -> [String] {
         actions.map { action in
             switch action {
             case .send(let message, let node): "\(message.kind) \(node == id(1) ? 1 : 2)"
@@ -100,11 +101,11 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
     }
 
     private mutating func advance(to now: Instant) -> [String] {
-        detector.pendingSequences.flatMap { names(detector.advance($0, peers: peers, now: now)) }
+        detector.pendingSequences.flatMap { describe(detector.advance($0, peers: peers, now: now)) }
     }
 
     @Test mutating func `suspects a target only after its relays stay silent too`() {
-        let started = names(detector.probe(id(1), .routine, peers: peers, now: at(0)))
+        let started = describe(detector.probe(id(1), .routine, peers: peers, now: at(0)))
         // After 500 ms node 2 is asked to relay a ping, and after 1,000 ms the probe fails.
         let steps = [499, 500, 1000].map { advance(to: at($0)) }
         #expect(started == ["ping 1"])
@@ -113,27 +114,28 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
 
     @Test(arguments: [(0, ["suspect", "broadcast"]), (1, [])] as [(Int64, [String])])
     mutating func `ignores a failed probe only if the target was heard after it began`(
-        heard: Int64, expected: [String]
+        heardAtMs: Int64, expected: [String]
     ) {
         _ = detector.probe(id(1), .routine, peers: peers, now: at(0))
-        _ = table.updateLastHeard(with: id(1), now: at(heard))
+        _ = table.updateLastHeard(with: id(1), now: at(heardAtMs))
         let actions = advance(to: at(1000))
         #expect(actions == expected)
     }
 
     @Test mutating func `checks an accusation itself if it can, and otherwise accepts it`() {
-        let rumour = Rumour.away(id(1).short, first, by: id(2).short)
+        let rumour = Rumour.away(id(1).short, firstVersion, by: id(2).short)
         let checked = detector.receive(accusation: rumour, from: id(2), peers: peers, now: at(0))
         // Without a key for node 1, the detector cannot probe that node itself.
         keys.forgetSending(to: id(1))
         detector.clearSuspicion(of: id(1))
         let accepted = detector.receive(accusation: rumour, from: id(2), peers: peers, now: at(0))
-        #expect(names(checked) == ["ping 1", "broadcast"])
-        #expect(names(accepted) == ["suspect", "broadcast"])
+        #expect(describe(checked) == ["ping 1", "broadcast"])
+        #expect(describe(accepted) == ["suspect", "broadcast"])
     }
 
     @Test mutating func `drops pending probes after its own process was paused`() {
         _ = detector.probe(id(1), .routine, peers: peers, now: at(0))
+        // A gap of more than 3,000 ms between two ticks counts as a pause.
         let wasPaused = detector.compensateForPause(now: at(3001))
         let actions = advance(to: at(3001))
         #expect(wasPaused && actions.isEmpty)
@@ -141,7 +143,7 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
 }
 
 @Suite struct `The dissemination of gossip` {
-    private let accusation: Rumour = .suspect(id(1).short, first, by: id(0).short)
+    private let accusation: Rumour = .suspect(id(1).short, firstVersion, by: id(0).short)
 
     private func recipients(_ rumour: Rumour, except sender: NodeID? = nil) -> Set<NodeID> {
         let effects = Gossip.flood(rumour, except: sender, table: makeTable(linked: [1, 2, 7, 9]))
@@ -153,10 +155,11 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         #expect(recipients(.presence(presence(1), address: nil), except: id(2)) == [id(9)])
     }
 
-    @Test func `sends an accusation to the centre only if this node declared the member away`() {
+    @Test func `sends an accusation to central nodes only if this node declared a member away`() {
         #expect(recipients(accusation) == [id(1), id(2)])
-        #expect(recipients(.away(id(1).short, first, by: id(2).short)) == [id(1), id(2)])
-        #expect(recipients(.away(id(1).short, first, by: id(0).short)) == [id(1), id(2), id(9)])
+        #expect(recipients(.away(id(1).short, firstVersion, by: id(2).short)) == [id(1), id(2)])
+        #expect(
+            recipients(.away(id(1).short, firstVersion, by: id(0).short)) == [id(1), id(2), id(9)])
     }
 
     @Test func `piggybacks a rumour four times, and sends a suspect only its accusation`() throws {
@@ -171,15 +174,17 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
     }
 }
 
+/// Node 0 has no link with node 9. It judges node 9 by the reports of node 8, with which it is
+/// linked, and by the vouches of its neighbour, node 1.
 @Suite struct `The liveness of a member of another site` {
     private var table: MemberTable = makeTable(linked: [8])
     private var remote = RemoteLiveness(key: key(0), mesh: mesh, tuning: tuning)
 
-    private mutating func review() throws -> RemoteLiveness.Verdict {
+    private mutating func reviewNode9() throws -> RemoteLiveness.Verdict {
         remote.review(try #require(table[id(9)]), incarnation: 1, table: table)
     }
 
-    private mutating func receive(counter: UInt64) -> RemoteLiveness.Reception {
+    private mutating func receiveVouch(counter: UInt64) -> RemoteLiveness.Reception {
         remote.receive(vouch(counter), from: id(1), incarnation: 1, table: table)
     }
 
@@ -189,13 +194,13 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
             subject: id(9), .reachable)
     }
 
-    @Test mutating func `depends on the peer reporting it, with one vouch per change`() throws {
+    @Test mutating func `follows a linked peer's reports, and each change yields a vouch`() throws {
         remote.recordReport(presence(9), from: id(8), table: table)
-        var verdicts = [try review(), try review()]
+        var verdicts = [try reviewNode9(), try reviewNode9()]
         remote.setSilent(id(8), true)
-        verdicts.append(try review())
+        verdicts.append(try reviewNode9())
         _ = remote.removeReporter(id(8))
-        verdicts.append(try review())
+        verdicts.append(try reviewNode9())
         // The four reviews follow node 8's report, no change, node 8's silence and its removal.
         #expect(verdicts.map(\.vouch?.status) == [.reachable, nil, .silent, .unreachable])
         #expect(verdicts.map(\.state) == [.alive, .alive, .alive, .away])
@@ -203,16 +208,16 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
     }
 
     @Test mutating func `rests on a neighbour's vouch until that neighbour restarts`() throws {
-        let reception = receive(counter: 1)
-        let before = try review()
+        let reception = receiveVouch(counter: 1)
+        let before = try reviewNode9()
         table.setPresence(presence(1, incarnation: 2))
-        let after = try review()
+        let after = try reviewNode9()
         #expect(reception == .accepted && before.reachableVia == [id(1)])
         #expect(before.state == .alive && after.state == .away)
     }
 
     @Test mutating func `answers an outdated vouch with its signer's newer vouch`() {
-        let receptions = [5, 5, 2].map { receive(counter: $0) }
+        let receptions = [5, 5, 2].map { receiveVouch(counter: $0) }
         #expect(receptions == [.accepted, .stale(correction: nil), .stale(correction: vouch(5))])
     }
 }
@@ -235,8 +240,9 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
             .init(key: key(0), mesh: mesh, site: "s1", isCentral: false),
             incarnation: Incarnation(1), port: 7374, priority: 0, tuning: tuning)
         let outcomes = [
-            own.refute(first, now: at(0)), own.refute(first, now: at(1)),
-            own.refute(first.next, now: at(199)), own.refute(first.next, now: at(200)),
+            own.refute(firstVersion, now: at(0)), own.refute(firstVersion, now: at(1)),
+            own.refute(firstVersion.next, now: at(199)),
+            own.refute(firstVersion.next, now: at(200)),
         ]
         // The second accusation names a version that is already refuted. The third comes 1 ms too
         // early. Each of the two refutations raises the version counter.

@@ -22,6 +22,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 /// A *presence* is a node's signed statement that it is alive, a *vouch* states that its signer
 /// reaches a node of another site, and `away` is SWIM's dead.
 @Suite struct `A suspicion` {
+    /// `witnesses` is the number of members that could confirm the suspicion.
     private func timeout(_ accusers: [ShortID], witnesses: Int) -> Duration {
         var suspicion = Suspicion()
         for accuser in accusers { _ = suspicion.accuse(by: accuser, tuning) }
@@ -88,6 +89,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 }
 
 @Suite struct `Pending probes` {
+    /// Returns one pending probe of node 1, with sequence number 7 and a timeout of 0.5 s.
     private func started(_ purpose: PendingProbes.Purpose = .routine) -> PendingProbes {
         var probes = PendingProbes()
         _ = probes.reserve(for: node(1), purpose)
@@ -226,10 +228,9 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         let vouches = [
             vouch(1, for: 9), vouch(2, for: 9, 2), vouch(2, for: 9), vouch(3, for: 9),
         ]
-        let accepted = vouches.map { deferred.add($0, from: node(5)) }
-        // The third vouch is older than the second and is ignored. The fourth evicts the first,
-        // which `add` reports by returning false.
-        #expect(accepted == [true, true, true, false])
+        let fitsWithoutEviction = vouches.map { deferred.add($0, from: node(5)) }
+        // The third vouch is older than the second and is ignored. The fourth evicts the first.
+        #expect(fitsWithoutEviction == [true, true, true, false])
         let (deferredVouches, leftovers) = (
             deferred.take(node(9)).vouches, deferred.take(node(9)).vouches
         )
@@ -289,95 +290,98 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 
     @Test func `applies a vouch that arrived before its subject was admitted`() {
         let own = key(1)
-        var member = Membership(
+        var membership = Membership(
             .init(key: own, mesh: mesh, site: "s1", isCentral: false),
             incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
         let (neighbour, remote) = (key(2), key(3))
-        member.admit(neighbour.publicKey.node, site: "s1", isCentral: false, now: at(0))
-        member.linked(neighbour.publicKey.node, host: nil, now: at(0))
+        membership.admit(neighbour.publicKey.node, site: "s1", isCentral: false, now: at(0))
+        membership.linked(neighbour.publicKey.node, host: nil, now: at(0))
         let vouch = Vouch(
             key: neighbour, mesh: mesh, version: .init(incarnation: 1, counter: 1),
             subject: remote.publicKey.node, .reachable)
-        _ = member.takeEffects()
-        member.receiveRumour(.vouch(vouch), from: neighbour.publicKey.node, at(1))
+        _ = membership.takeEffects()
+        membership.receiveRumour(.vouch(vouch), from: neighbour.publicKey.node, at(1))
         // The certificate must be requested, because the subject's presence may never be resent.
-        let requestsCertificate = member.takeEffects().contains { effect in
+        let requestsCertificate = membership.takeEffects().contains { effect in
             guard case .wantCertificate(let node, let sender) = effect else { return false }
             return node == remote.publicKey.node && sender == neighbour.publicKey.node
         }
         #expect(requestsCertificate)
-        member.admit(remote.publicKey.node, site: "s2", isCentral: false, now: at(2))
-        #expect(member.member(remote.publicKey.node)?.state == .alive)
+        membership.admit(remote.publicKey.node, site: "s2", isCentral: false, now: at(2))
+        #expect(membership.member(remote.publicKey.node)?.state == .alive)
     }
 
-    @Test func `marks a silent remote member as doubtful until a neighbour reaches it`() {
+    /// Nodes 1 to 3 form a site, and node 9 is a central server. Node 3, the observer, has no link
+    /// with node 9 and hears of it only through the gossip of the other two.
+    @Test func `marks all paths to a remote member as silent until a neighbour reaches it`() {
         func id(_ number: UInt8) -> NodeID { key(number).publicKey.node }
         func machine(_ number: UInt8) -> Membership {
-            var member = Membership(
+            var membership = Membership(
                 .init(key: key(number), mesh: mesh, site: "s1", isCentral: false),
                 incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
             for other in 1...3 as ClosedRange<UInt8> where other != number {
-                member.admit(id(other), site: "s1", isCentral: false, now: at(0))
-                member.linked(id(other), host: nil, now: at(0))
+                membership.admit(id(other), site: "s1", isCentral: false, now: at(0))
+                membership.linked(id(other), host: nil, now: at(0))
             }
-            member.admit(id(9), site: "hq", isCentral: true, now: at(0))
-            return member
+            membership.admit(id(9), site: "hq", isCentral: true, now: at(0))
+            return membership
         }
-        let centre = Presence(
+        let centralPresence = Presence(
             key: key(9), mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
             wan: .untried, priority: 0, port: 7374)
         var (gateway, secondGateway, observer) = (machine(1), machine(2), machine(3))
-        func deliver(_ sender: inout Membership, _ number: UInt8) {
+        func gossipToObserver(_ sender: inout Membership, _ number: UInt8) {
             for case .gossip(let peer, let rumours) in sender.takeEffects() where peer == id(3) {
                 for rumour in rumours { observer.receiveRumour(rumour, from: id(number), at(1)) }
             }
         }
         gateway.linked(id(9), host: "hq", now: at(1))
-        gateway.receiveRumour(.presence(centre, address: nil), from: id(9), at(1))
-        deliver(&gateway, 1)
+        gateway.receiveRumour(.presence(centralPresence, address: nil), from: id(9), at(1))
+        gossipToObserver(&gateway, 1)
         #expect(
             observer.member(id(9))?.state == .alive
                 && observer.member(id(9))?.areAllPathsSilent == false)
         gateway.setSilence(id(9), isSilent: true, now: at(2))
-        deliver(&gateway, 1)
+        gossipToObserver(&gateway, 1)
         #expect(
             observer.member(id(9))?.state == .alive
                 && observer.member(id(9))?.areAllPathsSilent == true)
         // Another server of the site links with the central server.
         secondGateway.linked(id(9), host: "hq", now: at(3))
-        secondGateway.receiveRumour(.presence(centre, address: nil), from: id(9), at(3))
-        deliver(&secondGateway, 2)
+        secondGateway.receiveRumour(.presence(centralPresence, address: nil), from: id(9), at(3))
+        gossipToObserver(&secondGateway, 2)
         #expect(observer.member(id(9))?.areAllPathsSilent == false)
     }
 }
 
 @Suite struct `A neighbour known only from gossip` {
     @Test func `becomes away and loses the gateway role if it never responds`() {
-        var member = Membership(
+        var membership = Membership(
             .init(key: key(1), mesh: mesh, site: "s1", isCentral: false),
             incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
-        let (centre, deadNeighbour) = (key(2), key(3))
-        member.admit(centre.publicKey.node, site: "hq", isCentral: true, now: at(0))
-        member.linked(centre.publicKey.node, host: "hq", now: at(0))
-        // It was switched off permanently, but the centre still has its last presence.
+        let (centralServer, deadNeighbour) = (key(2), key(3))
+        membership.admit(centralServer.publicKey.node, site: "hq", isCentral: true, now: at(0))
+        membership.linked(centralServer.publicKey.node, host: "hq", now: at(0))
+        // The neighbour is switched off, but the central server still has its last presence.
         let lastPresence = Presence(
             key: deadNeighbour, mesh: mesh, version: .init(incarnation: 1, counter: 1),
             status: .alive,
             wan: .linked, priority: 255, port: 7374)
-        member.receiveRumour(
-            .presence(lastPresence, address: nil), from: centre.publicKey.node, at(0))
-        member.admit(deadNeighbour.publicKey.node, site: "s1", isCentral: false, now: at(0))
-        #expect(member.gateway == deadNeighbour.publicKey.node)
+        membership.receiveRumour(
+            .presence(lastPresence, address: nil), from: centralServer.publicKey.node, at(0))
+        membership.admit(deadNeighbour.publicKey.node, site: "s1", isCentral: false, now: at(0))
+        #expect(membership.gateway == deadNeighbour.publicKey.node)
+        // Run for 60 s in ticks of 200 ms. The central server stays alive, and every dial fails.
         for tick in 1...300 {
             let now = at(Double(tick) / 5)
-            member.recordTraffic(centre.publicKey.node, now: now)
-            member.tick(now)
-            for case .dial(let node) in member.takeEffects() {
-                member.dialFailed(node, hostAnswered: false, now: now)
+            membership.recordTraffic(centralServer.publicKey.node, now: now)
+            membership.tick(now)
+            for case .dial(let node) in membership.takeEffects() {
+                membership.dialFailed(node, hostAnswered: false, now: now)
             }
         }
-        #expect(member.member(deadNeighbour.publicKey.node)?.state == .away)
-        #expect(member.gateway == key(1).publicKey.node)
+        #expect(membership.member(deadNeighbour.publicKey.node)?.state == .away)
+        #expect(membership.gateway == key(1).publicKey.node)
     }
 }
 

@@ -36,18 +36,21 @@ struct VirtualSite {
     static let step = Duration.milliseconds(100)
     var hosts: [Host] = []
     var now = Instant(nanoseconds: 0)
+    /// The probability that a datagram is lost.
     var loss = 0.0
     var delay = Duration.milliseconds(1)
+    /// The connected pairs of hosts. A pair holds two indexes into `hosts`, the lower one first.
     var links: Set<[Int]> = []
     var datagrams = 0
-    var bytes = 0
+    var bytesSent = 0
     var suspicions = 0
     /// How often a running member was declared away.
     var falseAways = 0
     var dialsPeriodically = true
-    /// The pairs of hosts that cannot reach each other.
+    /// The pairs of hosts that cannot reach each other, even after `heal`.
     var broken: Set<[Int]> = []
-    private var blocks: (Int, Int) -> Bool = { _, _ in false }
+    /// Whether the current partition stops traffic from the first host to the second.
+    private var partitionBlocks: (Int, Int) -> Bool = { _, _ in false }
     private var packets: [Packet] = []
     private var random: SeededGenerator
     private let mesh: MeshID = TestMesh.bytes(9, 9)
@@ -82,6 +85,7 @@ struct VirtualSite {
 
     func id(_ host: Int) -> NodeID { hosts[host].key.publicKey.node }
 
+    /// Returns the index in an address such as "h3".
     private func host(_ address: Address) -> Int? { Int(address.host.dropFirst()) }
 
     func state(of other: Int, at host: Int) -> Member.State? {
@@ -95,7 +99,8 @@ struct VirtualSite {
             links.insert([min(first, other), max(first, other)]).inserted
         else { return }
         let keys = [
-            Blake2b.hash(bytes(random.next())).bytes, Blake2b.hash(bytes(random.next())).bytes,
+            Blake2b.hash(littleEndianBytes(random.next())).bytes,
+            Blake2b.hash(littleEndianBytes(random.next())).bytes,
         ]
         for (index, (local, remote)) in [(first, other), (other, first)].enumerated() {
             let peer = hosts[remote]
@@ -105,11 +110,11 @@ struct VirtualSite {
                 id(remote), sends: keys[1 - index], receives: keys[index])
             hosts[local].machine.linked(id(remote), host: "h\(remote)", now: now)
         }
-        perform(first)
-        perform(other)
+        performEffects(of: first)
+        performEffects(of: other)
     }
 
-    private func bytes(_ number: UInt64) -> [UInt8] {
+    private func littleEndianBytes(_ number: UInt64) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: number >> (8 * UInt64($0))) }
     }
 
@@ -123,7 +128,7 @@ struct VirtualSite {
         guard links.remove(pair) != nil else { return }
         for (local, remote) in [(pair[0], pair[1]), (pair[1], pair[0])] where hosts[local].isUp {
             hosts[local].machine.unlinked(id(remote), isOrderly: isOrderly, now: now)
-            perform(local)
+            performEffects(of: local)
         }
     }
 
@@ -131,7 +136,7 @@ struct VirtualSite {
     mutating func kill(_ host: Int) {
         hosts[host].isUp = false
         for pair in links.filter({ $0.contains(host) }).sorted(by: {
-            $0[0] * 10_000 + $0[1] < $1[0] * 10_000 + $1[1]
+            $0.lexicographicallyPrecedes($1)
         }) {
             unlink(pair)
         }
@@ -147,25 +152,25 @@ struct VirtualSite {
 
     /// Blocks datagrams and breaks links between a group and all other hosts.
     mutating func partition(_ group: Set<Int>) {
-        blocks = { first, other in group.contains(first) != group.contains(other) }
+        partitionBlocks = { first, other in group.contains(first) != group.contains(other) }
         for pair in links.sorted(by: { $0.lexicographicallyPrecedes($1) })
         where group.contains(pair[0]) != group.contains(pair[1]) { unlink(pair) }
     }
 
     private func isBlocked(_ first: Int, _ other: Int) -> Bool {
-        blocks(first, other) || broken.contains([min(first, other), max(first, other)])
+        partitionBlocks(first, other) || broken.contains([min(first, other), max(first, other)])
     }
 
     /// The host still sends, but receives nothing.
     mutating func blockInbound(_ host: Int) {
-        blocks = { _, receiver in receiver == host }
+        partitionBlocks = { _, receiver in receiver == host }
         for pair in links.sorted(by: { $0.lexicographicallyPrecedes($1) }) where pair.contains(host)
         {
             unlink(pair)
         }
     }
 
-    mutating func heal() { blocks = { _, _ in false } }
+    mutating func heal() { partitionBlocks = { _, _ in false } }
 
     mutating func run(_ duration: Duration) {
         let end = now.advanced(by: duration)
@@ -175,7 +180,7 @@ struct VirtualSite {
             if dialsPeriodically, now.nanoseconds % 2_000_000_000 == 0 { dial() }
             for host in hosts.indices where hosts[host].isUp && !hosts[host].isPaused {
                 hosts[host].machine.tick(now)
-                perform(host)
+                performEffects(of: host)
             }
         }
     }
@@ -208,7 +213,7 @@ struct VirtualSite {
                 guard hosts[packet.from].isUp else { continue }
                 hosts[packet.to].machine.responded(id(packet.from), now: now)
             }
-            perform(packet.to)
+            performEffects(of: packet.to)
         }
     }
 
@@ -225,15 +230,20 @@ struct VirtualSite {
             Packet(at: now.advanced(by: delay), from: liar, to: to, content: .datagram(ack)))
     }
 
-    private mutating func perform(_ from: Int) {
+    /// Returns a number in `0..<1`, made of the 53 random bits that a `Double` can hold.
+    private mutating func randomFraction() -> Double {
+        Double(random.next() >> 11) / Double(1 << 53)
+    }
+
+    private mutating func performEffects(of from: Int) {
         for effect in hosts[from].machine.takeEffects() {
             switch effect {
             case .datagram(let address, let datagram):
                 datagrams += 1
                 // The Ethernet, IPv4 and UDP headers take 42 bytes.
-                bytes += datagram.count + 42
+                bytesSent += datagram.count + 42
                 guard let to = host(address), !isBlocked(from, to),
-                    Double(random.next() >> 11) / Double(1 << 53) >= loss
+                    randomFraction() >= loss
                 else { continue }
                 packets.append(
                     Packet(
@@ -267,6 +277,7 @@ struct VirtualSite {
             case .dial(let node):
                 guard let to = hosts.indices.first(where: { id($0) == node }) else { continue }
                 link(from, to)
+                // The machine ignores this failure if a new link has just ended its suspicion.
                 hosts[from].machine.dialFailed(node, hostAnswered: false, now: now)
             case .changed, .advertised: continue
             }

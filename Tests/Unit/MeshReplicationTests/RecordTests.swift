@@ -12,15 +12,17 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     Author(node: TestMesh.bytes(node, 0), generation: WriterGeneration(generation))
 }
 
+/// A *dot* identifies a record by its author and sequence number. A record's *context* lists the
+/// dots that its author had seen, and the record supersedes those.
 @Suite struct `A record` {
-    private func record(context: Int = 1, body: Int = 3) throws -> Record {
-        let seen = (0..<context).map { index in
+    private func record(contextEntries: Int = 1, bodyBytes: Int = 3) throws -> Record {
+        let seen = (0..<contextEntries).map { index in
             let node: NodeID = TestMesh.bytes(UInt8(index & 255), UInt8(index >> 8))
             return Dot(author: Author(node: node, generation: WriterGeneration(1)), sequence: 9)
         }
         return Record(
             kind: .put, stamp: HybridTime(77), key: try RecordKey("a/b"), context: Context(seen),
-            contentType: "text/plain", body: [UInt8](repeating: 1, count: body))
+            contentType: "text/plain", body: [UInt8](repeating: 1, count: bodyBytes))
     }
 
     @Test func `carries its request ID, and a malformed one is ignored`()
@@ -44,7 +46,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     }
 
     @Test func `survives an encoding round trip within its estimated size`() throws {
-        let original = try record(context: 3)
+        let original = try record(contextEntries: 3)
         #expect(try Record(decoding: original.encoded) == original)
         let size = Record.size(key: 3, contentType: 10, body: 3, context: 3)
         // The estimate may be up to 10 bytes too high for each of the 3 context entries.
@@ -60,20 +62,20 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     }
 
     @Test func `is refused with a body or a context beyond its limit`() throws {
-        let oversizedBody = try record(body: Record.bodyBytesMax + 1).encoded
+        let oversizedBody = try record(bodyBytes: Record.bodyBytesMax + 1).encoded
         #expect(throws: WireError.tooLong("body", 65_537, limit: 65_536)) {
             try Record(decoding: oversizedBody)
         }
         let limit = Context.entriesMax
-        #expect(throws: Never.self) { try Record(decoding: record(context: limit).encoded) }
-        let oversizedContext = try record(context: limit + 1).encoded
+        #expect(throws: Never.self) { try Record(decoding: record(contextEntries: limit).encoded) }
+        let oversizedContext = try record(contextEntries: limit + 1).encoded
         #expect(throws: WireError.tooLong("context", limit + 1, limit: limit)) {
             try Record(decoding: oversizedContext)
         }
     }
 
     @Test func `is refused if its context is not sorted`() throws {
-        var bytes = try record(context: 2).encoded
+        var bytes = try record(contextEntries: 2).encoded
         // The context follows the kind, timestamp, key, field name and count. A dot has 41 bytes.
         let start = 1 + 8 + 2 + 3 + 1 + 1
         let (first, second) = (
@@ -94,6 +96,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
 }
 
 /// A Merkle proof keeps a commit's records verifiable after others of them have been dropped.
+/// The proof's `absent` list holds one hash for each largest subtree of dropped records.
 @Suite struct `A commit's proof` {
     private func ids(_ count: Int) -> [Digest] {
         (0..<count).map { TestMesh.bytes(UInt8($0 & 255), UInt8($0 >> 8)) }
@@ -166,6 +169,8 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     }
 }
 
+/// A version of a key is *live* until another supersedes it. A node that has lost writes starts a
+/// new *generation*, which counts as a new author and numbers its writes from 1 again.
 @Suite struct `The merge rule` {
     /// The versions written by nodes that are sometimes restored from a snapshot.
     private struct History {
@@ -178,9 +183,11 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
         var sequence: UInt64 = 0
         var live: [Version] = []
         /// The last known sequence number of each of its earlier generations.
-        var own: [WriterGeneration: UInt64] = [:]
+        var earlierLogEnds: [WriterGeneration: UInt64] = [:]
     }
 
+    /// Before each write, a random writer may take or restore a snapshot, and then receives about a
+    /// third of the versions written so far.
     private func history(_ seed: UInt64, writers count: Int, writes: Int) -> History {
         var generator = SeededGenerator(seed: seed)
         var history = History()
@@ -195,13 +202,13 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
                 // Restore the snapshot and start a generation that inherits its contents.
                 writers[index] = snapshot
                 let node = snapshot.author.node
-                writers[index].own[snapshot.author.generation] = snapshot.sequence
+                writers[index].earlierLogEnds[snapshot.author.generation] = snapshot.sequence
                 writers[index].author = Author(
                     node: node, generation: WriterGeneration(UInt64(number) + 100))
                 writers[index].sequence = 0
                 history.generations[node: node].add(
                     writers[index].author.generation,
-                    inherits: writers[index].own.filter { $0.value > 0 }
+                    inherits: writers[index].earlierLogEnds.filter { $0.value > 0 }
                         .map { LineageEntry(generation: $0.key, through: $0.value) })
             default: break
             }
@@ -234,6 +241,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
         }
     }
 
+    /// Replays each of 300 random histories in 10 shuffled orders, with four versions repeated.
     @Test func `leaves the same versions live in any order and with any repetition`() {
         for seed in 0..<300 {
             let history = history(UInt64(seed), writers: 4, writes: 14)
@@ -255,7 +263,7 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
             var generator = SeededGenerator(seed: UInt64(seed))
             var generations = ScopeGenerations()
             var writers = (0..<3).map { Writer(author: author(UInt8($0))) }
-            var seen: [Dot: Set<Dot>] = [:]
+            var ancestors: [Dot: Set<Dot>] = [:]
             var all: [Version] = []
             for number in 0..<12 {
                 let index = Int(generator.next() % 3)
@@ -274,13 +282,13 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
                 write(&writers[index], &history, stamp: 1)
                 generations = history.generations
                 guard let version = history.versions.first else { continue }
-                seen[version.dot] = before.reduce(into: Set(before)) {
-                    $0.formUnion(seen[$1] ?? [])
+                ancestors[version.dot] = before.reduce(into: Set(before)) {
+                    $0.formUnion(ancestors[$1] ?? [])
                 }
                 all.append(version)
             }
             let live = Set(all.reduce([]) { add($1, to: $0, generations) }.map(\.dot))
-            let replaced = seen.values.reduce(into: Set<Dot>()) { $0.formUnion($1) }
+            let replaced = ancestors.values.reduce(into: Set<Dot>()) { $0.formUnion($1) }
             #expect(live == Set(all.map(\.dot)).subtracting(replaced), "seed \(seed)")
         }
     }
@@ -328,13 +336,16 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
 @Suite struct `A policy` {
     @Test func `admits a writer only if one of its certificates has the grant`() throws {
         let mesh = try TestMesh()
-        let old = mesh.identity("till", site: "1").certificate
-        let new = mesh.identity("till", site: "2").certificate
-        let first = Scope("orders@site/1")!
-        #expect(NamespacePolicy.orders.admits([new, old], to: first))
-        #expect(!NamespacePolicy.orders.admits([new], to: first))
-        #expect(!NamespacePolicy.orders.admits([old], to: Scope("orders@site/10")!))
-        #expect(!NamespacePolicy.menu.admits([old, new], to: Scope("menu@all")!))
+        let site1Certificate = mesh.identity("till", site: "1").certificate
+        let site2Certificate = mesh.identity("till", site: "2").certificate
+        let site1Orders = Scope("orders@site/1")!
+        #expect(
+            NamespacePolicy.orders.admits([site2Certificate, site1Certificate], to: site1Orders))
+        #expect(!NamespacePolicy.orders.admits([site2Certificate], to: site1Orders))
+        #expect(!NamespacePolicy.orders.admits([site1Certificate], to: Scope("orders@site/10")!))
+        #expect(
+            !NamespacePolicy.menu.admits(
+                [site1Certificate, site2Certificate], to: Scope("menu@all")!))
     }
 
     @Test func `has an ID that depends on its namespace and its content`() throws {
@@ -359,14 +370,14 @@ private func author(_ node: UInt8, _ generation: UInt64 = 1) -> Author {
     @Test func `encode each author once per message, and expand to their original bytes`() throws {
         let seen = (1...20).map { Dot(author: author(UInt8($0)), sequence: 1000) }
         var table = AuthorTable()
-        var size = 0
+        var compactSize = 0
         var compact: [[UInt8]] = []
         for _ in 0..<10 {
             compact.append(try Record.compacted(try record(seen, 10), &table))
-            size = compact.last?.count ?? 0
+            compactSize = compact.last?.count ?? 0
         }
         // Each of the 20 authors shrinks from 40 bytes to an index of one byte.
-        #expect(try record(seen, 10).count - size == 20 * 39)
+        #expect(try record(seen, 10).count - compactSize == 20 * 39)
         var writer = WireWriter()
         table.encode(to: &writer)
         var reader = WireReader(writer.bytes)

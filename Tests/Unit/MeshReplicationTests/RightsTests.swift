@@ -21,7 +21,7 @@ import Testing
         var all: [(node: NodeID, cell: CounterCell)] { cells.map { ($0.key, $0.value) } }
         var rights: Int64 { CounterRights(all).of(author.node) }
 
-        mutating func add(_ id: Int, _ amount: Int64, for receiver: CounterCell.Transfer? = nil) {
+        mutating func add(id: Int, amount: Int64) {
             cells[author.node] = .incremented(
                 by: Increment(id: UInt64(id), amount: amount), of: author,
                 liveCells: cells.map { key, cell in
@@ -30,8 +30,12 @@ import Testing
                             node: key,
                             generation: cell.entries.last?.generation ?? WriterGeneration(0)), cell)
                 })
-            guard let receiver else { return }
-            guard let cell = cells[author.node]?.giving([receiver]) else {
+        }
+
+        mutating func give(_ transfer: CounterCell.Transfer, id: Int) {
+            // Adding zero ensures that this server has a cell in which to record the transfer.
+            add(id: id, amount: 0)
+            guard let cell = cells[author.node]?.giving([transfer]) else {
                 Issue.record("the transfer exceeds the cell's limits")
                 return
             }
@@ -39,6 +43,8 @@ import Testing
         }
     }
 
+    /// At each of 400 steps, a random one of four servers adds stock, transfers rights, replicates
+    /// its cell to another server, or subtracts stock if it has the rights.
     @Test func `never exceed the value, in any order of replication`() {
         for seed in 0..<10 {
             var random = SeededGenerator(seed: UInt64(seed))
@@ -49,21 +55,21 @@ import Testing
                 let amount = Int64(1 + random.next() % 5)
                 switch random.next() % 5 {
                 case 0:
-                    servers[one].add(step, amount)
+                    servers[one].add(id: step, amount: amount)
                     stock += amount
                 case 1 where one != other:
                     let transfer = CounterRights.transferAmount(
                         requested: amount, of: servers[one].rights)
                     let receiver = CounterCell.Transfer.shortID(of: servers[other].author.node)
                     if transfer > 0 {
-                        servers[one].add(step, 0, for: .init(to: receiver, amount: transfer))
+                        servers[one].give(.init(to: receiver, amount: transfer), id: step)
                     }
                 case 2:
                     let node = servers[one].author.node
                     servers[other].cells[node] = servers[one].cells[node]
                 default:
                     guard servers[one].rights >= amount else { continue }
-                    servers[one].add(step, -amount)
+                    servers[one].add(id: step, amount: -amount)
                     stock -= amount
                 }
                 #expect(stock >= 0, "seed \(seed), step \(step)")
@@ -80,12 +86,11 @@ import Testing
         }
     }
 
-    @Test func `go to the lower author if two servers applied the same increment`() {
+    @Test func `go to the server with the lower ID if two applied the same increment`() {
         let both = [Server(1), Server(2)].sorted { $0.author < $1.author }
         var (one, other) = (both[0], both[1])
-        // Both servers apply the increment with ID 7, which adds 10.
-        one.add(7, 10)
-        other.add(7, 10)
+        one.add(id: 7, amount: 10)
+        other.add(id: 7, amount: 10)
         let rights = CounterRights(one.all + other.all)
         #expect(rights.of(one.author.node) == 10 && rights.of(other.author.node) == 0)
         #expect(rights.holders.map(\.amount) == [10])
@@ -93,6 +98,7 @@ import Testing
 }
 
 /// A server that lacks rights for a write asks their holders. Here three servers hold five each.
+/// The effect `.complete(1, from: nil)` means that the search for write number 1 has failed.
 @Suite struct `The search for rights` {
     private let scope = Scope("stock@site/s1")!
     private let nodes: [NodeID] = (1...3).map { TestMesh.bytes(UInt8($0), UInt8($0)) }
@@ -106,8 +112,8 @@ import Testing
             number: number, RightsMessage(scope, try RecordKey(key), amount: 1), holders: holders)
     }
 
-    /// Only the second and the third are linked.
-    private func linked(_ id: UInt64) -> RightsSearch.Distance? {
+    /// Returns nil for `nodes[0]`, the only server with which there is no link.
+    private func distanceIfLinked(_ id: UInt64) -> RightsSearch.Distance? {
         nodes.dropFirst().contains { CounterCell.Transfer.shortID(of: $0) == id } ? .near : nil
     }
 
@@ -115,24 +121,25 @@ import Testing
         var search = RightsSearch()
         let write = try write(1)
         let requests = write.holders.map { RightsSearch.Effect.request($0.shortID, write.message) }
-        #expect(search.seek(write, now: start, distance: linked) == [requests[1]])
+        #expect(search.seek(write, now: start, distance: distanceIfLinked) == [requests[1]])
         // `holderTimeout` is 200 ms.
         let early = start.advanced(by: .milliseconds(199))
-        #expect(search.tick(now: early, distance: linked).isEmpty)
+        #expect(search.tick(now: early, distance: distanceIfLinked).isEmpty)
         let late = start.advanced(by: RightsSearch.holderTimeout)
-        #expect(search.tick(now: late, distance: linked) == [requests[2]])
+        #expect(search.tick(now: late, distance: distanceIfLinked) == [requests[2]])
         let end = late.advanced(by: RightsSearch.holderTimeout)
-        #expect(search.tick(now: end, distance: linked) == [.complete(1, from: nil)])
-        #expect(search.tick(now: end.advanced(by: .seconds(9)), distance: linked).isEmpty)
+        #expect(search.tick(now: end, distance: distanceIfLinked) == [.complete(1, from: nil)])
+        #expect(search.tick(now: end.advanced(by: .seconds(9)), distance: distanceIfLinked).isEmpty)
     }
 
     @Test func `sends one request for several writes, and completes them together`() throws {
         var search = RightsSearch()
         let (first, second) = (try write(1), try write(2))
         let keys: Set<RecordKey> = [first.message.key]
-        #expect(search.seek(first, now: start, distance: linked).count == 1)
-        #expect(search.seek(second, now: start, distance: linked).isEmpty)
-        #expect(search.seek(try write(3, key: "b"), now: start, distance: linked).count == 1)
+        #expect(search.seek(first, now: start, distance: distanceIfLinked).count == 1)
+        #expect(search.seek(second, now: start, distance: distanceIfLinked).isEmpty)
+        #expect(
+            search.seek(try write(3, key: "b"), now: start, distance: distanceIfLinked).count == 1)
         // The request went to `nodes[1]`. Cells from another server or scope complete no write.
         #expect(search.cellsArrived(keys, from: nodes[2], in: scope).isEmpty)
         #expect(search.cellsArrived(keys, from: nodes[1], in: Scope("desk@site/s1")!).isEmpty)
@@ -147,6 +154,7 @@ import Testing
         // The two linked servers hold only 10 together.
         let message = RightsMessage(scope, try RecordKey("a"), amount: 11)
         let large = RightsSearch.WaitingWrite(number: 1, message, holders: try write(1).holders)
-        #expect(search.seek(large, now: start, distance: linked) == [.complete(1, from: nil)])
+        #expect(
+            search.seek(large, now: start, distance: distanceIfLinked) == [.complete(1, from: nil)])
     }
 }

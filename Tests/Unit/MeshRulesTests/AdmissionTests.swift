@@ -16,6 +16,10 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
 /// Sends a store crafted commits from a member with a valid key, which only content checks can
 /// stop. A dot is a record's author and sequence number. A context (`seen`) lists the dots it
 /// supersedes.
+///
+/// `PeerWriter` signs commits as another server would, and its `run` puts several in one message.
+/// In the outcome of `receive`, `frontier` is the sequence number up to which the log is stored,
+/// and `waitsFor` is what must arrive before the store accepts more.
 @Suite struct `A malicious member` {
     private let mesh: TestMesh
     private let store: Store
@@ -85,12 +89,15 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
         let writer = PeerWriter(mesh.identity("writer"))
         try store.reader.certificates.add(writer.identity.certificate)
         // Superseded records are not sent, so neither log has a commit that could come first.
-        let mine = attacker.message(prices, [try attacker.record("a", seen: [writer.dot(2)])])
-        let theirs = writer.message(
+        let attackerMessage = attacker.message(
+            prices, [try attacker.record("a", seen: [writer.dot(2)])])
+        let writerMessage = writer.message(
             prices, [try writer.record("b"), try writer.record("c", seen: [attacker.dot(1)])])
-        #expect(try await store.receive(mine).waitsFor != nil)
-        #expect(try await store.receive(theirs).stored == 2)
-        #expect(try await store.receive(mine).stored == 1)
+        // The store keeps the signed header of the waiting commit. That header proves that the
+        // attacker's dot exists, so the writer's commit can be stored.
+        #expect(try await store.receive(attackerMessage).waitsFor != nil)
+        #expect(try await store.receive(writerMessage).stored == 2)
+        #expect(try await store.receive(attackerMessage).stored == 1)
     }
 
     @Test func `is refused for a future dot, a tombstone in a log or a critical extension`()
@@ -190,11 +197,14 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
         // All but one are replaced; the next write replaces that one.
         let named = Merge.context(of: write, after: live, generations: ScopeGenerations()).dots
         #expect(named.count == Context.entriesMax && Set(live.map(\.dot)).isSuperset(of: named))
-        let wide = Version(
+        // If a version's dot and its context do not both fit, the new context must keep the dot.
+        let withFullContext = Version(
             dot: live[0].dot, context: Context(live.dropFirst().map(\.dot)), stamp: HybridTime(1),
             merge: .register)
-        let context = Merge.context(of: write, after: [wide], generations: ScopeGenerations())
-        #expect(context.dots.count == Context.entriesMax && context.dots.contains(wide.dot))
+        let context = Merge.context(
+            of: write, after: [withFullContext], generations: ScopeGenerations())
+        #expect(
+            context.dots.count == Context.entriesMax && context.dots.contains(withFullContext.dot))
     }
 }
 
@@ -256,11 +266,13 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
                 of: "orders", .orders, created: 1, key: key, mesh: mesh.root.meshID
             ).encoded
         }
-        let bad = [
+        // These policies are unsigned, signed with a server's key, signed with the revocation key,
+        // and signed for another namespace. The operator's enrolment key is the right one.
+        let wronglySigned = [
             try record(NamespacePolicy.orders.encoded), try record(signed(thief.identity.nodeKey)),
             try record(signed(mesh.revoke)), try record(signed(mesh.enrol), of: "prices"),
         ]
-        for one in bad {
+        for one in wronglySigned {
             let outcome = try await store.receive(thief.message(NamespacePolicy.scope, [one]))
             #expect(outcome.refusal == .badPolicy)
         }
@@ -280,8 +292,8 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
         #expect(try await till.reconcile(with: centre) != nil)
         try await till.put(prices, "a", "for this site")
         #expect(try await centre.reconcile(with: till) != nil)
-        let wide = NamespacePolicy(audience: .all, writers: .any, merge: .register)
-        try await create("prices", wide, at: centre, created: 2)
+        let forAllSites = NamespacePolicy(audience: .all, writers: .any, merge: .register)
+        try await create("prices", forAllSites, at: centre, created: 2)
         try await centre.put(Scope("prices@all")!, "b", "for all")
         for store in [till, other] { #expect(try await store.reconcile(with: centre) != nil) }
         #expect(try other.values(Scope("prices@all")!, "b") == ["for all"])
@@ -332,12 +344,12 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
         #expect(try await later.reconcile(with: centre) != nil)
         #expect(try later.values(prices, "a") == ["paid"])
         // An author whose only known certificate is for another site may not write this scope.
-        let strict = try mesh.store(mesh.identity("strict"))
-        #expect(try await strict.reconcile(with: centre) != nil)
+        let siteServer = try mesh.store(mesh.identity("strict"))
+        #expect(try await siteServer.reconcile(with: centre) != nil)
         let other = PeerWriter(mesh.identity("moved", site: "s2"))
-        try strict.reader.certificates.add(other.identity.certificate)
+        try siteServer.reader.certificates.add(other.identity.certificate)
         #expect(
-            try await strict.receive(other.message(prices, [try other.record("b")])).refusal
+            try await siteServer.receive(other.message(prices, [try other.record("b")])).refusal
                 == .notGranted)
     }
 }

@@ -87,11 +87,14 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
     @Test func `converges when all records of the winning commit are superseded`() async throws {
         let attacker = PeerWriter(mesh.identity("liar"))
         var (long, short): (Commit, [Commit]) = try makeBranches(attacker, 0)
-        var attempt = 1
+        var attempt = 0
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
-        while !(id(short[1]) < id(long) && id(long) < id(short[0]) && id(long) < id(short[2])) {
-            (long, short) = try makeBranches(attacker, attempt)
+        func onlySecondShortCommitWins() -> Bool {
+            id(short[1]) < id(long) && id(long) < id(short[0]) && id(long) < id(short[2])
+        }
+        while !onlySecondShortCommitWins() {
             attempt += 1
+            (long, short) = try makeBranches(attacker, attempt)
         }
         let stores = [try await store("a"), try await store("b")]
         for store in stores { try store.reader.certificates.add(attacker.identity.certificate) }
@@ -100,16 +103,17 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         #expect(try await stores[1].receive(attacker.run([long])).hasAdvanced)
         for index in 0..<5 { try await stores[1].put(prices, "l/\(index)", "newer") }
         // The first store has seen the fork before, but its response was lost.
-        let header = Commit(
+        let longWithoutRecords = Commit(
             header: long.header, signature: long.signature,
             proof: CommitProof(noneOf: long.header), records: [])
-        #expect(try await stores[0].receive(attacker.fill([header])).isFork)
+        #expect(try await stores[0].receive(attacker.fill([longWithoutRecords])).isFork)
         #expect(try await stores[0].reconcile(with: stores[1]) != nil)
         for store in stores {
-            #expect(Set(try store.values(prices, "k/1")) == ["short \(attempt - 1)"])
+            #expect(Set(try store.values(prices, "k/1")) == ["short \(attempt)"])
         }
     }
 
+    /// Every value contains `attempt`, so each attempt gives the commits different hashes.
     private func makeBranches(_ attacker: PeerWriter, _ attempt: Int) throws -> (Commit, [Commit]) {
         let long = attacker.commit(
             prices, try (0..<5).map { try attacker.record("l/\($0)", "long \(attempt)") })
@@ -174,6 +178,7 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
             try store.reader.list(prices, prefix: [], after: nil, limit: 2 * count).map(
                 \.key.description))
         #expect(storedKeys.count >= count)
+        // The store keeps the losing commits aside for their author. Read those page by page.
         var request: StreamRequest? = .losers(of: origin.author.node)
         while let next = request {
             let chunk = try store.reader.streams.next(next)
@@ -200,13 +205,13 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
         let path = mesh.path(identity)
         try FileManager.default.copyItem(atPath: path, toPath: path + ".kept")
         origin = try mesh.store(identity, resumedState: memory)
-        let position = origin.reader.lastPosition
+        let positionAtSnapshot = origin.reader.lastPosition
         // The centre supersedes one record of this commit, so that only two stay live.
         let batch = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [7]) }
         _ = try await origin.writer.write(WriteRequest(scope: prices, writes: batch))
         #expect(try await origin.reconcile(with: centre) != nil)
         try await centre.put(prices, "x", "replaced at the centre")
-        let cursor = origin.reader.lastPosition
+        let positionOnFirstBranch = origin.reader.lastPosition
         origin.close()
         // Restore the snapshot, so that the next writes reuse sequence numbers.
         for suffix in ["", "-wal", "-shm"] {
@@ -226,8 +231,8 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
             }
         }
         // A feed consumer that read the first branch has to resync.
-        #expect(position < cursor)
+        #expect(positionAtSnapshot < positionOnFirstBranch)
         #expect(origin.reader.epoch != memory.epoch)
-        #expect(try origin.reader.resume(cursor, of: memory.epoch) == nil)
+        #expect(try origin.reader.resume(positionOnFirstBranch, of: memory.epoch) == nil)
     }
 }

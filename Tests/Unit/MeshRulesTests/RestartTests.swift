@@ -22,6 +22,7 @@ private let prices = Scope("prices@site/s1")!
     private let centre: Store
     private let identity: DataDirectory.Identity
     private let folder = "/dev/shm/holdfast-\(UUID().uuidString)"
+    private var watermarkPath: String { folder + "/start" }
 
     init() async throws {
         mesh = try TestMesh()
@@ -33,9 +34,11 @@ private let prices = Scope("prices@site/s1")!
     }
 
     /// Opens the store and writes a price.
-    private func run(_ price: String) async throws -> (store: Store, generation: WriterGeneration) {
-        let machine = try #require(WatermarkFile(folder))
-        let store = try mesh.store(identity, machine: machine)
+    private func startAndWrite(_ price: String) async throws -> (
+        store: Store, generation: WriterGeneration
+    ) {
+        let watermarkFile = try #require(WatermarkFile(folder))
+        let store = try mesh.store(identity, machine: watermarkFile)
         if try store.reader.policies.current(of: "prices") == nil {
             #expect(try await store.reconcile(with: centre) != nil)
         }
@@ -57,18 +60,18 @@ private let prices = Scope("prices@site/s1")!
         async throws
     {
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let (store, generation) = try await run("1")
+        let (store, generation) = try await startAndWrite("1")
         store.heartbeat(at: store.reader.nowMs)
         store.heartbeat(at: store.reader.nowMs.advanced(by: step))
         store.close()
-        #expect(try await (run("2").generation == generation) == continues)
+        #expect(try await (startAndWrite("2").generation == generation) == continues)
     }
 
     @Test func `continues the generation without adding a log`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var generations: Set<WriterGeneration> = []
         for price in 1...5 {
-            let (store, generation) = try await run("\(price)")
+            let (store, generation) = try await startAndWrite("\(price)")
             generations.insert(generation)
             #expect(try await store.reconcile(with: centre) != nil)
             store.close()
@@ -81,47 +84,48 @@ private let prices = Scope("prices@site/s1")!
     @Test func `begins a new generation after a disk restore or a power loss`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let path = mesh.path(identity)
-        let (store, first) = try await run("1")
-        store.close()
+        let (firstStore, firstGeneration) = try await startAndWrite("1")
+        firstStore.close()
         try copy(path, to: path + ".kept")
-        let (second, same) = try await run("2")
-        #expect(same == first)
-        #expect(try await second.reconcile(with: centre) != nil)
-        second.close()
+        let (secondStore, secondGeneration) = try await startAndWrite("2")
+        #expect(secondGeneration == firstGeneration)
+        #expect(try await secondStore.reconcile(with: centre) != nil)
+        secondStore.close()
         // The restored disk lacks the second write, which becomes a sibling of the third.
         try copy(path + ".kept", to: path)
-        let (third, other) = try await run("3")
-        #expect(other != first)
-        #expect(try await third.reconcile(with: centre) != nil)
+        let (thirdStore, thirdGeneration) = try await startAndWrite("3")
+        #expect(thirdGeneration != firstGeneration)
+        #expect(try await thirdStore.reconcile(with: centre) != nil)
         #expect(Set(try centre.values(prices, "tea")) == ["2", "3"])
-        third.close()
-        try FileManager.default.removeItem(atPath: folder + "/start")
-        let (fourth, last) = try await run("4")
-        #expect(last != other)
-        fourth.close()
+        thirdStore.close()
+        // A power loss empties the in-memory folder.
+        try FileManager.default.removeItem(atPath: watermarkPath)
+        let (fourthStore, fourthGeneration) = try await startAndWrite("4")
+        #expect(fourthGeneration != thirdGeneration)
+        fourthStore.close()
     }
 
     @Test func `begins a new generation on a copy from before the last start`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let path = mesh.path(identity)
-        let (store, first) = try await run("1")
-        store.close()
+        let (firstStore, firstGeneration) = try await startAndWrite("1")
+        firstStore.close()
         try copy(path, to: path + ".kept")
-        let (second, same) = try await run("2")
-        #expect(same == first)
-        second.close()
+        let (secondStore, secondGeneration) = try await startAndWrite("2")
+        #expect(secondGeneration == firstGeneration)
+        secondStore.close()
         // The copy repeats the same write, but must not do so in the same log.
         try copy(path + ".kept", to: path)
-        let (third, other) = try await run("2")
-        #expect(other != first)
-        third.close()
+        let (thirdStore, thirdGeneration) = try await startAndWrite("2")
+        #expect(thirdGeneration != firstGeneration)
+        thirdStore.close()
     }
 
-    @Test func `continues only if the store has reached the mark`() {
+    @Test func `continues only if the store has reached the watermark`() {
         // A watermark holds the random epoch that the last start chose, the position of the change
         // feed, and how many sequence numbers the generation has used.
         let epoch: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
-        let mark = WriteWatermark(
+        let watermark = WriteWatermark(
             epoch: epoch, position: FeedPosition(column: 9), recordsWritten: 7)
         func continues(_ epoch: [UInt8], _ position: UInt64, _ written: UInt64) -> Bool {
             let node = identity.certificate.node
@@ -130,7 +134,7 @@ private let prices = Scope("prices@site/s1")!
                 epoch: epoch,
                 position: FeedPosition(column: position), recordsWritten: written)
             let start = StartDecision(
-                stored, watermark: mark, node: node, random: [UInt8](repeating: 3, count: 24),
+                stored, watermark: watermark, node: node, random: [UInt8](repeating: 3, count: 24),
                 wall: 0)
             return start.generation == WriterGeneration(5) && start.recordsWritten == written
         }
@@ -144,29 +148,29 @@ private let prices = Scope("prices@site/s1")!
         #expect(!continues([], 9, 7))
     }
 
-    @Test func `trusts only an intact mark in a private in-memory folder`() throws {
+    @Test func `trusts only an intact watermark in a private in-memory folder`() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let files = FileManager.default
-        let mark = WriteWatermark(
+        let watermark = WriteWatermark(
             epoch: [1, 2, 3, 4, 5, 6, 7, 8], position: FeedPosition(column: 9), recordsWritten: 7)
         let first = try #require(WatermarkFile(folder))
-        first.write(mark)
+        first.write(watermark)
         // A second process cannot use the folder at the same time.
         #expect(WatermarkFile(folder) == nil)
         first.unlock()
-        #expect(WatermarkFile(folder)?.read() == mark)
+        #expect(WatermarkFile(folder)?.read() == watermark)
         #expect(WatermarkFile("/") == nil)
         #expect(WatermarkFile(folder + "/none") == nil)
         try files.setAttributes([.posixPermissions: 0o777], ofItemAtPath: folder)
         #expect(WatermarkFile(folder) == nil)
         try files.setAttributes([.posixPermissions: 0o700], ofItemAtPath: folder)
-        var bytes = try Data(contentsOf: URL(fileURLWithPath: folder + "/start"))
+        var bytes = try Data(contentsOf: URL(fileURLWithPath: watermarkPath))
         bytes[8] ^= 1
-        try bytes.write(to: URL(fileURLWithPath: folder + "/start"))
+        try bytes.write(to: URL(fileURLWithPath: watermarkPath))
         #expect(WatermarkFile(folder)?.read() == nil)
-        try files.removeItem(atPath: folder + "/start")
+        try files.removeItem(atPath: watermarkPath)
         try files.createSymbolicLink(
-            atPath: folder + "/start", withDestinationPath: mesh.directory + "/elsewhere")
+            atPath: watermarkPath, withDestinationPath: mesh.directory + "/elsewhere")
         #expect(WatermarkFile(folder) == nil)
     }
 }

@@ -19,6 +19,8 @@ private final class Clock: Sendable {
 }
 
 /// Three servers of a site and the centre, with one clock. They exchange records only when told to.
+/// The scope `carts` holds whole values, `cards` holds objects that merge field by field, and
+/// `stock` holds counters. `reconcile` syncs two stores, and returns nil if they fail to converge.
 private struct Shop {
     let mesh: TestMesh
     let centre: Store
@@ -41,21 +43,23 @@ private struct Shop {
         try await heal()
     }
 
-    /// Writes to the record "t", a millisecond after the last write. `key` is the idempotency key.
+    /// Writes to the record "t", a millisecond after the last write.
     @discardableResult
     func send(
-        _ effect: Write.Effect, to server: Int, key: String?, in scope: Scope = carts
+        _ effect: Write.Effect, to server: Int, idempotencyKey: String?, in scope: Scope = carts
     ) async throws -> [Receipt] {
         clock.milliseconds.add(1, ordering: .relaxed)
         return try await servers[server].writer.write(
             WriteRequest(
                 scope: scope, writes: [Write(effect, try RecordKey("t"))],
-                idempotency: key.map { ($0, Blake2b.hash(Array("\(effect)".utf8))) }))
+                idempotency: idempotencyKey.map { ($0, Blake2b.hash(Array("\(effect)".utf8))) }))
     }
 
     /// Subtracts 1 from the counter for each idempotency key.
     func sell(_ keys: some Sequence<String>, at server: Int) async throws {
-        for key in keys { try await send(.increment(-1), to: server, key: key, in: stock) }
+        for key in keys {
+            try await send(.increment(-1), to: server, idempotencyKey: key, in: stock)
+        }
     }
 
     func sync(_ one: Int, _ other: Int) async throws {
@@ -64,6 +68,7 @@ private struct Shop {
 
     /// Syncs all servers and the centre, as when a network partition ends.
     func heal() async throws {
+        // The second round spreads the corrections that servers wrote during the first.
         for _ in 0..<2 {
             for (one, other) in [(0, 1), (1, 2), (0, 2)] { try await sync(one, other) }
             #expect(try await servers[0].reconcile(with: centre) != nil)
@@ -71,7 +76,7 @@ private struct Shop {
     }
 
     /// Heals, and expects the same live values on every server: none for a deleted key.
-    func expect(
+    func healAndExpect(
         _ values: [String], in scope: Scope = carts, _ location: SourceLocation = #_sourceLocation
     ) async throws {
         try await heal()
@@ -101,40 +106,40 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
 /// lists its last 64 increments.
 @Suite struct `A write that two servers applied` {
     @Test(arguments: [true, false], [put("paid"), .delete])
-    func `loses to a write that replaced either attempt`(isLate: Bool, next: Write.Effect)
+    func `loses to a write that replaced either attempt`(isDuplicateLate: Bool, next: Write.Effect)
         async throws
     {
         let shop = try await Shop()
-        if !isLate { try await shop.send(put("open"), to: 0, key: "a") }
-        try await shop.send(put("open"), to: 1, key: "a")
-        try await shop.send(next, to: 1, key: nil)
-        if isLate { try await shop.send(put("open"), to: 0, key: "a") }
-        try await shop.expect(next == .delete ? [] : ["paid"])
+        if !isDuplicateLate { try await shop.send(put("open"), to: 0, idempotencyKey: "a") }
+        try await shop.send(put("open"), to: 1, idempotencyKey: "a")
+        try await shop.send(next, to: 1, idempotencyKey: nil)
+        if isDuplicateLate { try await shop.send(put("open"), to: 0, idempotencyKey: "a") }
+        try await shop.healAndExpect(next == .delete ? [] : ["paid"])
     }
 
     @Test func `is replaced by a third server's write, also during the correction`() async throws {
         let shop = try await Shop()
-        try await shop.send(put("open"), to: 1, key: "a")
-        try await shop.send(put("paid"), to: 1, key: nil)
+        try await shop.send(put("open"), to: 1, idempotencyKey: "a")
+        try await shop.send(put("paid"), to: 1, idempotencyKey: nil)
         try await shop.sync(1, 2)
-        try await shop.send(put("shipped"), to: 2, key: nil)
-        try await shop.send(put("open"), to: 0, key: "a")
+        try await shop.send(put("shipped"), to: 2, idempotencyKey: nil)
+        try await shop.send(put("open"), to: 0, idempotencyKey: "a")
         try await shop.sync(0, 1)
-        try await shop.expect(["shipped"])
+        try await shop.healAndExpect(["shipped"])
     }
 
     @Test func `restores a later value that it overwrote before the retry was recognised`()
         async throws
     {
         let shop = try await Shop()
-        try await shop.send(put("open"), to: 1, key: "a")
-        try await shop.send(put("paid"), to: 1, key: "b")
+        try await shop.send(put("open"), to: 1, idempotencyKey: "a")
+        try await shop.send(put("paid"), to: 1, idempotencyKey: "b")
         // The centre passes on live records only.
         #expect(try await shop.centre.reconcile(with: shop.servers[1]) != nil)
         #expect(try await shop.centre.reconcile(with: shop.servers[0]) != nil)
-        try await shop.send(put("open"), to: 0, key: "a")
+        try await shop.send(put("open"), to: 0, idempotencyKey: "a")
         #expect(try shop.servers[0].text(carts, "t") == "open")
-        try await shop.expect(["paid"])
+        try await shop.healAndExpect(["paid"])
     }
 
     @Test(arguments: [true, false])
@@ -142,34 +147,35 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         async throws
     {
         let shop = try await Shop()
-        try await shop.send(put("open"), to: 1, key: "a")
-        try await shop.send(put("paid"), to: 1, key: "b")
-        try await shop.send(put("paid"), to: 0, key: "b")
-        try await shop.send(put("open"), to: 0, key: "a")
+        try await shop.send(put("open"), to: 1, idempotencyKey: "a")
+        try await shop.send(put("paid"), to: 1, idempotencyKey: "b")
+        try await shop.send(put("paid"), to: 0, idempotencyKey: "b")
+        try await shop.send(put("open"), to: 0, idempotencyKey: "a")
         // A direct sync also carries superseded records (the history). Without `hasHistory`, the
         // servers first exchange only their live records, through the centre.
+        // They take several turns, so that each also receives the other's corrections.
         for server in hasHistory ? [] : [0, 1, 0, 1, 0] {
             #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
         }
-        try await shop.expect(["paid"])
+        try await shop.healAndExpect(["paid"])
     }
 
     @Test func `restores a newer value that its delayed attempt overwrote`() async throws {
         let shop = try await Shop()
-        try await shop.send(put("open"), to: 1, key: "a")
-        try await shop.send(put("paid"), to: 0, key: "b")
-        try await shop.send(put("open"), to: 0, key: "a")
+        try await shop.send(put("open"), to: 1, idempotencyKey: "a")
+        try await shop.send(put("paid"), to: 0, idempotencyKey: "b")
+        try await shop.send(put("open"), to: 0, idempotencyKey: "a")
         // Server 0 had not seen "open", so the two conflict as they would without the retry.
-        try await shop.expect(["paid", "open"])
+        try await shop.healAndExpect(["paid", "open"])
     }
 
     @Test func `leaves a true conflict alone`() async throws {
         let shop = try await Shop()
         for (server, next) in [(0, "paid"), (1, "void")] {
-            try await shop.send(put("open"), to: server, key: "a")
-            try await shop.send(put(next), to: server, key: next)
+            try await shop.send(put("open"), to: server, idempotencyKey: "a")
+            try await shop.send(put(next), to: server, idempotencyKey: next)
         }
-        try await shop.expect(["void", "paid"])
+        try await shop.healAndExpect(["void", "paid"])
     }
 
     @Test(arguments: [
@@ -181,20 +187,20 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     {
         let shop = try await Shop()
         let first = patch(#"{"state":"open","table":4}"#)
-        try await shop.send(first, to: 1, key: "a", in: cards)
-        try await shop.send(next, to: 1, key: "b", in: cards)
-        try await shop.send(first, to: 0, key: "a", in: cards)
-        try await shop.expect(expected, in: cards)
+        try await shop.send(first, to: 1, idempotencyKey: "a", in: cards)
+        try await shop.send(next, to: 1, idempotencyKey: "b", in: cards)
+        try await shop.send(first, to: 0, idempotencyKey: "a", in: cards)
+        try await shop.healAndExpect(expected, in: cards)
     }
 
     @Test func `adds no fields to an object that was deleted and created again`() async throws {
         let shop = try await Shop()
-        try await shop.send(patch(#"{"old":1}"#), to: 1, key: "a", in: cards)
-        try await shop.send(.delete, to: 1, key: "b", in: cards)
-        try await shop.send(patch(#"{"new":2}"#), to: 1, key: "c", in: cards)
-        try await shop.send(patch(#"{"old":1}"#), to: 0, key: "a", in: cards)
-        try await shop.send(.delete, to: 2, key: "b", in: cards)
-        try await shop.expect([#"{"new":2}"#], in: cards)
+        try await shop.send(patch(#"{"old":1}"#), to: 1, idempotencyKey: "a", in: cards)
+        try await shop.send(.delete, to: 1, idempotencyKey: "b", in: cards)
+        try await shop.send(patch(#"{"new":2}"#), to: 1, idempotencyKey: "c", in: cards)
+        try await shop.send(patch(#"{"old":1}"#), to: 0, idempotencyKey: "a", in: cards)
+        try await shop.send(.delete, to: 2, idempotencyKey: "b", in: cards)
+        try await shop.healAndExpect([#"{"new":2}"#], in: cards)
     }
 
     /// The arguments count the further decrements at the servers with the lower and the higher ID.
@@ -205,14 +211,14 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
             try await shop.sell(keys("both", 3) + keys("own\(server)-", count), at: server)
         }
         // The 3 shared decrements count once. Another 70 at each server then make that 143.
-        try await shop.expect(["{\"value\":\(-3 - lower - higher)}"], in: stock)
+        try await shop.healAndExpect(["{\"value\":\(-3 - lower - higher)}"], in: stock)
         for server in 0..<2 { try await shop.sell(keys("more\(server)-", 70), at: server) }
-        try await shop.expect(["{\"value\":\(-143 - lower - higher)}"], in: stock)
+        try await shop.healAndExpect(["{\"value\":\(-143 - lower - higher)}"], in: stock)
     }
 
     /// Server 1 restarts as if restored from a backup. It counts as catching up with its peers from
     /// `accessScopes.start` until `accessScopes.finish`.
-    @Test func `counts once if a neighbour's cell drops it during a catch-up`() async throws {
+    @Test func `counts once if a neighbour forgets the write during a catch-up`() async throws {
         var shop = try await Shop()
         for server in 0..<2 { try await shop.sell(["both"], at: server) }
         let identity = shop.servers[1].reader.identity
@@ -233,7 +239,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         shop.servers[1].writer.retries.reconcileDeferred()
         shop.servers[1].writer.waitUntilIdle()
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-193}"#)
-        try await shop.expect([#"{"value":-193}"#], in: stock)
+        try await shop.healAndExpect([#"{"value":-193}"#], in: stock)
     }
 
     /// A cell lists its last 64 increments, so 70 further ones make it forget the retry.
@@ -258,18 +264,19 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         shop.servers[1].reader.accessScopes.start(isNewOrRestored: true, isEmpty: false)
         try await shop.sell(["retried"] + keys("further", further), at: 1)
         if !isCatchingUp { shop.servers[1].reader.accessScopes.finish() }
-        try await shop.expect(["{\"value\":\(-3 - further)}"], in: stock)
+        // The decrements "saved", "retried" and "not-retried" each count once.
+        try await shop.healAndExpect(["{\"value\":\(-3 - further)}"], in: stock)
         // The server now merges its two cells, and the retry leaves both recent lists.
         shop.servers[1].reader.accessScopes.finish()
         try await shop.sell(keys("later", 70), at: 1)
-        try await shop.expect(["{\"value\":\(-73 - further)}"], in: stock)
+        try await shop.healAndExpect(["{\"value\":\(-3 - 70 - further)}"], in: stock)
     }
 
     @Test(.enabled(if: runsSlowTests))
     func `counts once when three servers share more increments than a cell lists`() async throws {
         let shop = try await Shop()
         for server in 0..<3 { try await shop.sell(keys("all", 150), at: server) }
-        try await shop.expect([#"{"value":-150}"#], in: stock)
+        try await shop.healAndExpect([#"{"value":-150}"#], in: stock)
     }
 
     /// Both servers apply the decrement "both". While `returning` is cut off, `busy` applies 70
@@ -284,7 +291,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         for server in [busy, returning] {
             #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
         }
-        try await shop.expect([#"{"value":-71}"#], in: stock)
+        try await shop.healAndExpect([#"{"value":-71}"#], in: stock)
     }
 
     @Test(arguments: [true, false])
@@ -306,7 +313,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
             shop.servers[server].close()
             shop.servers[server] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
         }
-        try await shop.expect([#"{"value":-141}"#], in: stock)
+        try await shop.healAndExpect([#"{"value":-141}"#], in: stock)
         #expect(shop.servers.allSatisfy { $0.reader.historyGaps.isEmpty })
         #expect(shop.servers.allSatisfy { $0.reader.statistics.counts.retriesUnverified == 0 })
     }
@@ -338,8 +345,8 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     {
         var shop = try await Shop()
         let effect = scope == stock ? .increment(1) : put("open")
-        try await shop.send(effect, to: 0, key: "a", in: scope)
-        try await shop.send(effect, to: 1, key: "b", in: scope)
+        try await shop.send(effect, to: 0, idempotencyKey: "a", in: scope)
+        try await shop.send(effect, to: 1, idempotencyKey: "b", in: scope)
         // As if server 1 had taken a full window of requests meanwhile.
         let identity = shop.servers[1].reader.identity
         shop.servers[1].close()
@@ -371,10 +378,10 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
     @Test(arguments: [carts, cards])
     func `changes nothing after its write was replaced`(scope: Scope) async throws {
         let shop = try await Shop()
-        try await shop.send(put(#"{"n":1}"#), to: 0, key: "a", in: scope)
-        try await shop.send(put(#"{"n":2}"#), to: 0, key: "b", in: scope)
+        try await shop.send(put(#"{"n":1}"#), to: 0, idempotencyKey: "a", in: scope)
+        try await shop.send(put(#"{"n":2}"#), to: 0, idempotencyKey: "b", in: scope)
         try await shop.sync(0, 1)
-        try await shop.send(put(#"{"n":1}"#), to: 1, key: "a", in: scope)
+        try await shop.send(put(#"{"n":1}"#), to: 1, idempotencyKey: "a", in: scope)
         #expect(try shop.servers[1].text(scope, "t") == #"{"n":2}"#)
     }
 
@@ -386,10 +393,10 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         async throws
     {
         let shop = try await Shop()
-        try await shop.send(first, to: 0, key: "a", in: scope)
+        try await shop.send(first, to: 0, idempotencyKey: "a", in: scope)
         try await shop.sync(0, 1)
         await #expect(throws: StoreError.idempotencyMismatch) {
-            try await shop.send(second, to: 1, key: "a", in: scope)
+            try await shop.send(second, to: 1, idempotencyKey: "a", in: scope)
         }
     }
 }

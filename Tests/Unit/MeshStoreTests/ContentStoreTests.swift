@@ -12,6 +12,7 @@ import Testing
 
 /// A content release is a tree of files that servers download in hashed chunks. These tests feed
 /// chunks of the channel "menu" to a store in a temporary directory, and inspect its files.
+/// A store's `reserve` is the number of bytes that it must leave free on the disk.
 @Suite struct `The content store on disk` {
     private let root = NSTemporaryDirectory() + "mesh-shelf-\(UUID().uuidString)"
 
@@ -22,7 +23,7 @@ import Testing
 
     /// A manifest of some files, with every chunk's bytes.
     private func release(_ files: [String: [UInt8]]) -> (
-        id: Digest, bytes: [UInt8], [Digest: [UInt8]]
+        id: Digest, bytes: [UInt8], chunks: [Digest: [UInt8]]
     ) {
         var chunks: [Digest: [UInt8]] = [:]
         let list = files.map { path, bytes in
@@ -39,9 +40,11 @@ import Testing
         return (Manifest.id(ofManifest: bytes), bytes, chunks)
     }
 
+    /// Writes the chunks that the store lacks, and returns how many were written.
     @discardableResult
     private func download(
-        _ store: DiskContentStore, _ release: (id: Digest, bytes: [UInt8], [Digest: [UInt8]]),
+        _ store: DiskContentStore,
+        _ release: (id: Digest, bytes: [UInt8], chunks: [Digest: [UInt8]]),
         atMost most: Int = .max
     ) throws -> Int {
         try store.begin(release.id, release.bytes, channel: "menu")
@@ -49,7 +52,7 @@ import Testing
         var written = 0
         for (index, chunk) in layout.chunks.enumerated() where !store.hasChunk(release.id, index) {
             guard written < most else { return written }
-            #expect(store.write(release.id, index, bytes: release.2[chunk.id] ?? []))
+            #expect(store.write(release.id, index, bytes: release.chunks[chunk.id] ?? []))
             written += 1
         }
         return written
@@ -89,13 +92,14 @@ import Testing
         try store.finish(first.id)
         other.replaceSubrange(300_000..<300_010, with: randomBytes(10, 4))
         let second = release(["same": same, "moved": same, "other": other])
+        // Only the one or two chunks around the ten changed bytes are downloaded.
         #expect(try download(store, second) <= 2)
         try store.finish(second.id)
-        let links = ["\(first.id)/same", "\(second.id)/same", "\(second.id)/moved"].map { name in
+        let inodes = ["\(first.id)/same", "\(second.id)/same", "\(second.id)/moved"].map { name in
             (try? FileManager.default.attributesOfItem(atPath: "\(root)/menu/trees/\(name)"))?[
                 .systemFileNumber] as? Int
         }
-        #expect(Set(links).count == 1 && links[0] != nil)
+        #expect(Set(inodes).count == 1 && inodes[0] != nil)
         // Collecting the old release keeps the files that the new one shares.
         try store.activate("menu", ReleaseNumber(epoch: 1, version: 4), manifest: second.id)
         store.prune(
@@ -164,7 +168,7 @@ import Testing
         let index = corrupt[0]
         #expect(!store.hasChunk(first.id, index) && store.read(first.id, index) == nil)
         let layout = try #require(store.layout(first.id))
-        #expect(store.write(first.id, index, bytes: first.2[layout.chunks[index].id] ?? []))
+        #expect(store.write(first.id, index, bytes: first.chunks[layout.chunks[index].id] ?? []))
         #expect(store.damagedFiles.isEmpty && store.read(first.id, index) != nil)
         #expect(store.scrub(first.id, from: 0, budget: .max).damaged.isEmpty)
         try FileManager.default.removeItem(atPath: root)

@@ -15,6 +15,7 @@ import Testing
 /// and report that it awaits a refill (peers resending records) if anything is missing.
 ///
 /// The fixture has 24 keys, each written as "old" and then as "new", and a peer with all of them.
+/// `finishRefill` ends the wait for peers, and returns the losses that they did not make up for.
 @Suite struct RecoveryTests {
     private static let keys = 0..<24
     /// A frame of the log has a 24-byte header and a 4,096-byte page.
@@ -56,7 +57,7 @@ import Testing
         return (storage, isRebuilt)
     }
 
-    private func currentCount(in store: Store) throws -> Int {
+    private func upToDateKeyCount(in store: Store) throws -> Int {
         try Self.keys.count { try store.values(menu, "k\($0)") == ["new"] }
     }
 
@@ -78,10 +79,10 @@ import Testing
             bytes.resetBytes(in: page..<page + 4096)
             let storage = try open(bytes).storage
             defer { storage.store.close() }
-            let isComplete = try currentCount(in: storage.store) == Self.keys.count
+            let isComplete = try upToDateKeyCount(in: storage.store) == Self.keys.count
             #expect(isComplete || storage.recoveryStatus.awaitsRefill(of: menu), "offset \(page)")
             for _ in 0..<2 { _ = try await storage.store.reconcile(with: peer) }
-            #expect(try currentCount(in: storage.store) == Self.keys.count, "offset \(page)")
+            #expect(try upToDateKeyCount(in: storage.store) == Self.keys.count, "offset \(page)")
             #expect(try storage.store.root(of: menu) == peer.root(of: menu), "offset \(page)")
             #expect(
                 try storage.recoveryStatus.finishRefill(of: storage.store.reader) == [],
@@ -91,16 +92,18 @@ import Testing
 
     @Test(.enabled(if: runsSlowTests))
     func `a corrupt frame neither hides later commits nor revives old values`() throws {
+        // Frames are counted from the end of the log, so later commits follow each of these 30.
         for frame in 20..<50 {
             var log = crashed.log
             let end = log.count - frame * Self.frameSize
             log.resetBytes(in: end - 4096..<end)
             let (storage, isRebuilt) = try open(crashed.database, log: log)
             defer { storage.store.close() }
-            let current = try currentCount(in: storage.store)
-            #expect(isRebuilt && current >= Self.keys.count - 1, "frame \(frame)")
+            let upToDateKeys = try upToDateKeyCount(in: storage.store)
+            #expect(isRebuilt && upToDateKeys >= Self.keys.count - 1, "frame \(frame)")
             #expect(
-                current == Self.keys.count || storage.recoveryStatus.awaitsRefill, "frame \(frame)")
+                upToDateKeys == Self.keys.count || storage.recoveryStatus.awaitsRefill,
+                "frame \(frame)")
         }
     }
 
@@ -111,7 +114,7 @@ import Testing
         let (storage, isRebuilt) = try open(crashed.database, log: log)
         defer { storage.store.close() }
         #expect(!isRebuilt)
-        #expect(try currentCount(in: storage.store) == Self.keys.count - 1)
+        #expect(try upToDateKeyCount(in: storage.store) == Self.keys.count - 1)
     }
 
     @Test func `a flipped bit in the last transaction is corruption`() throws {
@@ -120,14 +123,14 @@ import Testing
             log[log.count - distance] ^= 1 << (distance % 8)
             let (storage, isRebuilt) = try open(crashed.database, log: log)
             defer { storage.store.close() }
-            let isComplete = try currentCount(in: storage.store) == Self.keys.count
+            let isComplete = try upToDateKeyCount(in: storage.store) == Self.keys.count
             #expect(isRebuilt && (isComplete || storage.recoveryStatus.awaitsRefill), "\(distance)")
         }
     }
 
     @Test(arguments: [true, false], [true, false])
     func `a vanished log is reported unless it was checkpointed`(
-        isCheckpointed: Bool, isEmptied: Bool
+        isCheckpointed: Bool, leavesEmptyLogFile: Bool
     ) async throws {
         let running = try mesh.recovering(identity)
         defer { running.store.close() }
@@ -137,11 +140,13 @@ import Testing
         try running.idle(seconds: isCheckpointed ? 900 : 1)
         // The files after a power cut, without the log and its index.
         let (source, copy) = (mesh.path(identity), mesh.directory + "/copy.sqlite")
+        // The marker file "-uncheckpointed" exists while the log holds commits, and so reveals that
+        // a missing log has lost data.
         for suffix in ["", "-uncheckpointed"]
         where FileManager.default.fileExists(atPath: source + suffix) {
             try FileManager.default.copyItem(atPath: source + suffix, toPath: copy + suffix)
         }
-        if isEmptied { try Data().write(to: URL(filePath: copy + "-wal")) }
+        if leavesEmptyLogFile { try Data().write(to: URL(filePath: copy + "-wal")) }
         let storage = try mesh.recovering(identity, at: copy)
         defer { storage.store.close() }
         #expect(try storage.store.text(menu, "last") == (isCheckpointed ? "order" : nil))
@@ -188,7 +193,7 @@ import Testing
         try mesh.execute("DELETE FROM batch WHERE first BETWEEN 30 AND 40", in: identity)
         let store = try mesh.recovering(identity).store
         let replica = try await replica(of: store)
-        #expect(try currentCount(in: replica) == Self.keys.count)
+        #expect(try upToDateKeyCount(in: replica) == Self.keys.count)
     }
 
     /// A peer needs the hashes of all 40 records to verify the commit. Stored XOR parity recovers
@@ -207,6 +212,7 @@ import Testing
     @Test(.enabled(if: runsSlowTests))
     func `heavy damage never yields a wrong value`() throws {
         var random = SeededGenerator(seed: 2)
+        // Each of 20 trials overwrites 500 random bytes after SQLite's 100-byte file header.
         for _ in 0..<20 {
             var bytes = stopped
             for _ in 0..<500 {
@@ -219,7 +225,7 @@ import Testing
                 let values = try storage.store.values(menu, "k\(key)")
                 #expect(
                     values == ["new"]
-                        || values.isEmpty && storage.recoveryStatus.awaitsRefill(of: menu))
+                        || (values.isEmpty && storage.recoveryStatus.awaitsRefill(of: menu)))
             }
         }
     }

@@ -30,18 +30,20 @@ private let prices = Scope("prices@site/s1")!
         (honest, rogue, witness) = (
             mesh.identity("honest"), mesh.identity("minted"), mesh.identity("witness")
         )
-        let (one, two, three) = (
+        let (honestStore, rogueStore, witnessStore) = (
             try mesh.store(honest), try mesh.store(rogue), try mesh.store(witness)
         )
-        for store in [one, two, three] { #expect(try await store.reconcile(with: centre) != nil) }
-        try await one.put(prices, "soup", "4")
-        #expect(try await two.reconcile(with: one) != nil)
-        try await two.put(prices, "soup", "0")
-        try await two.put(prices, "tea", "0")
-        #expect(try await three.reconcile(with: one) != nil)
-        #expect(try await three.reconcile(with: two) != nil)
-        #expect(try three.text(prices, "soup") == "0")
-        for store in [one, two, three, centre] { store.close() }
+        for store in [honestStore, rogueStore, witnessStore] {
+            #expect(try await store.reconcile(with: centre) != nil)
+        }
+        try await honestStore.put(prices, "soup", "4")
+        #expect(try await rogueStore.reconcile(with: honestStore) != nil)
+        try await rogueStore.put(prices, "soup", "0")
+        try await rogueStore.put(prices, "tea", "0")
+        #expect(try await witnessStore.reconcile(with: honestStore) != nil)
+        #expect(try await witnessStore.reconcile(with: rogueStore) != nil)
+        #expect(try witnessStore.text(prices, "soup") == "0")
+        for store in [honestStore, rogueStore, witnessStore, centre] { store.close() }
     }
 
     /// Restarts a node with another root document.
@@ -88,8 +90,8 @@ private let prices = Scope("prices@site/s1")!
     @Test func `refuses further records of unlisted servers`() async throws {
         let root = try root(listing: [honest, witness])
         let store = try restarted(witness, by: root)
-        let thief = try mesh.store(rogue)
-        let outcomes = try await store.writer.ingest(try thief.allCommits(of: prices))
+        let rogueStore = try mesh.store(rogue)
+        let outcomes = try await store.writer.ingest(try rogueStore.allCommits(of: prices))
         #expect(!outcomes.isEmpty)
         #expect(try store.text(prices, "tea") == nil)
         #expect(throws: TrustError.retiredEnrolKey) {
@@ -99,6 +101,7 @@ private let prices = Scope("prices@site/s1")!
 
     @Test func `removes no server while the allowlist is missing`() throws {
         let withAllowlist = try root(listing: [honest, witness])
+        // The encoding holds only the allowlist's hash, so the decoded document lacks the list.
         let store = try restarted(witness, by: try RootDocument(decoding: withAllowlist.encoded))
         #expect(try store.text(prices, "soup") == "0")
         #expect(!store.reader.revoked.contains(honest.certificate.node))
@@ -130,25 +133,25 @@ private let prices = Scope("prices@site/s1")!
     @Test func `republishes a valid revocation that an unlisted server had written`()
         async throws
     {
-        let third: NodeID = TestMesh.bytes(5, 5)
+        let revokedNode: NodeID = TestMesh.bytes(5, 5)
         let revocation = Revocation(
-            of: third, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
+            of: revokedNode, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
-        let (thief, other) = (try mesh.store(rogue), try mesh.store(witness))
+        let (rogueStore, witnessStore) = (try mesh.store(rogue), try mesh.store(witness))
         _ = try await withCheckedThrowingContinuation { continuation in
-            thief.writer.revocations.add(revocation) { continuation.resume(with: $0) }
+            rogueStore.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
-        #expect(try await other.reconcile(with: thief) != nil)
-        #expect(other.reader.revoked.contains(third))
-        other.close()
+        #expect(try await witnessStore.reconcile(with: rogueStore) != nil)
+        #expect(witnessStore.reader.revoked.contains(revokedNode))
+        witnessStore.close()
         let root = try root(listing: [honest, witness])
         let store = try restarted(witness, by: root)
         let authors = try store.reader.readDigests { try $0.logs(of: Revocation.scope) }.map(
             \.author.node)
         #expect(authors == [witness.certificate.node])
-        let fresh = try restarted(honest, by: root)
-        #expect(try await fresh.reconcile(with: store) != nil)
-        #expect(fresh.reader.revoked.contains(third))
+        let honestStore = try restarted(honest, by: root)
+        #expect(try await honestStore.reconcile(with: store) != nil)
+        #expect(honestStore.reader.revoked.contains(revokedNode))
     }
 
     @Test func `keeps all records of allowlisted servers`() throws {
@@ -192,9 +195,9 @@ private let prices = Scope("prices@site/s1")!
         #expect(!store.reader.revoked.contains(honest.certificate.node))
         #expect(try store.reader.allRevocations().isEmpty)
         // The server's records replicate again.
-        let one = try restarted(honest, by: try mesh.rotated(revoke: [TestMesh.key(90, 1)]))
-        try await one.put(prices, "cake", "3")
-        #expect(try await store.reconcile(with: one) != nil)
+        let honestStore = try restarted(honest, by: try mesh.rotated(revoke: [TestMesh.key(90, 1)]))
+        try await honestStore.put(prices, "cake", "3")
+        #expect(try await store.reconcile(with: honestStore) != nil)
         #expect(try store.text(prices, "cake") == "3")
     }
 }
