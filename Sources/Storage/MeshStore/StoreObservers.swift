@@ -42,7 +42,6 @@ extension StoreReader {
         }
     }
 
-    /// Awaits work that has no caller to return an error to, and reports its failure.
     package func attempt(_ operation: String, _ work: () async throws -> Void) async {
         do { try await work() } catch { observers.operationFailed(operation, error) }
     }

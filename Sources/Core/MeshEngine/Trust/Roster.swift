@@ -98,7 +98,7 @@ struct Roster {
             return false
         }
         // A node whose old ticket was revoked may rejoin with a newer, valid ticket.
-        if revocation(of: certificate) == nil, names.isNewer(certificate) {
+        if revocation(of: certificate) == nil, names.isNewerThanKnownTicket(certificate) {
             membership.forgetRevoked(node)
         }
         // Sites are hashed to slots, and each shard of the centre serves a range of slots.
@@ -125,7 +125,7 @@ struct Roster {
         if let displaced = change.displaced { membership.retire(displaced, now: now) }
         if let reinstated = change.reinstated { membership.reinstate(reinstated, now: now) }
         if names.hasName(node) { membership.reinstate(node, now: now) }
-        if isTicketRevoked, !names.hasNewer(node, than: [ticket.serial]) {
+        if isTicketRevoked, !names.isNewestTicket(of: node, absentFrom: [ticket.serial]) {
             membership.revoke(node, now: now)
         }
     }
@@ -170,7 +170,7 @@ struct Roster {
         }
         // A node stays a member if it has a newer enrolment ticket than the revoked ones.
         for node in tickets.revoke(revocation).sorted()
-        where !names.hasNewer(node, than: revocation.serials) {
+        where !names.isNewestTicket(of: node, absentFrom: revocation.serials) {
             expel(node, by: revocation, links: links, from: &membership, now: now, &out)
         }
         guard isSelfRevoked, !wasSelfRevoked else { return }

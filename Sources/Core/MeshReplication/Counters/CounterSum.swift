@@ -7,7 +7,7 @@ package import MeshCore
 /// A *cell* is a record in which one node totals its increments, with an entry for each of its
 /// writer generations. Simply adding all totals could count an increment twice, in two ways:
 /// - A client's retry made two nodes apply it. Entries list the IDs of `recent` increments, and of
-///   older known duplicates (`pinned`), so the second copy can be subtracted.
+///   older known duplicates (`pinned`). If an ID is `listed` twice, one copy is subtracted.
 /// - A node that was restored or cloned has several cells, with different versions of one entry.
 package struct CounterSum: Sendable {
     /// Clamped to `CounterSpecification.amountMax`, which only hostile servers exceed.
@@ -15,7 +15,7 @@ package struct CounterSum: Sendable {
 
     package init(_ cells: [(node: NodeID, cell: CounterCell)]) {
         // A node may undo its copy of a duplicate. Add that back if the other copy is missing.
-        // The totals of many generations can overflow 64 bits.
+        // The sum has 128 bits, because the totals of many generations can overflow 64 bits.
         var sum: Int128 = Cancellation.amountsToRestore(in: cells).values.reduce(0, +)
         if let disjoint = Self.disjointSum(cells.map(\.cell)) {
             value = Self.clamped(sum + disjoint)
@@ -46,7 +46,7 @@ package struct CounterSum: Sendable {
     /// The fast path. Returns nil if a generation or an increment ID occurs more than once.
     private static func disjointSum(_ cells: [CounterCell]) -> Int128? {
         var sum: Int128 = 0
-        guard cells.count > 1 || cells.first?.entries.count ?? 0 > 1 else {
+        guard cells.count > 1 || (cells.first?.entries.count ?? 0) > 1 else {
             return Int128(cells.first?.entries.first?.total ?? 0)
         }
         var (generations, ids) = (Set<WriterGeneration>(), Set<UInt64>())
@@ -66,8 +66,8 @@ package struct CounterSum: Sendable {
         var versions: [Author: [CounterCell.Entry]] = [:]
         for (node, cell) in cells {
             for entry in cell.entries {
-                versions[Author(node: node, generation: entry.generation), default: []].append(
-                    entry)
+                let author = Author(node: node, generation: entry.generation)
+                versions[author, default: []].append(entry)
             }
         }
         return versions

@@ -6,7 +6,6 @@ package import MeshCore
 package enum FieldObject {
     package typealias Member = (name: [UInt8], value: [UInt8])
 
-    /// - Throws: If the text is not a valid JSON object.
     package static func members(of text: [UInt8]) throws(StrictJSON.Failure) -> [Member] {
         try StrictJSON.members(of: text).map { name, value in (Array(name.utf8), value) }
     }

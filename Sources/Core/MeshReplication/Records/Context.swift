@@ -68,7 +68,6 @@ package struct Context: Hashable, Sendable {
 }
 
 extension WireReader {
-    /// A sequence from 1 to `Dot.sequenceMax` as a varint.
     mutating func shortSequence() throws(WireError) -> UInt64 {
         let value = try varint()
         guard value > 0, value <= Dot.sequenceMax else { throw .invalid("sequence") }

@@ -10,32 +10,32 @@ struct WriteAdmission {
 
     init(_ context: RuleContext) { self.context = context }
 
-    /// Returns the policy under which the writes are made.
     func admit(
         _ writes: [Write], to scope: Scope, in work: inout Workspace
     ) throws(WriteRefusal) -> Workspace.IdentifiedPolicy {
         let isRevoked: Bool =
             work.revokedLogs.contains(context.node)
-            || context.certificates.first.map { work.revokedLogs.contains($0.ticket) } ?? false
+            || (context.certificates.first.map { work.revokedLogs.contains($0.ticket) } ?? false)
         guard !isRevoked || DocumentAdmission.holdsSignedDocuments(scope) else { throw .revoked }
         if let write = writes.first(where: { $0.body.count > Record.bodyBytesMax }) {
             throw .limit(
                 "'\(write.key)' has \(write.body.count) bytes; the limit is \(Record.bodyBytesMax)")
         }
-        for write in scope.isBuiltIn ? writes : [] {
+        let isSystemScope: Bool = scope.isBuiltIn
+        for write in writes where isSystemScope {
             do throws(Refusal) {
                 try DocumentAdmission.validate(
                     write.kind, write.key, body: write.body, in: scope, root: context.root)
-            } catch {
-                throw .limit("'\(write.key)' is not a correctly signed document")
-            }
+            } catch { throw .limit("'\(write.key)' is not a correctly signed document") }
         }
         guard let policy = work.policies(of: scope.namespace, root: context.root).first else {
             throw .unknownNamespace(scope.namespace)
         }
-        guard policy.policy.has(scope), policy.policy.admits(context.certificates, to: scope),
-            !context.hasLeftGroupOf(scope), context.droppedNamespaces[scope.namespace] == nil
-        else { throw .notGranted(scope) }
+        let isGranted: Bool =
+            policy.policy.has(scope) && policy.policy.admits(context.certificates, to: scope)
+        let isWithdrawn: Bool =
+            context.hasLeftGroupOf(scope) || context.droppedNamespaces[scope.namespace] != nil
+        guard isGranted, !isWithdrawn else { throw .notGranted(scope) }
         return policy
     }
 

@@ -11,7 +11,6 @@ internal import MeshStore
 /// has the page number at 0, the commit size at 4, the salt at 8 and the checksum at 16.
 struct WriteAheadLog {
     struct Frame {
-        /// Position in the log, from 0.
         let index: Int
         let page: Int
         /// The database size in pages if this frame ends a transaction, otherwise 0.
@@ -40,7 +39,9 @@ struct WriteAheadLog {
             WALFrames.add($0, to: &checksum, isBigEndian: claimsBigEndian)
         }
         isHeaderIntact = header[0] != 0 && checksum == Self.checksum(in: header, at: 24)
-        isBigEndian = isHeaderIntact ? claimsBigEndian : 1.bigEndian == 1
+        let isHostBigEndian: Bool = 1.bigEndian == 1
+        isBigEndian = isHeaderIntact ? claimsBigEndian : isHostBigEndian
+        // If the header is corrupt, the salt stays empty until an intact frame supplies it.
         salt = isHeaderIntact ? Array(header[16..<24]) : []
         for index in 0..<max(0, (file.size - Self.headerSize) / Self.frameSize) {
             let bytes = try file.read(Self.frameHeaderSize, at: Self.offset(of: index))
@@ -52,7 +53,6 @@ struct WriteAheadLog {
         }
     }
 
-    /// The frames up to the last one that ends a transaction.
     var committed: ArraySlice<Frame> {
         frames.lastIndex { $0.commitSize > 0 }.map { frames[...$0] } ?? []
     }
@@ -78,16 +78,15 @@ struct WriteAheadLog {
         var (first, second) = try checksumError(of: frame)
         for _ in 0...PageChecksum.pageByteCount / 8 {
             second &-= first
-            if second == 0 && isOneBit(first) || first == 0 && isOneBit(second) { return true }
+            if (second == 0 && isOneBit(first)) || (first == 0 && isOneBit(second)) { return true }
             first &-= second
         }
         return false
     }
 
-    /// The computed checksum minus the stored one.
     private func checksumError(of frame: Frame) throws(StoreError) -> (UInt32, UInt32) {
-        let previous = frame.index == 0 ? 24 : Self.offset(of: frame.index - 1) + 16
-        var checksum = Self.checksum(in: try file.read(8, at: previous), at: 0)
+        let previousChecksumOffset = frame.index == 0 ? 24 : Self.offset(of: frame.index - 1) + 16
+        var checksum = Self.checksum(in: try file.read(8, at: previousChecksumOffset), at: 0)
         let bytes = try file.read(Self.frameSize, at: Self.offset(of: frame.index))
         for part in [bytes[..<8], bytes[Self.frameHeaderSize...]] {
             part.withUnsafeBytes { WALFrames.add($0, to: &checksum, isBigEndian: isBigEndian) }

@@ -55,7 +55,6 @@ enum StoredLosingCommit {
         _ hash: Digest, of node: NodeID, message: CommitsMessage?, cipher: RowCipher, db: Database
     ) throws -> Int {
         let existing = try read(hash, cipher, db: db)
-        // A call without a message never replaces an existing row.
         if existing.isKnown, message == nil { return 0 }
         let merged = message.map { existing.message?.merging($0) ?? $0 }
         try db.run(

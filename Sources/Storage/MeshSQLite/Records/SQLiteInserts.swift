@@ -33,16 +33,17 @@ extension SQLiteChanges {
             return counters.feedEnd
         }
         let isFullBatch = records.count == Self.rowsAtOnce
-        if isFullBatch, try write(Self.insertMany, values, db: db) == records.count { return }
+        if isFullBatch, try insertCount(Self.insertMany, values, db: db) == records.count { return }
         for (index, record) in records.enumerated() {
             let columns: Range<Int> = index * Self.columnCount..<(index + 1) * Self.columnCount
             let row: [SQLValue] = records.count == 1 ? values : Array(values[columns])
-            if try write(Self.insertOne, row, db: db) == 1 { continue }
+            if try insertCount(Self.insertOne, row, db: db) == 1 { continue }
+            // The batch statement skipped only conflicting rows, so it may have stored this row.
             if isFullBatch, try isStored(record, at: positions[index], db) { continue }
             // A corrupt row occupies this sequence number or this feed position.
             try remove(record.log, from: record.sequence, through: record.sequence, db: db)
             try removeRowAtPosition(positions[index], db)
-            guard try write(Self.insertOne, row, db: db) == 1 else {
+            guard try insertCount(Self.insertOne, row, db: db) == 1 else {
                 throw StoreError.database(
                     code: SQLITE_CORRUPT,
                     message: "a record conflicts with a row that cannot be removed")
@@ -50,7 +51,7 @@ extension SQLiteChanges {
         }
     }
 
-    private func write(_ sql: String, _ values: [SQLValue], db: Database) throws -> Int {
+    private func insertCount(_ sql: String, _ values: [SQLValue], db: Database) throws -> Int {
         try db.run(sql, list: values)
         return db.changesCount
     }
@@ -74,10 +75,10 @@ extension SQLiteChanges {
         let bytes = cipher.encrypted(record.bytes)
         insertedBytes &+= bytes.count
         // A superseded record is stored too, in case a revocation or a fork undoes its successor.
-        if let (by, bucket) = record.superseded {
-            let successor = try key(of: by, in: record.log.scope, db)
-            metadata.superseded = (counters.feedEnd, bucket, successor, by.sequence)
-            addUndoUsage(bucket, rows: 1, bytes: bytes.count)
+        if let (successor, undoClass) = record.superseded {
+            let successorLog = try key(of: successor, in: record.log.scope, db)
+            metadata.superseded = (counters.feedEnd, undoClass, successorLog, successor.sequence)
+            addUndoUsage(undoClass, rows: 1, bytes: bytes.count)
         } else {
             liveCountDelta.add(log.scope)
             try changedKeys.track(

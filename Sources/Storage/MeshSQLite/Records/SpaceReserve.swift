@@ -10,9 +10,9 @@ internal import MeshStore
 struct SpaceReserve {
     static let byteCount = 4 << 20
     /// With more free space than this, no transaction can reach the reserve.
-    private static let ampleSpace = 128 << 20
-    /// How long the write-ahead log may grow while space is scarce.
-    private static let logBytesMax = 1 << 20
+    private static let scarcityThreshold = 128 << 20
+    /// How large the write-ahead log (WAL) may grow while space is scarce.
+    private static let walBytesMax = 1 << 20
 
     /// With this much free space, the writer measures again only after `uncheckedBytes`.
     private static let plentifulSpace = 1 << 30
@@ -21,31 +21,31 @@ struct SpaceReserve {
     private static let transactionBytes = 64 << 10
 
     let files: DatabaseFiles
-    private var allowance: Int = 0
+    private var bytesUntilCheck: Int = 0
 
     init(files: DatabaseFiles) { self.files = files }
 
     /// Like `isScarce`, but mostly without a system call. Call it once before each transaction.
     mutating func isScarceForTransaction() -> Bool {
-        allowance -= Self.transactionBytes
-        if allowance > 0 { return false }
+        bytesUntilCheck -= Self.transactionBytes
+        if bytesUntilCheck > 0 { return false }
         let free: Int = files.freeSpace
-        allowance = free >= Self.plentifulSpace ? Self.uncheckedBytes : 0
-        return free < Self.ampleSpace
+        bytesUntilCheck = free >= Self.plentifulSpace ? Self.uncheckedBytes : 0
+        return free < Self.scarcityThreshold
     }
 
-    mutating func didWrite(_ byteCount: Int) { allowance -= byteCount }
+    mutating func didWrite(_ byteCount: Int) { bytesUntilCheck -= byteCount }
 
     /// Makes the next transaction measure the free space, because other programs fill the disk too.
-    mutating func invalidate() { allowance = 0 }
+    mutating func invalidate() { bytesUntilCheck = 0 }
 
-    var isScarce: Bool { files.freeSpace < Self.ampleSpace }
-    var isWALTooLong: Bool { files.walSize > Self.logBytesMax }
+    var isScarce: Bool { files.freeSpace < Self.scarcityThreshold }
+    var isWALTooLong: Bool { files.walSize > Self.walBytesMax }
 
-    /// The free space for dropping or building an index, in the log and in the database file.
+    /// The free space needed to drop or build an index, in the WAL and in the database file.
     ///
-    /// An attempt that fails leaves the log filling the disk, and no checkpoint can then shorten it
-    /// if the database has to grow.
+    /// A failed attempt leaves the WAL filling the disk. If the database file has to grow, no
+    /// checkpoint can then shorten the WAL. So do not start a change with less space than this.
     var spaceForSchemaChange: Int { min(2 * files.spaceForRebuild, Self.plentifulSpace) }
     var allowsSchemaChange: Bool { files.freeSpace >= spaceForSchemaChange }
 
@@ -54,7 +54,7 @@ struct SpaceReserve {
 
     /// Call before a transaction that stores application records commits.
     ///
-    /// New pages are written twice: to the log, and then to the database file.
+    /// New pages are written twice: to the WAL, and then to the database file.
     func check(_ db: Database) throws {
         if try files.freeSpace < Self.byteCount + 2 * growth(db) { throw StoreError.diskFull }
     }

@@ -9,26 +9,27 @@ struct DatabaseImage {
         var isIntact: Bool
     }
 
-    /// A start verifies every page of a database up to 64 MiB. Reads verify the rest.
+    /// Above 64 MiB, a start verifies only the first and last page. Reads verify the rest.
     private static let pagesVerifiedAtStart = 16_384
     private static let pageSize = PageChecksum.pageByteCount
 
     let audit: WALAudit
     private let file: (any RawFile)?
     private let log: WriteAheadLog?
-    private let logged: [Int: [WriteAheadLog.Frame]]
+    private let pageFrames: [Int: [WriteAheadLog.Frame]]
 
     init(_ files: DatabaseFiles) throws {
         file = try files.disk.open(files.database)
         log = try WriteAheadLog(ofDatabase: files.database, on: files.disk)
         audit = try WALAudit(log, of: files)
-        logged = Dictionary(grouping: audit.frames, by: \.page)
+        pageFrames = Dictionary(grouping: audit.frames, by: \.page)
     }
 
     /// Every page that is at least partly present.
     var pageNumbers: [Int] {
-        let stored = ((file?.size ?? 0) + Self.pageSize - 1) / Self.pageSize
-        let present = (0..<stored).map { $0 + 1 } + logged.keys.filter { $0 > stored }.sorted()
+        let filePages = ((file?.size ?? 0) + Self.pageSize - 1) / Self.pageSize
+        let present =
+            (0..<filePages).map { $0 + 1 } + pageFrames.keys.filter { $0 > filePages }.sorted()
         // Until the next checkpoint, a vacuum leaves outdated pages beyond the database's end.
         guard !audit.isCorrupt, let end = audit.frames.last?.commitSize, end > 0 else {
             return present
@@ -47,8 +48,9 @@ struct DatabaseImage {
         guard first.isIntact else { return "page 1 fails its checksum" }
         // Offset 28 of SQLite's header holds the page count.
         let count = max(1, first.bytes.bigEndian(at: 28))
-        for number in (count <= Self.pagesVerifiedAtStart ? 1 : count)...count
-        where try logged[number] == nil && !page(number).isIntact && !isUnused(number) {
+        let firstToVerify: Int = count <= Self.pagesVerifiedAtStart ? 1 : count
+        for number in firstToVerify...count
+        where try pageFrames[number] == nil && !page(number).isIntact && !isUnused(number) {
             return number * Self.pageSize > file.size
                 ? "the database file is truncated" : "page \(number) fails its checksum"
         }
@@ -57,24 +59,23 @@ struct DatabaseImage {
 
     /// The current version of a page, with flipped bits corrected where the checksum allows it.
     func correctedPage(_ number: Int) throws -> Page {
-        var page = try page(number)
-        if !page.isIntact, logged[number] == nil,
-            let bytes = PageChecksum.corrected(page.bytes, number: number)
-        {
-            (page.bytes, page.isIntact) = (bytes, true)
-        }
-        return page
+        let current: Page = try page(number)
+        guard !current.isIntact, pageFrames[number] == nil,
+            let bytes = PageChecksum.corrected(current.bytes, number: number)
+        else { return current }
+        return Page(number: number, bytes: bytes, isIntact: true)
     }
 
-    /// Another version of a logged page whose newest frame is corrupt or may be missing.
+    /// Another version of a page whose newest frame is corrupt or may be missing. An older intact
+    /// frame replaces a corrupt frame if possible. Otherwise the database file supplies the page.
     func fallback(for number: Int) throws -> Page? {
-        guard audit.isCorrupt, let log, let frames = logged[number] else { return nil }
+        guard audit.isCorrupt, let log, let frames = pageFrames[number] else { return nil }
         let newestIntact = try frames.last { try log.isIntact($0) }
         if let newestIntact, newestIntact.index != frames.last?.index {
             return Page(number: number, bytes: try log.content(of: newestIntact), isIntact: false)
         }
         guard newestIntact == nil || audit.isTruncated else { return nil }
-        return Page(number: number, bytes: try stored(number), isIntact: false)
+        return Page(number: number, bytes: try readFromDatabaseFile(number), isIntact: false)
     }
 
     /// Whether the pointer map lists a page as free, in which case it may hold deleted rows.
@@ -86,17 +87,16 @@ struct DatabaseImage {
     }
 
     private func page(_ number: Int) throws -> Page {
-        if let log, let frame = logged[number]?.last {
-            return Page(
-                number: number, bytes: try log.content(of: frame), isIntact: try log.isIntact(frame)
-            )
+        if let log, let frame = pageFrames[number]?.last {
+            let content: [UInt8] = try log.content(of: frame)
+            return Page(number: number, bytes: content, isIntact: try log.isIntact(frame))
         }
-        let bytes = try stored(number)
+        let bytes = try readFromDatabaseFile(number)
         return Page(
             number: number, bytes: bytes, isIntact: PageChecksum.matches(bytes, number: number))
     }
 
-    private func stored(_ number: Int) throws -> [UInt8] {
+    private func readFromDatabaseFile(_ number: Int) throws -> [UInt8] {
         try file?.read(Self.pageSize, at: (number - 1) * Self.pageSize)
             ?? [UInt8](repeating: 0, count: Self.pageSize)
     }
