@@ -150,7 +150,7 @@ package struct Engine {
         case .keyEscrowed(let id, let keyID):
             if let keyID, links[id] != nil { out.send(.deposited(keyID), to: id) }
         case .escrowedKeyFound(let id, let key):
-            if let link = links[id] { escrow.found(key, for: link, now: now, &out) }
+            if let link = links[id] { escrow.returnKey(key, for: link, now: now, &out) }
         case .unlock(let node, let host): escrow.unlock(node, host: host, now: now)
 
         case .handOver(let scopes, let isForced):

@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshMembership
 
-/// Decides when to stop waiting for peers to repair corrupt records, and to sign them again.
+/// Decides when to stop waiting for peers to repair corrupt records, and to rewrite them locally.
 struct CorruptionWatch {
     private let rewriteInterval: Duration
     /// The store's count of corruption events, and when it last changed.
@@ -12,10 +12,10 @@ struct CorruptionWatch {
 
     init(rewriteInterval: Duration) { self.rewriteInterval = rewriteInterval }
 
-    /// Asks the store to rewrite the records whose signature proof is corrupt. It first waits until
-    /// every linked peer has been in sync since the corruption, which shows that none can help.
+    /// Asks the store to rewrite the records whose signed commit is corrupt. First, every linked
+    /// peer must have been in sync since the corruption, which shows that no peer has the commit.
     ///
-    /// An unreachable server may still have a proof or a newer record, so its site is excluded. An
+    /// An unreachable server may have the commit or a newer record, so its site is excluded. An
     /// unreachable central server may have written anywhere, so it prevents any rewrite.
     ///
     /// - Returns: whether there is corruption that a peer may still repair.
@@ -27,15 +27,16 @@ struct CorruptionWatch {
         if lastCorruption?.count != counts.corruptionEvents {
             lastCorruption = (counts.corruptionEvents, now)
         }
-        let since: Instant = lastCorruption?.at ?? now
-        guard !links.isEmpty,
-            links.unordered.allSatisfy({ progress.lastInSync($0.node) ?? since > since })
-        else { return true }
-        let absent: [Member] = membership.members.filter { [.suspect, .away].contains($0.state) }
+        let corruptedAt: Instant = lastCorruption?.at ?? now
+        let haveAllPeersSynced: Bool = links.unordered.allSatisfy { link in
+            progress.lastInSync(link.node).map { $0 > corruptedAt } ?? false
+        }
+        guard !links.isEmpty, haveAllPeersSynced else { return true }
+        let unreachable = membership.members.filter { [.suspect, .away].contains($0.state) }
         let isDue: Bool = lastRewrite.map { now.since($0) >= rewriteInterval } ?? true
-        if isDue, !absent.contains(where: \.isCentral) {
+        if isDue, !unreachable.contains(where: \.isCentral) {
             lastRewrite = now
-            out.request(.rewriteUnsigned(exceptOf: Set(absent.map(\.site))))
+            out.request(.rewriteUnsigned(exceptOf: Set(unreachable.map(\.site))))
         }
         return false
     }

@@ -6,7 +6,7 @@ internal import MeshCore
 struct StallDetector {
     /// The longest time by which a busy WAN link extends an item's timeout. It is enough to carry
     /// two messages of the largest size at 64 kbit/s.
-    private static let saturationMax: Duration = .seconds(300)
+    private static let busyExtensionMax: Duration = .seconds(300)
     private static let shortestMute: Duration = .seconds(300)
     private static let longestMute: Duration = .seconds(4 * 3600)
 
@@ -16,7 +16,7 @@ struct StallDetector {
     }
 
     private var waits: [AwaitedData: Wait] = [:]
-    private var lastSaturated: Instant?
+    private var wanLastBusy: Instant?
 
     /// Replaces the awaited items. Those that were already awaited keep their timers.
     mutating func observe(_ awaited: Set<AwaitedData>, now: Instant) {
@@ -26,7 +26,6 @@ struct StallDetector {
 
     func isAwaited(_ item: AwaitedData) -> Bool { waits[item] != nil }
 
-    /// Whether a release is being downloaded, and has not stalled.
     func isReceivingRelease(now: Instant) -> Bool {
         waits.contains { item, wait in
             guard case .release = item else { return false }
@@ -37,7 +36,7 @@ struct StallDetector {
     mutating func progressed(_ item: AwaitedData, now: Instant) { waits[item]?.lastProgress = now }
 
     /// The WAN link is moving a backlog of records, so a second link would only compete with it.
-    mutating func wanIsBusy(now: Instant) { lastSaturated = now }
+    mutating func wanIsBusy(now: Instant) { wanLastBusy = now }
 
     /// Gives every item its full timeout again.
     mutating func restart(now: Instant) {
@@ -51,17 +50,16 @@ struct StallDetector {
         waits[item]?.mute = (now.advanced(by: period), period)
     }
 
-    /// - Parameters:
-    ///   - factor: multiplies every timeout.
-    ///   - excusingBusyWAN: whether a busy WAN link extends the timeouts.
+    /// The unmuted items that have made no progress for `factor` times their timeout.
     func stalled(factor: Int = 1, excusingBusyWAN: Bool = true, now: Instant) -> Set<AwaitedData> {
         let stalled = waits.filter { item, wait in
-            guard wait.mute.map({ $0.until <= now }) ?? true else { return false }
-            var since: Instant = wait.lastProgress
-            if let lastSaturated, excusingBusyWAN, item != .workingRoute {
-                since = min(max(since, lastSaturated), since.advanced(by: Self.saturationMax))
+            if let mute = wait.mute, now < mute.until { return false }
+            var timerStart: Instant = wait.lastProgress
+            // A busy link may delay data, but the gateway must still answer (`workingRoute`).
+            if let wanLastBusy, excusingBusyWAN, item != .workingRoute, wanLastBusy > timerStart {
+                timerStart = min(wanLastBusy, timerStart.advanced(by: Self.busyExtensionMax))
             }
-            return now.since(since) > item.timeout * factor
+            return now.since(timerStart) > item.timeout * factor
         }
         return Set(stalled.keys)
     }

@@ -14,7 +14,7 @@ struct AddressExchange {
     private static let firstPause: Duration = .seconds(10)
     private static let longestPause: Duration = .seconds(900)
 
-    private var own: [Address] = []
+    private var ownAddresses: [Address] = []
     private var retry: (at: Instant, pause: Duration)?
 
     /// Announces again while no neighbour is linked, because the centre may have had no route.
@@ -22,6 +22,7 @@ struct AddressExchange {
         links: LinkTable, membership: Membership, now: Instant, _ out: inout Output
     ) {
         let ticket: Ticket = links.own.ticket
+        // A site server repeats only if its site has other members, and none of them is linked.
         guard !ticket.isCentral, !links.unordered.contains(where: \.isSameSite),
             membership.byNode.values.contains(where: { $0.site == ticket.site && !$0.isFormer })
         else { return retry = nil }
@@ -35,16 +36,16 @@ struct AddressExchange {
 
     mutating func update(hosts: [String], port: UInt16, links: LinkTable, _ out: inout Output) {
         let current: [Address] = hosts.compactMap { Address(host: $0, port: port) }
-        guard current != own else { return }
-        own = current
+        guard current != ownAddresses else { return }
+        ownAddresses = current
         for link in links.sorted { announce(to: link, as: links.own, &out) }
     }
 
     func announce(to link: Link, as server: Certificate, _ out: inout Output) {
-        guard link.isCentral, !link.isSameSite, !server.ticket.isCentral, !own.isEmpty else {
-            return
-        }
-        out.send(.addresses(server.node, Array(own.prefix(LinkMessage.addressesMax))), to: link.id)
+        let isSiteToCentre: Bool = link.isCentral && !link.isSameSite && !server.ticket.isCentral
+        guard isSiteToCentre, !ownAddresses.isEmpty else { return }
+        let addresses: [Address] = Array(ownAddresses.prefix(LinkMessage.addressesMax))
+        out.send(.addresses(server.node, addresses), to: link.id)
     }
 
     /// Forwards an announcement, and returns the addresses that this server should dial.
@@ -61,16 +62,17 @@ struct AddressExchange {
         if links.own.ticket.isCentral {
             guard isFirstHop || source.isCentral else { return [] }
             let site: String? = membership.site(of: node)
-            forward { $0.isCentral ? isFirstHop && $0.isSameSite : $0.site == site }
+            // Tell the node's site. The first central server also tells its central neighbours.
+            forward { $0.isCentral ? (isFirstHop && $0.isSameSite) : ($0.site == site) }
             return []
         }
-        // The centre's message can overtake the certificate of a new server.
+        // A new server's site is unknown until its certificate arrives, so trust the centre then.
         let isNeighbour: Bool =
             membership.site(of: node).map { $0 == links.own.ticket.site } ?? source.isCentral
         guard isNeighbour, source.isCentral || source.isSameSite else { return [] }
         // In a large site, only the server's neighbours in the overlay dial it.
         if source.isCentral, membership.isLargeSite { forward { $0.isSameSite && !$0.isCentral } }
-        // A container bridge has the same address on every host.
-        return links.link(to: node) == nil ? addresses.filter { !own.contains($0) } : []
+        // A container bridge has the same address on every host, so skip our own addresses.
+        return links.link(to: node) == nil ? addresses.filter { !ownAddresses.contains($0) } : []
     }
 }

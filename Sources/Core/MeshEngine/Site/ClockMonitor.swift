@@ -26,7 +26,7 @@ struct ClockMonitor {
         wall: UInt64, links: LinkTable, keepAlive: inout KeepAlive, now: Instant,
         _ out: inout Output
     ) {
-        guard host.update(wall, now: now) else { return }
+        guard host.recordReading(wall, now: now) else { return }
         for link in links.sorted {
             keepAlive.remeasureClock(on: link.id, now: now)
             sendTime(to: link, now: now, &out)

@@ -4,9 +4,9 @@ internal import MeshCore
 
 /// This host's wall clock, and its error according to the peers' clocks.
 ///
-/// The error is estimated in two ways. `verdict`, which `ClockMonitor` updates, trusts the centre's
-/// time most, and is used for health alarms and schedules. `correction` shifts the timestamps of
-/// records. It needs a majority of at least two peers, so that one wrong centre cannot move them.
+/// The error is estimated in two ways. `verdict` trusts central servers most, and is used for
+/// health alarms and schedules. `correction` is subtracted from the timestamps of new records. A
+/// correction needs at least two peers, so one wrong central server cannot shift the timestamps.
 struct HostClock {
     static let tolerance = Duration.seconds(120)
     /// How long peers get to answer after a start, or after a jump of the clock.
@@ -22,10 +22,9 @@ struct HostClock {
     private(set) var peerClocksSince: Instant?
     private var correction = Duration.zero
 
-    /// Records a reading of the wall clock, in milliseconds since 1970.
-    ///
+    /// - Parameter wall: the wall clock, in milliseconds since 1970.
     /// - Returns: whether the clock has jumped by over 10 s, which invalidates measured offsets.
-    mutating func update(_ wall: UInt64, now: Instant) -> Bool {
+    mutating func recordReading(_ wall: UInt64, now: Instant) -> Bool {
         defer { lastReading = (wall, now) }
         let hasJumped = self.wall(now: now).map { max(wall, $0) - min(wall, $0) > 10_000 } ?? false
         if hasJumped || steadySince == nil {
@@ -56,22 +55,18 @@ struct HostClock {
     /// clock is still `unchecked` or `unconfirmed`.
     var offsetForPeers: Duration? {
         guard isTimeSource else { return .zero }
-        return [.unchecked, .unconfirmed].contains(verdict.status) ? nil : verdict.error ?? .zero
+        return [.unchecked, .unconfirmed].contains(verdict.status) ? nil : (verdict.error ?? .zero)
     }
 
-    /// The peers' median offset from this host's clock. Returns nil unless there are at least two
-    /// peers, and most of them disagree with this host.
-    private static func error(by offsets: [Duration]) -> Duration? {
-        let sorted = offsets.sorted()
-        let disagreeing = sorted.count { !agrees($0) }
-        guard sorted.count >= 2, disagreeing * 2 > sorted.count else { return nil }
-        return sorted[sorted.count / 2]
-    }
-
+    /// Follows the peers' median clock if most peers disagree with this host.
+    ///
     /// - Parameter offsets: how far each peer's clock is ahead of this host's.
     /// - Returns: the new correction, if it has changed by more than a second.
     mutating func updateCorrection(_ offsets: [Duration]) -> Duration? {
-        let target = .zero - (Self.error(by: offsets) ?? .zero)
+        let disagreeing: Int = offsets.count { !Self.agrees($0) }
+        let isOutvoted: Bool = offsets.count >= 2 && disagreeing * 2 > offsets.count
+        let peersAheadBy: Duration = isOutvoted ? offsets.sorted()[offsets.count / 2] : .zero
+        let target: Duration = .zero - peersAheadBy
         let change = target - correction
         guard change > .seconds(1) || change < .seconds(-1) else { return nil }
         correction = target

@@ -29,7 +29,7 @@ package struct EscrowState {
     }
 
     /// This server's storage key; nil if its records are not encrypted.
-    var own: StorageCipher?
+    var ownKey: StorageCipher?
     /// The peers that have confirmed that they hold the key, with their addresses if known.
     private var holders: [NodeID: Address?] = [:]
     private(set) var isWithCentre = false
@@ -39,7 +39,7 @@ package struct EscrowState {
     var holderCount: Int { holders.count }
 
     /// Records that a peer holds this server's key, and returns whether it or its address is new.
-    mutating func escrowed(with certificate: Certificate, at address: Address?) -> Bool {
+    mutating func addHolder(_ certificate: Certificate, at address: Address?) -> Bool {
         if certificate.ticket.isCentral { isWithCentre = true }
         if let known = holders[certificate.node], known == address { return false }
         holders[certificate.node] = .some(address)

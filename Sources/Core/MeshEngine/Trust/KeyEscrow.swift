@@ -6,32 +6,33 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Leaves this server's storage encryption key in escrow with peers, and keeps theirs.
+/// Leaves this server's storage encryption key in escrow with peers, and keeps their keys. A key
+/// may be held within its owner's site, or by that site's central servers (`Ticket.escrowsKey`).
 ///
 /// The article `SealedRecords` has the rules. A locked server fetches its key with `KeySearch`.
 struct KeyEscrow {
-    private var keys: EscrowState = EscrowState()
+    private var state: EscrowState = EscrowState()
     private var usage: [LinkID: (deposits: Int, lookups: Int)] = [:]
 
     /// How many peers hold this server's key; nil if its records are not encrypted.
     var holders: (count: Int, isWithCentre: Bool)? {
-        keys.own.map { _ in (keys.holderCount, keys.isWithCentre) }
+        state.ownKey.map { _ in (state.holderCount, state.isWithCentre) }
     }
 
     /// If the whole site loses power, only the centre can return this server's key.
-    var needsCentre: Bool { keys.own != nil && !keys.isWithCentre }
+    var needsCentre: Bool { state.ownKey != nil && !state.isWithCentre }
 
-    func lockedServers(now: Instant) -> [LockedServer] { keys.locked(now) }
+    func lockedServers(now: Instant) -> [LockedServer] { state.locked(now) }
 
     mutating func remove(_ id: LinkID) { usage[id] = nil }
 
     mutating func setOwnKey(_ cipher: StorageCipher, links: LinkTable, _ out: inout Output) {
-        keys.own = cipher
+        state.ownKey = cipher
         for link in links.sorted { sendOwnKey(with: link, own: links.own, &out) }
     }
 
     func sendOwnKey(with link: Link, own: Certificate, _ out: inout Output) {
-        guard let cipher = keys.own, link.certificate.ticket.escrowsKey(of: own.ticket)
+        guard let cipher = state.ownKey, link.certificate.ticket.escrowsKey(of: own.ticket)
         else { return }
         out.send(.deposit(cipher.key), to: link.id)
     }
@@ -50,10 +51,10 @@ struct KeyEscrow {
             out.request(.escrowKey(link.id, link.node, key))
         case .deposited(let keyID):
             // The peer confirms that it holds this server's key, so save the peer's address.
-            guard keys.own?.keyID == keyID else { return out.count(.escrowReceiptUnsolicited) }
+            guard state.ownKey?.keyID == keyID else { return out.count(.escrowReceiptUnsolicited) }
             let address: Address? = link.origin.dialled ?? membership.member(link.node)?.address
-            guard keys.escrowed(with: link.certificate, at: address) else { return }
-            out.emit(.saveKeyHolder(address))
+            let isNewHolderOrAddress: Bool = state.addHolder(link.certificate, at: address)
+            if isNewHolderOrAddress { out.emit(.saveKeyHolder(address)) }
         case .wantKey(let keyID):
             // The peer asks for its key back.
             guard (usage[link.id]?.lookups ?? 0) < EscrowState.perLinkMax else {
@@ -66,21 +67,21 @@ struct KeyEscrow {
     }
 
     mutating func unlock(_ node: NodeID, host: String, now: Instant) {
-        keys.allow(node, host, now: now)
+        state.allow(node, host, now: now)
     }
 
-    /// Returns a key to a neighbour on the local segment. Any other server may have been stolen,
-    /// so it needs an operator's `unlock`.
-    mutating func found(_ key: Bytes32?, for link: Link, now: Instant, _ out: inout Output) {
+    /// Returns a peer's key at once if the peer is on this site's LAN. Any other server may have
+    /// been stolen, so it needs an operator's `unlock`. `key` is nil if the store found none.
+    mutating func returnKey(_ key: Bytes32?, for link: Link, now: Instant, _ out: inout Output) {
         guard let key else { return out.send(.noKey(.notInEscrow), to: link.id) }
         let host: String = link.origin.host ?? link.origin.remote
         let isLocal: Bool = link.isSameSite && link.origin.isOnDiscoveryLAN
-        guard isLocal || keys.isAllowed(link.node, host, now: now) else {
-            keys.refused(link.certificate, host, now: now)
+        guard isLocal || state.isAllowed(link.node, host, now: now) else {
+            state.refused(link.certificate, host, now: now)
             out.count(.keyRequestOutsideLAN)
             return out.send(.noKey(.needsApproval), to: link.id)
         }
-        keys.released(to: link.node)
+        state.released(to: link.node)
         out.count(.keyReturned)
         out.emit(.log(.keyReleased(link.certificate), link.id))
         out.send(.key(key), to: link.id)

@@ -6,7 +6,6 @@ internal import MeshCrypto
 /// A server's statement of which erasures (an operator's orders to destroy keys) of one scope it
 /// has carried out. The article `SiteRecords` has the layout.
 package struct ErasureReceipt: Hashable, Sendable {
-    /// How thoroughly the server could erase the data.
     package enum Outcome: UInt8, Sendable {
         /// The bytes have left its files.
         case scrubbed = 1

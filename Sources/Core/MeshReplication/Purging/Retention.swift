@@ -47,7 +47,6 @@ package struct RetentionPeriod: Hashable, Sendable, LosslessStringConvertible {
         ("d", 86_400), ("h", 3600), ("m", 60), ("s", 1),
     ]
 
-    /// At least 1.
     package let seconds: UInt32
 
     package init?(seconds: UInt32) {

@@ -105,7 +105,5 @@ package struct Commit: Hashable, Sendable {
         return proof.root(present: ids) == header.root ? ids : nil
     }
 
-    package func isSigned(in mesh: MeshID) -> Bool {
-        header.isSigned(signature, in: mesh)
-    }
+    package func isSigned(in mesh: MeshID) -> Bool { header.isSigned(signature, in: mesh) }
 }

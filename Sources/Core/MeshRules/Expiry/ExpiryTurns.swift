@@ -7,7 +7,6 @@ package import MeshCore
 /// Servers take turns so that usually only one writes a tombstone. The key's writer goes first,
 /// then the other servers of its home site in order of node ID, and finally the centre.
 package struct ExpiryTurns: Sendable {
-    /// Another current member of the mesh.
     package struct Peer: Sendable {
         let node: NodeID
         let isAlive: Bool
@@ -32,15 +31,17 @@ package struct ExpiryTurns: Sendable {
         (self.node, self.site, self.uptime, self.peers) = (node, site, uptime, peers)
     }
 
-    /// - Parameter homeSite: The scope's site, or the writer's site if sites share the scope.
+    /// - Parameters:
+    ///   - homeSite: The scope's site, or the writer's site if sites share the scope.
+    ///   - overdue: The time since the key's deadline.
     package func mayExpire(writtenBy writer: NodeID, homeSite: String, overdue: Duration) -> Bool {
-        var remaining: Duration = overdue
-        if homeSite != site, let servers = peers[homeSite] {
-            // A site that has not synchronised since the deadline may have renewed the key.
-            guard servers.contains(where: { ($0.syncAge ?? overdue) < overdue }) else {
-                return false
-            }
-            remaining -= Self.centralDelay
+        var delay: Duration = .zero
+        if homeSite != site, let homeServers = peers[homeSite] {
+            // Only central servers handle another site's keys. The home site may have renewed the
+            // key, so wait until one of its servers has synchronised after the key's deadline.
+            let syncAges: [Duration] = homeServers.compactMap(\.syncAge)
+            guard syncAges.contains(where: { $0 < overdue }) else { return false }
+            delay = Self.centralDelay
         }
         let neighbours: [Peer] = peers[site] ?? []
         // After a start, the neighbours get a moment to send the renewals that this server missed.
@@ -48,6 +49,7 @@ package struct ExpiryTurns: Sendable {
         let serversAhead: Int = neighbours.count {
             $0.isAlive && ($0.node == writer || $0.node < node)
         }
-        return remaining >= Self.turnLength * (writer == node ? 0 : serversAhead)
+        if writer != node { delay += Self.turnLength * serversAhead }
+        return overdue >= delay
     }
 }

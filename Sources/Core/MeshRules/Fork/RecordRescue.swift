@@ -22,8 +22,7 @@ enum RecordRescue {
         }
         queue(
             records, of: admitted.commit.header, merge: admitted.merge, localAuthor: &localAuthor,
-            in: &work,
-            followUps: &followUps)
+            in: &work, followUps: &followUps)
     }
 
     /// Rescues the live records of a stored commit that loses to an arriving one.
@@ -45,8 +44,7 @@ enum RecordRescue {
     /// uses their sequence numbers for different records.
     static func rescueUnsignedRecords(
         displacedBy admitted: AdmittedCommit, localAuthor: inout LocalAuthor,
-        in work: inout Workspace,
-        followUps: inout FollowUps
+        in work: inout Workspace, followUps: inout FollowUps
     ) {
         let header: CommitHeader = admitted.commit.header
         let arrivingHashes: [UInt64: Digest] = Dictionary(

@@ -27,8 +27,7 @@ package struct ClockJumpDetector: Sendable {
     /// Whether the clock has jumped during the current generation.
     package var hasClockJumped: Bool { phase != .steady }
 
-    /// Takes the time in milliseconds since 1970, and returns whether it jumped since the last
-    /// tick.
+    /// Returns whether `wall`, in milliseconds since 1970, has jumped since the last tick.
     package mutating func tick(at wall: UInt64) -> Bool {
         defer { lastTick = wall }
         guard let lastTick, max(wall, lastTick) - min(wall, lastTick) > Self.millisecondsMax else {

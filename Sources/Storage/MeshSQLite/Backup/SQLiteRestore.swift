@@ -61,8 +61,7 @@ package enum SQLiteRestore {
         try DataDirectory.write([], to: DataDirectory.catchUpMarker(of: path), mode: 0o600)
     }
 
-    /// Removes the auxiliary files of an earlier database at `path`, except that of its local
-    /// state.
+    /// Removes the auxiliary files of an earlier database at `path`, but keeps its local state.
     package static func removeRemains(of path: String) throws {
         let files = DatabaseFiles(database: path, disk: LocalDisk())
         try files.discardUnfinishedRebuild()

@@ -67,7 +67,7 @@ struct DeletedRanges {
         let right = try next.flatMap { key in
             try range(containing: key).map { KeyRange(first: key, last: $0.last) }
         }
-        // SQLite sorts a blob after every text.
+        // SQLite sorts a blob after every text, so an empty blob means no upper bound.
         try db.run(
             "DELETE FROM tombstone_run WHERE scope = ? AND first BETWEEN ? AND ?", .int(scope),
             .text(left?.first ?? previous ?? []), next.map { .text($0) } ?? .bytes([]))

@@ -31,7 +31,6 @@ final class VerifiedRows {
     private var entries: [UInt64: Entry] = [:]
     private var byteCount: Int = 0
 
-    /// The live versions of a key.
     func versions(of name: KeyName, in snapshot: SQLiteSnapshot) throws -> [RecordVersion] {
         guard let scope = try snapshot.caches.scopeID(snapshot.db, name.scope) else { return [] }
         var versions: [RecordVersion] = []

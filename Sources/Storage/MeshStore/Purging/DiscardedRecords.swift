@@ -35,19 +35,19 @@ package struct DiscardedRecords {
             for index in retained.indices.reversed() {
                 let period: Duration = retentionPeriod(of: retained[index])
                 guard conditions.trustsClockFor(period) else { continue }
-                // A time of 0 means that no trusted clock has dated the record yet.
-                if retained[index].discardedAt == 0 || retained[index].discardedAt > conditions.now
-                {
+                // Start the period now if the record has no date yet (0), or a date in the future.
+                let date = retained[index].discardedAt
+                if date == 0 || date > conditions.now {
                     retained[index].discardedAt = conditions.now
                 }
                 if .milliseconds(conditions.now - retained[index].discardedAt) >= period {
                     retained.remove(at: index)
                 }
             }
-            guard retained.isEmpty || retained.map(\.discardedAt) != records.map(\.discardedAt)
-            else { return }
+            let hasChanged: Bool = retained.map(\.discardedAt) != records.map(\.discardedAt)
+            guard hasChanged || retained.isEmpty else { return }
             let bytes: [UInt8] = retained.flatMap(\.encoded)
-            let new: [UInt8] = retained.isEmpty ? [] : store.cipher?.encrypt(bytes) ?? bytes
+            let new: [UInt8] = retained.isEmpty ? [] : (store.cipher?.encrypt(bytes) ?? bytes)
             try writer.purges.run(.replaceArchivePage(page: page, old: stored, new: new))
         }
     }
@@ -61,10 +61,9 @@ package struct DiscardedRecords {
     }
 
     private func mayKeep(_ record: DiscardedRecord) -> Bool {
-        store.purging.droppedNamespaces[record.scope.namespace] == nil
-            && store.purging.erasures[record.scope]?.covers(
-                record.version.record, at: record.version.dot)
-                != true
+        guard store.purging.droppedNamespaces[record.scope.namespace] == nil else { return false }
+        guard let erasures = store.purging.erasures[record.scope] else { return true }
+        return !erasures.covers(record.version.record, at: record.version.dot)
     }
 
     /// Visits the archive's pages, including any that a corrupt page table fails to list. A corrupt
@@ -76,7 +75,7 @@ package struct DiscardedRecords {
                 try $0.metadata(DiscardArchive.metadataKey(ofPage: page))
             }
             if stored == nil, page >= count { return }
-            if stored == [] { continue }
+            if stored == [] { continue }  // Pruning has emptied this page.
             let records: [DiscardedRecord]? = store.attempt("read a page of discarded records") {
                 guard let stored else { throw WireError.invalid("checksum") }
                 return try DiscardedRecord.decode(page: stored, cipher: store.cipher)

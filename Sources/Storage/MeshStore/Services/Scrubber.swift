@@ -17,7 +17,6 @@ package struct ScrubStep: Sendable {
 package struct Scrubber: Sendable {
     let store: StoreReader
 
-    /// Where the last process stopped scrubbing.
     package var savedCursor: ScrubCursor {
         let rows = store.attempt("read the scrub cursor") { try store.localState.all(.scrub) }
         guard let bytes = rows?.first?.value else { return .beginning }

@@ -68,9 +68,9 @@ import Testing
         let link = f.link()
         let key: Bytes32 = TestMesh.bytes(4, 4)
         var escrow = KeyEscrow()
-        escrow.found(key, for: link, now: f.now, &f.out)
+        escrow.returnKey(key, for: link, now: f.now, &f.out)
         escrow.unlock(link.node, host: "h", now: f.now)
-        for _ in 0..<2 { escrow.found(key, for: link, now: f.now, &f.out) }
+        for _ in 0..<2 { escrow.returnKey(key, for: link, now: f.now, &f.out) }
         #expect(
             f.messages(to: link) == [.noKey(.needsApproval), .key(key), .noKey(.needsApproval)])
     }

@@ -57,9 +57,9 @@ struct LosingCommitSender {
         return true
     }
 
-    /// Starts a transfer of a peer's losing commits, unless it has confirmed them recently.
+    /// Starts to send a peer its losing commits, unless the peer has confirmed them recently.
     ///
-    /// - Returns: whether one was started.
+    /// - Returns: whether a transfer was started.
     mutating func offer(to link: Link, now: Instant) -> Bool {
         guard authors.contains(link.node), streams[link.id]?.isIdle == true else { return false }
         if let last = confirmedAt[link.node], now.since(last) < resendInterval { return false }
