@@ -12,6 +12,10 @@ import Testing
 /// Increments counters at two servers of a site, which exchange records only in `sync`. The
 /// arguments of `add` are the key, the amount and the idempotency key. Each server writes its own
 /// *cell* of a counter: a record with its total and its last 64 increments.
+///
+/// `stock` is the counters' scope. `site.attacker` is a third server, which signs arbitrary
+/// records. `site.cell` encodes a cell of the attacker with a given total, and `site.record` wraps
+/// a body in a record for the key "a".
 @Suite struct `A namespace of counters` {
     @Test(.enabled(if: runsSlowTests), arguments: StoreKind.allCases)
     func `sums the increments from both sides of a partition`(kind: StoreKind) async throws {
@@ -75,12 +79,11 @@ import Testing
         request.idempotency = ("first", .zero)
         _ = try await site.one.writer.write(request)
         try await site.sync()
-        var restored = request
-        restored.idempotency = ("first", .zero)
-        #expect(try await site.one.writer.write(restored).first?.value == 3)
-        let other = request
+        // The key now has a value. A retry still succeeds, but a new request fails the condition.
+        #expect(try await site.one.writer.write(request).first?.value == 3)
+        let original = request
         await #expect(throws: StoreError.self) {
-            var second = other
+            var second = original
             second.idempotency = ("second", .zero)
             _ = try await site.one.writer.write(second)
         }
@@ -163,8 +166,10 @@ import Testing
         let site = try await MergeSite()
         let keys = try (0..<180).map { try RecordKey("k/\($0)") }
         // The server gets ten full cells, with increments from 640 earlier writer generations.
-        for ten in 1...10 {
-            let generations = (1...CounterTuning.generationsMax).map { UInt64(ten * 1000 + $0) }
+        for cellNumber in 1...10 {
+            let generations = (1...CounterTuning.generationsMax).map {
+                UInt64(cellNumber * 1000 + $0)
+            }
             var writer = PeerWriter(site.one.reader.identity, generation: generations.last ?? 0)
             writer.policies = site.attacker.policies
             let entries = generations.map { generation in
@@ -222,12 +227,12 @@ import Testing
         #expect(try await site.one.receive(forged).stored == 1)
         #expect(try site.one.json(stock, "a") == #"{"value":0}"#)
         for number in 0..<100 { _ = try await site.one.add("a", 1, "n\(number)") }
-        let document = Revocation(
+        let revocation = Revocation(
             of: site.attacker.author.node, created: 1, reason: "", cutoffs: [],
             key: site.mesh.revoke,
             mesh: site.mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            site.one.writer.revocations.add(document) { continuation.resume(with: $0) }
+            site.one.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(try site.one.json(stock, "a") == #"{"value":140}"#)
     }

@@ -13,6 +13,13 @@ private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 
 /// A consumer reads the change feed of one server, and resumes from its bookmark at another.
+///
+/// A bookmark has a feed position, which only the issuing server understands. Other servers use the
+/// bookmark's *checkpoint*, which says how far the consumer has read each author's log. A server
+/// that cannot resume demands a *resync*: the consumer must read all data again.
+///
+/// `prices` holds mutable values, and `orders` holds append-only "log entries". `reconcile` syncs
+/// two stores, and returns nil if they fail to converge.
 @Suite(.serialized) struct `A feed consumer that fails over` {
     private func isApplicationScope(_ scope: Scope) -> Bool { !scope.isBuiltIn }
 
@@ -32,13 +39,13 @@ private let orders = Scope("orders@site/s1")!
                 isApplicationScope))
     }
 
-    /// The keys that `store` sends after a bookmark from `other`; nil if it demands a resync.
+    /// The keys that `store` sends after a bookmark from `issuer`; nil if it demands a resync.
     private func deliveredKeys(
-        _ store: Store, after bookmark: Bookmark, of other: Store
+        _ store: Store, after bookmark: Bookmark, of issuer: Store
     ) throws -> [String]? {
         guard
             let start = try store.reader.bookmarks.resume(
-                bookmark, of: other.reader.epoch, isApplicationScope)
+                bookmark, of: issuer.reader.epoch, isApplicationScope)
         else {
             return nil
         }
@@ -69,14 +76,16 @@ private let orders = Scope("orders@site/s1")!
             ]))
         // The first server resumes from its own feed position.
         #expect(try deliveredKeys(one, after: bookmark, of: one) == ["early", "o"])
-        let other = try latestBookmark(two)
+        let bookmarkOfTwo = try latestBookmark(two)
         #expect(try await one.reconcile(with: two) != nil)
-        #expect(try deliveredKeys(one, after: other, of: two)?.filter { $0 == "o" } == ["o"])
+        #expect(
+            try deliveredKeys(one, after: bookmarkOfTwo, of: two)?.filter { $0 == "o" } == ["o"])
         // A log entry is delivered once, but a recently changed value is delivered again.
-        let both = try latestBookmark(one)
+        let bookmarkAfterSync = try latestBookmark(one)
         #expect(try await two.reconcile(with: one) != nil)
-        let again = Set(try #require(try deliveredKeys(two, after: both, of: one)))
-        #expect(again == ["a", "early", "late"])
+        let redelivered = Set(
+            try #require(try deliveredKeys(two, after: bookmarkAfterSync, of: one)))
+        #expect(redelivered == ["a", "early", "late"])
     }
 
     @Test func `receives the winning write although a concurrent one arrives later`() async throws {
@@ -85,7 +94,8 @@ private let orders = Scope("orders@site/s1")!
         try await one.put(prices, "a", "1")
         try await two.put(prices, "a", "2")
         #expect(try await one.reconcile(with: two) != nil)
-        // The winner's server sends both writes. The other stored the winner last, and sends one.
+        // One server stored the winning write first and the losing write second, and delivers a
+        // change for each. The other server stored the winning write last, and delivers only that.
         let counts = try zip([one, two], before).compactMap { store, bookmark in
             try deliveredKeys(store, after: bookmark, of: store)?.count
         }
@@ -118,11 +128,11 @@ private let orders = Scope("orders@site/s1")!
         #expect(try await two.reconcile(with: one) != nil)
         #expect(try deliveredKeys(two, after: bookmark, of: one) == ["x"])
         // The same applies if a revocation has removed them.
-        let document = Revocation(
+        let revocation = Revocation(
             of: thief.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            two.writer.revocations.add(document) { continuation.resume(with: $0) }
+            two.writer.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(try deliveredKeys(two, after: bookmark, of: one) == nil)
     }
@@ -157,7 +167,8 @@ private let orders = Scope("orders@site/s1")!
         #expect(try deliveredKeys(two, after: try latestBookmark(one), of: one) == nil)
     }
 
-    /// A machine that is switched on every morning has a log for each day.
+    /// Each start begins a writer generation with a new log. A till that is switched on every
+    /// morning therefore has a log for each day.
     @Test func `can resume at a site with a thousand logs`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let till = mesh.identity("till")
@@ -172,8 +183,8 @@ private let orders = Scope("orders@site/s1")!
         }
         try await two.put(orders, "o/first", "sold")
         #expect(try await one.reconcile(with: two) != nil)
-        let years = try sales(1...1000)
-        for store in [one, two] { _ = try await store.writer.ingest(years) }
+        let pastSales = try sales(1...1000)
+        for store in [one, two] { _ = try await store.writer.ingest(pastSales) }
         let bookmark = try latestBookmark(one)
         // Checksums stand in for the old logs, so the checkpoint needs under two bytes for each.
         #expect(bookmark.checkpoint.map { $0.count < 2000 } == true)
@@ -194,6 +205,7 @@ private let orders = Scope("orders@site/s1")!
     {
         let (_, one, two) = try await stores(.sqlite)
         let bookmark = try latestBookmark(one)
+        // The consumer misses 10,000 writes, which is too many to resume from a checkpoint.
         for part in 0..<10 {
             let writes = try (0..<1000).map {
                 Write(.put, try RecordKey("k/\(part)/\($0)"), body: [1])

@@ -30,6 +30,10 @@ extension Store {
 ///
 /// `till` is the rebooted server. A `PeerWriter` builds raw messages: `run` extends a log, and
 /// `fill` sends commits for sequence numbers that the receiver has already passed.
+///
+/// `reconcile` syncs two stores, and returns nil if they fail to converge. `knownCounts` gives the
+/// number of records ever written to each scope. `CacheOnly.attempt` returns nil if a read needs
+/// the disk.
 @Suite(.serialized) struct `A server that is rebooted often` {
     private let mesh: TestMesh
     private let centre: Store
@@ -285,16 +289,16 @@ extension Store {
     }
 
     @Test func `has a write deferred until the lineage that it depends on is known`() async throws {
-        let generations = (1...3).map { PeerWriter(identity, generation: $0) }
+        let logWriters = (1...3).map { PeerWriter(identity, generation: $0) }
         try centre.reader.certificates.add(identity.certificate)
         _ = try await centre.receive(
-            generations[0].message(prices, [generations[0].record("tea", "old")]))
+            logWriters[0].message(prices, [logWriters[0].record("tea", "old")]))
         // Log 2 follows log 1, but its first commit, which says so, does not arrive. A write in log
         // 3 that has seen log 2 must therefore wait.
         _ = try await centre.receive(
-            generations[1].message(prices, [generations[1].record("tea")], first: 2))
-        let last = try generations[2].record("tea", "new", seen: [generations[1].dot(2)])
-        #expect(try await centre.receive(generations[2].message(prices, [last])).waitsFor != nil)
+            logWriters[1].message(prices, [logWriters[1].record("tea")], first: 2))
+        let last = try logWriters[2].record("tea", "new", seen: [logWriters[1].dot(2)])
+        #expect(try await centre.receive(logWriters[2].message(prices, [last])).waitsFor != nil)
     }
 
     /// Once a node has signed conflicting summaries, servers stop checking that references to its
@@ -335,7 +339,8 @@ extension Store {
         try await centre.put(prices, "tea", "honest")
         _ = try await centre.receive(summaryWriter.run([first]))
         let newcomer = try await join("late")
-        // The first server syncs with a holder of the losing summary, the second with the winner's.
+        // `newcomer` holds the losing summary during the first sync, in which it receives the
+        // winning summary. The second sync thus tests two servers that both hold the winner.
         for other in others {
             _ = try await other.receive(summaryWriter.run([second]))
             #expect(try await other.reconcile(with: newcomer) != nil)

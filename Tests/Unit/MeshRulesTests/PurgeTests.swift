@@ -12,23 +12,27 @@ import Testing
 
 private let orders = Scope("orders@site/s1")!
 private let carts = Scope("carts@site/s1")!
-private let day: UInt64 = 86_400_000
+private let millisecondsPerDay: UInt64 = 86_400_000
 
 private final class Clock: Sendable {
     let milliseconds = Atomic<UInt64>(1_700_000_000_000)
     var now: UInt64 { milliseconds.load(ordering: .relaxed) }
 
-    func advance(days: UInt64) { milliseconds.add(days * day, ordering: .relaxed) }
+    func advance(days: UInt64) { milliseconds.add(days * millisecondsPerDay, ordering: .relaxed) }
 }
 
-/// The centre and two servers of a site, with a retention of 100 days and a clock each.
+/// A central server (the *centre*) and two servers of one site. Each has its own clock, and the
+/// retention period is 100 days.
 private struct Fleet {
     let mesh: TestMesh
     let clocks = [Clock(), Clock(), Clock()]
     let stores: [Store]
     var centre: Store { stores[0] }
-    var shop: Store { stores[1] }
-    var other: Store { stores[2] }
+    var serverA: Store { stores[1] }
+    var serverB: Store { stores[2] }
+    var centreClock: Clock { clocks[0] }
+    var clockA: Clock { clocks[1] }
+    var clockB: Clock { clocks[2] }
 
     init() async throws {
         let mesh = try TestMesh()
@@ -46,7 +50,7 @@ private struct Fleet {
             _ = try await centre.writer.write(
                 WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
         }
-        try await sync(shop, other)
+        try await sync(serverA, serverB)
     }
 
     func pass(days: UInt64) { for clock in clocks { clock.advance(days: days) } }
@@ -55,19 +59,22 @@ private struct Fleet {
         for server in servers { _ = try await server.reconcile(with: centre) }
     }
 
-    /// Runs retention. The servers assume that they have all writes of everyone but `unsettled`.
-    func purge(_ servers: Store..., unsettled: Store? = nil) throws {
+    /// Runs retention on `servers`. Each assumes that it has received all writes of every server
+    /// except `outOfSync`.
+    func purge(_ servers: Store..., outOfSync: Store? = nil) throws {
         for server in servers {
             var conditions = PurgeConditions()
             (conditions.now, conditions.isClockConfirmed) = (server.reader.nowMs, true)
             conditions.syncedOrDeparted = Set(
-                stores.filter { $0 !== unsettled }.map(\.reader.author.node))
+                stores.filter { $0 !== outOfSync }.map(\.reader.author.node))
             var purger = Purger(server.writer)
             try purger.run(conditions) {}
         }
     }
 
-    /// Forges a purge list (the records that servers should remove) with the centre's key.
+    /// Forges a purge list with the centre's key. Each dot (an author and a sequence number) names
+    /// a record to remove. With a `frontierSum` of 0, servers obey without waiting for more
+    /// records.
     func forge(_ dots: [Dot], in scope: Scope) async throws {
         let sets = Dictionary(grouping: dots, by: \.author).mapValues {
             SequenceSet($0.map { $0.sequence...$0.sequence })
@@ -84,9 +91,9 @@ private struct Fleet {
 @Suite struct PurgeTests {
     @Test func `an entry stays until the centre has stored it for the period`() async throws {
         let fleet = try await Fleet()
-        _ = try await fleet.shop.put(orders, "1", "x")
+        _ = try await fleet.serverA.put(orders, "1", "x")
         fleet.pass(days: 500)
-        try await fleet.sync(fleet.shop)
+        try await fleet.sync(fleet.serverA)
         fleet.pass(days: 99)
         try fleet.purge(fleet.centre)
         #expect(try fleet.centre.text(orders, "1") == "x")
@@ -94,37 +101,37 @@ private struct Fleet {
         try fleet.purge(fleet.centre)
         #expect(try fleet.centre.text(orders, "1") == nil)
         // The site has not purged its copy yet, and offers the entry again.
-        try await fleet.sync(fleet.shop)
+        try await fleet.sync(fleet.serverA)
         #expect(try fleet.centre.text(orders, "1") == nil)
         #expect(fleet.centre.reader.statistics.counts.purgedOnArrival > 0)
-        try fleet.purge(fleet.shop)
-        #expect(try fleet.shop.root(of: orders) == fleet.centre.root(of: orders))
+        try fleet.purge(fleet.serverA)
+        #expect(try fleet.serverA.root(of: orders) == fleet.centre.root(of: orders))
     }
 
     @Test func `an entry from a clock that is far ahead expires on time`() async throws {
         let fleet = try await Fleet()
-        fleet.clocks[2].advance(days: 10_000)
-        _ = try await fleet.other.put(orders, "1", "x")
-        try await fleet.sync(fleet.other, fleet.shop)
+        fleet.clockB.advance(days: 10_000)
+        _ = try await fleet.serverB.put(orders, "1", "x")
+        try await fleet.sync(fleet.serverB, fleet.serverA)
         fleet.pass(days: 99)
         try fleet.purge(fleet.centre)
         #expect(try fleet.centre.text(orders, "1") == "x")
         fleet.pass(days: 8)
         try fleet.purge(fleet.centre)
-        try await fleet.sync(fleet.shop)
-        try fleet.purge(fleet.shop)
-        for store in [fleet.centre, fleet.shop] { #expect(try store.text(orders, "1") == nil) }
+        try await fleet.sync(fleet.serverA)
+        try fleet.purge(fleet.serverA)
+        for store in [fleet.centre, fleet.serverA] { #expect(try store.text(orders, "1") == nil) }
     }
 
     @Test func `retention still works after the centre's clock was far ahead`() async throws {
         let fleet = try await Fleet()
-        _ = try await fleet.other.put(carts, "k", "x")
-        fleet.clocks[0].advance(days: 10_000)
-        try await fleet.sync(fleet.other)
-        fleet.clocks[0].milliseconds.store(fleet.clocks[1].now, ordering: .relaxed)
-        _ = try await fleet.shop.put(orders, "1", "x")
+        _ = try await fleet.serverB.put(carts, "k", "x")
+        fleet.centreClock.advance(days: 10_000)
+        try await fleet.sync(fleet.serverB)
+        fleet.centreClock.milliseconds.store(fleet.clockA.now, ordering: .relaxed)
+        _ = try await fleet.serverA.put(orders, "1", "x")
         fleet.pass(days: 500)
-        try await fleet.sync(fleet.shop)
+        try await fleet.sync(fleet.serverA)
         for (days, value) in [(0, "x"), (99, "x"), (8, nil)] as [(UInt64, String?)] {
             fleet.pass(days: days)
             try fleet.purge(fleet.centre)
@@ -142,75 +149,81 @@ private struct Fleet {
 
     @Test func `a forged purge list cannot remove a recent entry`() async throws {
         let fleet = try await Fleet()
-        let receipt = try await fleet.shop.put(orders, "1", "x")
+        let receipt = try await fleet.serverA.put(orders, "1", "x")
         try await fleet.forge([receipt.dot!], in: orders)
-        try await fleet.sync(fleet.shop, fleet.other)
-        try fleet.purge(fleet.centre, fleet.shop, fleet.other)
+        try await fleet.sync(fleet.serverA, fleet.serverB)
+        try fleet.purge(fleet.centre, fleet.serverA, fleet.serverB)
         for store in fleet.stores { #expect(try store.text(orders, "1") == "x") }
     }
 
     @Test func `revoking the centre restores the values that its list hid`() async throws {
         let fleet = try await Fleet()
-        let receipt = try await fleet.shop.put(carts, "k", "x")
-        let honest = try fleet.shop.writer.revocations.planCutoffs(
+        let receipt = try await fleet.serverA.put(carts, "k", "x")
+        // Note where the centre's logs end now. The revocation will discard only later writes.
+        let cutoffsBeforeForgery = try fleet.serverA.writer.revocations.planCutoffs(
             of: fleet.centre.reader.author.node, before: nil
         ).map(\.cutoff)
         try await fleet.forge([receipt.dot!], in: carts)
-        try await fleet.sync(fleet.shop)
-        try fleet.purge(fleet.shop)
-        #expect(try fleet.shop.text(carts, "k") == nil)
+        try await fleet.sync(fleet.serverA)
+        try fleet.purge(fleet.serverA)
+        #expect(try fleet.serverA.text(carts, "k") == nil)
         // A listed value is only hidden at first, and is removed after 30 days.
         fleet.pass(days: 29)
-        try fleet.purge(fleet.shop)
+        try fleet.purge(fleet.serverA)
         let revocation = Revocation(
-            of: fleet.centre.reader.author.node, created: fleet.clocks[0].now, reason: "stolen",
-            cutoffs: honest, serials: [], key: fleet.mesh.revoke, mesh: fleet.mesh.root.meshID)
+            of: fleet.centre.reader.author.node, created: fleet.centreClock.now, reason: "stolen",
+            cutoffs: cutoffsBeforeForgery, serials: [], key: fleet.mesh.revoke,
+            mesh: fleet.mesh.root.meshID)
         await withCheckedContinuation { done in
-            fleet.shop.writer.revocations.add(revocation) { _ in done.resume() }
+            fleet.serverA.writer.revocations.add(revocation) { _ in done.resume() }
         }
-        try fleet.purge(fleet.shop)
-        fleet.clocks[1].milliseconds.add(60_000, ordering: .relaxed)
-        try fleet.purge(fleet.shop)
-        #expect(try fleet.shop.text(carts, "k") == "x")
+        try fleet.purge(fleet.serverA)
+        // That run has noticed that the list is gone. Hidden values are restored 60 seconds later.
+        fleet.clockA.milliseconds.add(60_000, ordering: .relaxed)
+        try fleet.purge(fleet.serverA)
+        #expect(try fleet.serverA.text(carts, "k") == "x")
     }
 
     @Test func `a tombstone stays until the deleted value's author is in sync`() async throws {
         let fleet = try await Fleet()
-        _ = try await fleet.other.put(carts, "k", "x")
-        try await fleet.sync(fleet.other, fleet.shop)
-        try await fleet.shop.delete(carts, "k")
-        try await fleet.sync(fleet.shop)
+        _ = try await fleet.serverB.put(carts, "k", "x")
+        try await fleet.sync(fleet.serverB, fleet.serverA)
+        try await fleet.serverA.delete(carts, "k")
+        try await fleet.sync(fleet.serverA)
         fleet.pass(days: 101)
-        try fleet.purge(fleet.centre, unsettled: fleet.other)
+        try fleet.purge(fleet.centre, outOfSync: fleet.serverB)
+        // The one remaining record is the tombstone.
         #expect(try fleet.centre.reader.liveCount(in: carts) == 1)
         fleet.pass(days: 8)
         try fleet.purge(fleet.centre)
         #expect(try fleet.centre.reader.liveCount(in: carts) == 0)
 
-        try await fleet.sync(fleet.other)
+        try await fleet.sync(fleet.serverB)
         #expect(try fleet.centre.text(carts, "k") == nil)
-        try fleet.purge(fleet.other)
-        #expect(try fleet.other.text(carts, "k") == nil)
-        #expect(try fleet.other.root(of: carts) == fleet.centre.root(of: carts))
+        try fleet.purge(fleet.serverB)
+        #expect(try fleet.serverB.text(carts, "k") == nil)
+        #expect(try fleet.serverB.root(of: carts) == fleet.centre.root(of: carts))
     }
 
     @Test func `an erasure removes unsent and postdated values but no later write`() async throws {
         let fleet = try await Fleet()
-        fleet.clocks[2].advance(days: 1000)
-        let future = try await fleet.other.put(carts, "ann", "future")
-        _ = try await fleet.shop.put(carts, "ann", "unsent")
-        _ = try await fleet.shop.put(carts, "anna", "another key")
-        fleet.clocks[0].advance(days: 1)
+        fleet.clockB.advance(days: 1000)
+        let future = try await fleet.serverB.put(carts, "ann", "future")
+        _ = try await fleet.serverA.put(carts, "ann", "unsent")
+        _ = try await fleet.serverA.put(carts, "anna", "another key")
+        fleet.centreClock.advance(days: 1)
         let mesh = fleet.mesh.root.meshID
+        // An erasure is an operator's order to remove a key's versions up to the time `before`. The
+        // postdated version has a later timestamp, so `cutoffs` names that version explicitly.
         let erasure = try Erasure(
             of: [Erasure.Target(key: RecordKey("ann"), in: carts, mesh: mesh)], in: carts,
-            before: fleet.clocks[0].now, cutoffs: Context([future.dot!]), key: fleet.mesh.enrol,
+            before: fleet.centreClock.now, cutoffs: Context([future.dot!]), key: fleet.mesh.enrol,
             mesh: mesh)
         _ = try await fleet.centre.writer.write(
             WriteRequest(
                 scope: Erasure.scope(for: carts),
                 writes: [Write(.put, erasure.key, body: erasure.encoded)]))
-        try await fleet.sync(fleet.shop, fleet.other)
+        try await fleet.sync(fleet.serverA, fleet.serverB)
         for store in fleet.stores {
             for (scope, set) in try Eraser(store.writer).pending() {
                 try Eraser(store.writer).removeRows(of: scope, set) {}
@@ -218,9 +231,9 @@ private struct Fleet {
             #expect(try store.reader.get(RecordKey("ann"), in: carts) == nil)
             #expect(try store.text(carts, "anna") == "another key")
         }
-        // The site's clock is a day behind the operator's.
-        _ = try await fleet.shop.put(carts, "ann", "new")
-        try await fleet.sync(fleet.shop)
+        // This server's clock is still a day short of `before`, yet its new write must survive.
+        _ = try await fleet.serverA.put(carts, "ann", "new")
+        try await fleet.sync(fleet.serverA)
         #expect(try fleet.centre.text(carts, "ann") == "new")
     }
 
@@ -232,9 +245,11 @@ private struct Fleet {
                 2...(PurgeList.sequencesPerList + 5)
             ])
         ]
-        let bodies = try lists.writes(adding: long, frontierSum: 7).flatMap(\.first.writes)
+        let listWrites = try lists.writes(adding: long, frontierSum: 7).flatMap(\.first.writes)
         #expect(
-            try bodies.map { try PurgeList(decoding: $0.body).logs[WriterGeneration(1)]?.ranges }
+            try listWrites.map {
+                try PurgeList(decoding: $0.body).logs[WriterGeneration(1)]?.ranges
+            }
                 == [
                     [2...PurgeList.sequencesPerList],
                     [(PurgeList.sequencesPerList + 1)...(PurgeList.sequencesPerList + 5)],
@@ -261,7 +276,7 @@ private struct Fleet {
         for count in bytes.indices {
             #expect(throws: WireError.self) { try PurgeList(decoding: Array(bytes[..<count])) }
         }
-        let beyond = Hex.decode("0100010700000000000000" + "01ffffffffffffffffff0100")!
-        #expect(throws: WireError.self) { try PurgeList(decoding: beyond) }
+        let overflowingRange = Hex.decode("0100010700000000000000" + "01ffffffffffffffffff0100")!
+        #expect(throws: WireError.self) { try PurgeList(decoding: overflowingRange) }
     }
 }

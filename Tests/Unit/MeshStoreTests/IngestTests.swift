@@ -18,10 +18,16 @@ private let policies: [String: NamespacePolicy] = [
 ]
 
 /// A store must accept only authentic, authorised commits, and converge in any order of arrival.
-/// `PeerWriter` signs arbitrary commits, and its `fill` sends them as a backfill of an earlier
-/// range.
 ///
-/// In a fork, an author signs two commits for one sequence number, and the lower hash wins.
+/// An author numbers its records in a *log*, whose *frontier* is the last sequence number received.
+/// In a *fork*, an author signs two commits for one sequence number, and the lower hash wins.
+///
+/// `PeerWriter` signs arbitrary commits: `first` is a commit's first sequence number, and
+/// `previous` is the preceding commit's hash. Its `message` and `run` extend a log. Its `fill`
+/// builds a *backfill*, which supplies commits without advancing the frontier.
+///
+/// `reconcile` syncs two stores, and returns nil if they fail to converge. Stores with an equal
+/// `root` hash hold the same records.
 @Suite struct `Ingesting a peer's commits` {
     /// A site's store, and a writer of the same site whose certificate it knows.
     private func makeFixture() async throws -> (TestMesh, Store, PeerWriter) {
@@ -71,8 +77,9 @@ private let policies: [String: NamespacePolicy] = [
             changed[index] ^= 0x10
             guard let message = try? CommitsMessage(decoding: changed) else { continue }
             let outcome = try #require(try await store.writer.ingest([message]).first)
-            #expect(
-                outcome.refusal != nil || outcome.stored == 0 || outcome.hasGap, "byte \(index)")
+            let isRefusedOrIgnored = outcome.refusal != nil || outcome.stored == 0
+            // A changed sequence number can also make the message appear to follow a gap.
+            #expect(isRefusedOrIgnored || outcome.hasGap, "byte \(index)")
             #expect(try store.text(orders, "a") == nil || outcome.hasGap, "byte \(index)")
         }
     }
@@ -162,6 +169,7 @@ private let policies: [String: NamespacePolicy] = [
         let long = writer.message(prices, try (1...5).map { try writer.record("l\($0)") }, first: 2)
         _ = try await ingest(one, short)
         _ = try await ingest(two, long)
+        // Sync repeatedly, because the stores must first detect the fork and then repair it.
         for _ in 0..<4 { _ = try await one.reconcile(with: two) }
         #expect(try one.root(of: prices) == two.root(of: prices))
         // The common record remains, with the 2 or 5 records of whichever branch has won.
@@ -178,29 +186,33 @@ private let policies: [String: NamespacePolicy] = [
     @Test func `replicates a record that depends on the losing branch of a fork`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(policies)
-        let (writer, reader) = (
+        let (writer, dependentWriter) = (
             PeerWriter(mesh.identity("writer")), PeerWriter(mesh.identity("reader"))
         )
         func server(_ name: String) async throws -> Store {
             let store = try mesh.store(mesh.identity(name))
             #expect(try await store.reconcile(with: centre) != nil)
-            for one in [writer, reader] {
-                try store.reader.certificates.add(one.identity.certificate)
+            for peer in [writer, dependentWriter] {
+                try store.reader.certificates.add(peer.identity.certificate)
             }
             return store
         }
         let one = try await server("one")
         // Pick a short commit with a lower hash, so that it wins the fork.
         let long = writer.message(prices, try (1...5).map { try writer.record("l\($0)") })
-        let all = try (0..<64).map { writer.message(prices, [try writer.record("s\($0)")]) }
-        let name = { (message: CommitsMessage) in message.commits[0].header.id(in: mesh.root.meshID)
+        let candidates = try (0..<64).map { writer.message(prices, [try writer.record("s\($0)")]) }
+        let commitHash = { (message: CommitsMessage) in
+            message.commits[0].header.id(in: mesh.root.meshID)
         }
-        let short = try #require(all.first { name($0) < name(long) })
+        let short = try #require(candidates.first { commitHash($0) < commitHash(long) })
         _ = try await ingest(one, long)
         _ = try await ingest(
-            one, reader.message(prices, [try reader.record("r", "seen", seen: [writer.dot(5)])]))
+            one,
+            dependentWriter.message(
+                prices, [try dependentWriter.record("r", "seen", seen: [writer.dot(5)])]))
         _ = try await ingest(one, writer.fill(short.commits))
         #expect(
+            // Each log now has one record, so record 5, on which "r" depends, is gone.
             try one.reader.readDigests { try $0.logs(of: prices) }.map(\.frontier).sorted() == [
                 1, 1,
             ])
@@ -215,14 +227,14 @@ private let policies: [String: NamespacePolicy] = [
     func `can still replicate its records after one transaction ingests both sides of a fork`()
         async throws
     {
+        // The seed varies the first commit's hash, so that either branch gets a chance to win.
         for seed in 0..<4 {
             let (mesh, store, writer) = try await makeFixture()
             let first = writer.message(
                 prices, [try writer.record("a\(seed)"), try writer.record("b")])
             let next = writer.message(prices, [try writer.record("a\(seed)")], first: 3)
             let rival = writer.message(prices, [try writer.record("c"), try writer.record("d")])
-            let fill = CommitsMessage(
-                scope: prices, author: writer.author, after: 0, through: 0, commits: rival.commits)
+            let fill = writer.fill(rival.commits)
             _ = try await store.writer.ingest([first, next, fill])
             // A peer can verify and accept everything that remains.
             let other = try mesh.store(mesh.identity("other\(seed)"))
@@ -244,15 +256,15 @@ private let policies: [String: NamespacePolicy] = [
         let (_, store, writer) = try await makeFixture()
         let mesh = store.reader.identity.root.meshID
         let start = writer.commit(prices, [try writer.record("x")])
-        let after = start.header.id(in: mesh)
+        let startHash = start.header.id(in: mesh)
         // The second commit of this branch is not sent, as if it were fully superseded.
-        let gone = writer.commit(prices, [try writer.record("y")], first: 2, previous: after)
+        let gone = writer.commit(prices, [try writer.record("y")], first: 2, previous: startHash)
         let third = writer.commit(
             prices, [try writer.record("a", "two")], first: 3, previous: gone.header.id(in: mesh))
         _ = try await ingest(store, writer.run([start, third], after: 0))
         #expect(try store.reader.logs.forkedAuthors().isEmpty)
         let rival = writer.commit(
-            prices, [try writer.record("a", "one")], first: 2, previous: after)
+            prices, [try writer.record("a", "one")], first: 2, previous: startHash)
         #expect(try await ingest(store, writer.fill([rival])).isFork)
         #expect(try store.reader.logs.forkedAuthors() == [writer.author])
         #expect(try Set(store.values(prices, "a")) == ["one", "two"])
@@ -287,10 +299,7 @@ private let policies: [String: NamespacePolicy] = [
             commits: [headerOnly] + new.commits
         )
         #expect(try await ingest(store, run).stored == 1)
-        let late = try await ingest(
-            store,
-            CommitsMessage(
-                scope: prices, author: old.author, after: 0, through: 0, commits: old.commits))
+        let late = try await ingest(store, writer.fill(old.commits))
         #expect(late.refusal == nil)
         #expect(late.stored == 0)
         #expect(try store.text(prices, "a") == "new")
@@ -318,6 +327,8 @@ private let policies: [String: NamespacePolicy] = [
         }
     }
 
+    /// A store that receives an unknown commit of its own log has lost data, and could reuse a
+    /// sequence number. It avoids that by starting a new *writer generation*, which has new logs.
     @Test func `starts a new writer generation on receiving its own lost commits`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(policies)
