@@ -18,7 +18,13 @@ private let namespaces: [String: NamespacePolicy] = [
 ]
 
 /// The conformance tests that every storage backend must pass.
+///
+/// A cursor of the change feed is a position and an *epoch*, which identifies the history that the
+/// position belongs to. `resume` returns the position if the cursor is still valid, and nil if its
+/// consumer must start over. `reconcile` syncs two stores, and returns nil if they fail to
+/// converge.
 @Suite(.serialized) struct `Every record store` {
+    /// Returns the mesh, the central server's store, and a site's store on the backend under test.
     private func makeStores(_ kind: StoreKind) async throws -> (TestMesh, Store, Store) {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(namespaces)
@@ -88,15 +94,17 @@ private let namespaces: [String: NamespacePolicy] = [
             store.writer.revocations.add(document) { continuation.resume(with: $0) }
         }
         let (more, end) = try store.reader.changes(after: reached, limit: 10)
+        // A change without a version reports that the record was removed.
         #expect(more.contains { $0.key.description == "x" && $0.version == nil })
         for position in [begin, changes[0].position, end] {
             #expect(try store.reader.resume(position, of: store.reader.epoch) == position)
         }
         // The record at this cursor was revoked, so the consumer has to resync.
         #expect(try store.reader.resume(reached, of: store.reader.epoch) == nil)
-        #expect(
-            try store.reader.resume(FeedPosition(column: 1 << 60), of: store.reader.epoch) == nil)
-        #expect(try store.reader.resume(reached, of: [1, 2, 3]) == nil)
+        let futurePosition = FeedPosition(column: 1 << 60)
+        let unknownEpoch: [UInt8] = [1, 2, 3]
+        #expect(try store.reader.resume(futurePosition, of: store.reader.epoch) == nil)
+        #expect(try store.reader.resume(reached, of: unknownEpoch) == nil)
     }
 
     @Test(arguments: StoreKind.allCases)
@@ -112,6 +120,8 @@ private let namespaces: [String: NamespacePolicy] = [
         await #expect(throws: StoreError.leaseLost) { _ = try await first.writer.write(request) }
         // After that error the store is closed, and refuses all further writes.
         await #expect(throws: StoreError.closed) { _ = try await first.writer.write(request) }
+        // The second store holds the lease, so its write gets as far as the permission check. That
+        // check fails because a site server may not write policies.
         await #expect(throws: StoreError.notGranted(NamespacePolicy.scope)) {
             _ = try await second.writer.write(request)
         }
@@ -162,6 +172,7 @@ private let namespaces: [String: NamespacePolicy] = [
         let mesh = try TestMesh()
         let identity = mesh.identity("s")
         let records = try kind.records(mesh, identity)
+        // Every start begins a new epoch, so this leaves thirty epochs without any record.
         for _ in 0..<30 { _ = try kind.open(mesh, identity, on: records) }
         let store = try kind.open(mesh, identity, on: records)
         #expect(try await store.reconcile(with: mesh.centre(namespaces)) != nil)
@@ -190,6 +201,7 @@ private let namespaces: [String: NamespacePolicy] = [
             let all = stores + [thief]
             let writer = all[Int(random.next() % 3)]
             let key = "k\(random.next() % 4)"
+            // One write in six deletes a price, one adds an order, and the others set a price.
             switch random.next() % 6 {
             case 0: try await writer.delete(prices, key)
             case 1: try await writer.put(orders, "o\(step)", "x")
@@ -199,15 +211,15 @@ private let namespaces: [String: NamespacePolicy] = [
             if other !== writer { _ = try await writer.reconcile(with: other) }
         }
         let node = thief.reader.identity.certificate.node
+        let plans = try stores[1].writer.revocations.planCutoffs(of: node, before: nil)
+        // Cut each of the thief's logs in half. Logs of up to three records are left out of the
+        // revocation, which voids them entirely.
+        let longLogs: [Revocation.Cutoff] = plans.map(\.cutoff).filter { $0.through > 3 }
+        let halved: [Revocation.Cutoff] = longLogs.map {
+            .init(scope: $0.scope, generation: $0.generation, through: $0.through / 2)
+        }
         let document = Revocation(
-            of: node, created: 1, reason: "",
-            cutoffs: try stores[1].writer.revocations.planCutoffs(of: node, before: nil).map(
-                \.cutoff
-            )
-            .filter {
-                $0.through > 3
-            }
-            .map { .init(scope: $0.scope, generation: $0.generation, through: $0.through / 2) },
+            of: node, created: 1, reason: "", cutoffs: halved,
             key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
             stores[Int(seed % 2)].writer.revocations.add(document) { continuation.resume(with: $0) }
@@ -226,6 +238,8 @@ private let namespaces: [String: NamespacePolicy] = [
     }
 }
 
+/// A store retains superseded records, so that it can restore them after a revocation or a fork.
+/// `UndoClass.own.capacity` limits the retained records that their own author superseded.
 @Suite struct `The history of superseded records` {
     /// The bodies are empty, so only proofs, hashes and indexes take space.
     @Test(.enabled(if: runsSlowTests))
@@ -234,6 +248,8 @@ private let namespaces: [String: NamespacePolicy] = [
         let store = try await mesh.centre(namespaces)
         let writes = try (0..<1000).map { Write(.put, try RecordKey("k\($0)")) }
         var sizes: [Int] = []
+        // Each round overwrites all keys. The first 24 rounds fill the history, so the next 12 must
+        // add less than 10 % to the size on disk.
         for rounds in [24, 12] {
             for _ in 0..<rounds {
                 _ = try await store.writer.write(

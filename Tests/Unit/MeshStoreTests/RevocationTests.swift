@@ -17,6 +17,9 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
 
 /// Revoking a stolen server (the thief) cuts off each of its logs at a sequence number. Every store
 /// must remove the later records and restore what they overwrote, whenever the revocation arrives.
+///
+/// A log without a cutoff is void, so `cutoffs: []` removes everything that the server wrote.
+/// `reconcile` syncs two stores, and returns nil if they fail to converge.
 @Suite struct `A revocation in the store` {
     private let mesh: TestMesh
     private let centre: Store
@@ -26,7 +29,8 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         centre = try await mesh.centre(policies)
     }
 
-    private func store(_ name: String) async throws -> Store {
+    /// Opens a site server's store, and fetches the namespace policies from the central server.
+    private func syncedStore(_ name: String) async throws -> Store {
         let store = try mesh.store(mesh.identity(name))
         #expect(try await store.reconcile(with: centre) != nil)
         return store
@@ -45,6 +49,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
             mesh: mesh.root.meshID)
     }
 
+    /// Stores a revocation, and returns whether it was new to the store.
     @discardableResult
     private func revoke(_ revocation: Revocation, at store: Store) async throws -> Bool {
         try await withCheckedThrowingContinuation { continuation in
@@ -53,7 +58,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
     }
 
     @Test func `is refused with a wrong signature or under a wrong record key`() async throws {
-        let site = try await store("a")
+        let site = try await syncedStore("a")
         let node: NodeID = TestMesh.bytes(5, 5)
         let forged = Revocation(
             of: node, created: 1, reason: "", cutoffs: [], key: mesh.enrol, mesh: mesh.root.meshID)
@@ -75,7 +80,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         async throws
     {
         let (server, peer, thief) = (
-            try await store("a"), try await store("b"), try await store("thief")
+            try await syncedStore("a"), try await syncedStore("b"), try await syncedStore("thief")
         )
         try await server.put(prices, "soup", "4")
         try await thief.put(prices, "tea", "2")
@@ -126,7 +131,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
     }
 
     @Test func `uses the lower cutoff if a node is revoked twice`() async throws {
-        let (server, thief) = (try await store("a"), try await store("thief"))
+        let (server, thief) = (try await syncedStore("a"), try await syncedStore("thief"))
         try await thief.put(prices, "tea", "1")
         let early = try revocation(of: thief, asKnownTo: thief)
         try await thief.put(prices, "milk", "1")
@@ -142,7 +147,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
     }
 
     @Test func `removes a whole commit if the cutoff falls inside it`() async throws {
-        let (server, thief) = (try await store("a"), try await store("thief"))
+        let (server, thief) = (try await syncedStore("a"), try await syncedStore("thief"))
         try await thief.put(prices, "tea", "1")
         let writes = try ["x", "y", "z"].map { Write(.put, try RecordKey($0), body: [1]) }
         _ = try await thief.writer.write(WriteRequest(scope: prices, writes: writes))
@@ -179,18 +184,19 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
             try await till.put(prices, "k\(index)", "v")
         }
         let node = identity.certificate.node
-        let through = { (since: UInt64?) in
+        let cutoffsBefore = { (since: UInt64?) in
             try till.writer.revocations.planCutoffs(of: node, before: since).map(\.cutoff.through)
         }
-        #expect(try through(nil) == [3])
-        #expect(try through(times[1]) == [1])
-        #expect(try through(times[0]) == [0])
-        #expect(try through(times[2] + 1) == [3])
+        #expect(try cutoffsBefore(nil) == [3])
+        #expect(try cutoffsBefore(times[1]) == [1])
+        #expect(try cutoffsBefore(times[0]) == [0])
+        #expect(try cutoffsBefore(times[2] + 1) == [3])
     }
 
-    /// A reference model that predicts the live versions from what each write had seen.
+    /// A reference model that predicts the live versions from what each write had observed.
     private struct Model {
-        private var versions: [Dot: (key: RecordKey, shown: Set<Dot>)] = [:]
+        /// Every version written, by its ID (`Dot`), with the versions that it overwrote.
+        private var versions: [Dot: (key: RecordKey, observed: Set<Dot>)] = [:]
 
         /// The live versions of the keys that are about to be written.
         func observed(_ writes: [Write], at store: Store) throws -> [Set<Dot>] {
@@ -208,23 +214,30 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         /// The versions of a key that must be live, and those that may be. Each restart of a node
         /// can begin a new log. If a whole log is cut off, its knowledge of the node's earlier logs
         /// is lost, so versions from those logs may become live again.
+        ///
+        /// `cutoff` gives the last valid sequence number of a log, or nil if the log is not
+        /// revoked.
         func live(
-            _ key: RecordKey, end: (Author) -> UInt64?
+            _ key: RecordKey, cutoff: (Author) -> UInt64?
         ) -> (must: Set<Dot>, may: Set<Dot>) {
-            let all = versions.filter { entry in
-                entry.value.key == key && entry.key.sequence <= end(entry.key.author) ?? .max
+            let valid = versions.filter { entry in
+                let lastValid: UInt64 = cutoff(entry.key.author) ?? .max
+                return entry.value.key == key && entry.key.sequence <= lastValid
             }
-            let replaced = all.keys.reduce(into: Set<Dot>()) { $0.formUnion(seen($1)) }
-            let lost = Set(versions.keys.map(\.author).filter { end($0) == 0 }.map(\.node))
-            let must = Set(all.keys).subtracting(replaced)
-            return (must, must.union(all.keys.filter { lost.contains($0.author.node) }))
+            let replaced = valid.keys.reduce(into: Set<Dot>()) { $0.formUnion(ancestors(of: $1)) }
+            let nodesWithVoidLog = Set(
+                versions.keys.map(\.author).filter { cutoff($0) == 0 }.map(\.node))
+            let must = Set(valid.keys).subtracting(replaced)
+            return (
+                must, must.union(valid.keys.filter { nodesWithVoidLog.contains($0.author.node) })
+            )
         }
 
-        /// Everything that the writer of a version had seen, directly or through others.
-        private func seen(_ dot: Dot) -> Set<Dot> {
-            (versions[dot]?.shown ?? []).reduce(into: Set<Dot>()) { all, other in
+        /// Everything that the writer of a version had observed, directly or through others.
+        private func ancestors(of dot: Dot) -> Set<Dot> {
+            (versions[dot]?.observed ?? []).reduce(into: Set<Dot>()) { all, other in
                 all.insert(other)
-                all.formUnion(seen(other))
+                all.formUnion(ancestors(of: other))
             }
         }
     }
@@ -236,7 +249,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
     {
         var random = SeededGenerator(seed: seed)
         var stores: [Store] = []
-        for name in ["early", "late", "witness"] { stores.append(try await store(name)) }
+        for name in ["early", "late", "witness"] { stores.append(try await syncedStore(name)) }
         let identities = ["thief", "fence"].map { mesh.identity($0) }
         var thieves = try identities.map { try mesh.store($0) }
         for thief in thieves { #expect(try await thief.reconcile(with: centre) != nil) }
@@ -259,6 +272,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
                 thieves[index].close()
                 thieves[index] = try mesh.store(identities[index])
             }
+            // Revoke the first thief at the store "early", and the second at the store "late".
             if step == 20 || step == 30 {
                 let (index, thief) = step == 20 ? (0, thieves[0]) : (1, thieves[1])
                 #expect(try await stores[index].reconcile(with: thief) != nil)
@@ -268,12 +282,12 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
             }
             let other = stores[Int(random.next() % 3)]
             let thief = thieves[Int(random.next() % 2)]
-            let isRevoked = other.reader.revoked.contains(thief.reader.identity.certificate)
-            let isRefused = thief.reader.revoked.contains(thief.reader.identity.certificate)
-            if random.next() % 2 == 0, !isRevoked, !isRefused {
+            let certificate = thief.reader.identity.certificate
+            let isKnownRevoked = [other, thief].contains { $0.reader.revoked.contains(certificate) }
+            if random.next() % 2 == 0, !isKnownRevoked {
                 #expect(try await other.reconcile(with: thief) != nil)
             }
-            // A server that has received its own revocation refuses writes.
+            // A server that has received its own revocation refuses writes, so stop here.
             if thieves.contains(where: {
                 $0.reader.revoked.contains($0.reader.identity.certificate)
             }) {
@@ -299,7 +313,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
     @Test func `restores a value that was overwritten in the same transaction`()
         async throws
     {
-        let (server, thief) = (try await store("a"), try await store("thief"))
+        let (server, thief) = (try await syncedStore("a"), try await syncedStore("thief"))
         try await server.put(prices, "soup", "4")
         #expect(try await thief.reconcile(with: server) != nil)
         let document = try revocation(of: thief, asKnownTo: server)
@@ -315,7 +329,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         _ = try await busy.value
         await Task.detached { for _ in 0..<2 { waiting.wait() } }.value
         #expect(try server.text(prices, "soup") == "4")
-        let fresh = try await store("b")
+        let fresh = try await syncedStore("b")
         #expect(try await fresh.reconcile(with: server) != nil)
         #expect(try fresh.text(prices, "soup") == "4")
     }
@@ -326,7 +340,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         let identity = mesh.identity("a")
         var server = try mesh.store(identity)
         #expect(try await server.reconcile(with: centre) != nil)
-        let thief = try await store("thief")
+        let thief = try await syncedStore("thief")
         try await server.put(prices, "soup", "4")
         #expect(try await thief.reconcile(with: server) != nil)
         let document = try revocation(of: thief, asKnownTo: server)
@@ -340,7 +354,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
             _ = try await thief.writer.write(WriteRequest(scope: prices, writes: writes))
             #expect(try await server.reconcile(with: thief) != nil)
         }
-        // The limits are checked at the first superseded record after a start.
+        // A store trims its history at the first overwrite after a start, so cause both.
         server.close()
         server = try mesh.store(identity)
         try await thief.put(prices, "k0", "last")
@@ -355,7 +369,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
     @Test func `handles a log that jumps to a huge sequence number`()
         async throws
     {
-        let server = try await store("a")
+        let server = try await syncedStore("a")
         let identity = mesh.identity("thief")
         try server.reader.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
@@ -370,14 +384,14 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         try await revoke(document, at: server)
         #expect(try server.reader.liveCount(in: prices) == 0)
         #expect(try server.writer.revocations.planCutoffs(of: author.node, before: nil).isEmpty)
-        let fresh = try await store("b")
+        let fresh = try await syncedStore("b")
         #expect(try await fresh.reconcile(with: server) != nil)
     }
 
     @Test func `stays in force and replicates after its record loses a fork`()
         async throws
     {
-        let server = try await store("a")
+        let server = try await syncedStore("a")
         // The carrier is the server in whose log the revocation is stored.
         let carrier = mesh.identity("carrier")
         try server.reader.certificates.add(carrier.certificate)
@@ -400,7 +414,7 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         for decoy in decoys { _ = try await server.writer.ingest([decoy.asFill]) }
         server.writer.waitUntilIdle()
         #expect(server.reader.revoked.contains(victim))
-        let fresh = try await store("b")
+        let fresh = try await syncedStore("b")
         #expect(try await fresh.reconcile(with: server) != nil)
         #expect(fresh.reader.revoked.contains(victim))
     }
