@@ -147,9 +147,8 @@ struct Section {
         _ name: String, of values: KeyValuePairs<String, Value>, default fallback: String? = nil
     ) throws -> Value {
         try required(name, default: fallback) { text in
-            let word: String = text.lowercased()
-            if let match = values.first(where: { $0.key.lowercased() == word }) {
-                return match.value
+            for (word, meaning) in values where word.lowercased() == text.lowercased() {
+                return meaning
             }
             throw BridgeError("must be one of " + values.map(\.key).joined(separator: ", "))
         }

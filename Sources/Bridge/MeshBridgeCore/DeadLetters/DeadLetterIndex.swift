@@ -70,7 +70,7 @@ package struct DeadLetterIndex: Sendable {
             else { return false }
             if event.type == .retraction {
                 return change.author == event.author && change.generation == event.life
-                    && change.sequence ?? 0 > event.sequence ?? .max
+                    && (change.sequence ?? 0) > (event.sequence ?? .max)
             }
             guard event.type == .erasure else { return false }
             let key = change.record.key

@@ -30,19 +30,19 @@ package struct IntakeQueue: Sendable {
     private let plan: RequestPlan
     private var items: ArraySlice<Item> = []
     private var streak = RefusalStreak()
-    /// What ended the last pause, if the first item has caused one.
-    private var wake: WakeReason?
+    /// Nil until the blocking message has caused a pause, and that pause has ended.
+    private var pauseEndedBy: WakeReason?
 
     package init(plan: RequestPlan) { self.plan = plan }
 
     /// The oldest message that is not durable.
     package var blocking: Message? { items.first?.message }
 
-    /// Replaces the batch. A streak of refusals carries over from the previous batch.
+    /// Replaces the batch, ignoring messages that map to nil. A streak of refusals carries over.
     package mutating func load(
         _ messages: [Message], mapping: (Message) throws(BridgeError) -> MappedWrite?
     ) {
-        (items, wake) = ([], nil)
+        (items, pauseEndedBy) = ([], nil)
         for message in messages {
             do {
                 guard let write = try mapping(message) else { continue }
@@ -58,13 +58,14 @@ package struct IntakeQueue: Sendable {
     package mutating func next() -> Step? {
         guard let first = items.first else { return nil }
         guard case .refused(let reason) = first.outcome else { return .write(queues: queues) }
-        if first.message.byteCount > first.message.body?.count ?? 0, wake != .skipped {
+        let isTruncated = first.message.byteCount > (first.message.body?.count ?? 0)
+        if isTruncated, pauseEndedBy != .skipped {
             return .pause(
                 reason: "a message has \(first.message.byteCount) bytes, and a dead letter keeps "
                     + "only \(Message.bodyBytesMax); 'meshctl bridge skip' gives up the rest",
                 delay: nil)
         }
-        guard streak.isTooLong, wake == nil else {
+        guard streak.isTooLong, pauseEndedBy == nil else {
             return .storeLetter(first.message, reason: reason)
         }
         return .pause(
@@ -82,7 +83,7 @@ package struct IntakeQueue: Sendable {
     package mutating func recordLetter(isNew: Bool) {
         if isNew { streak.recordRefusal() }
         items.removeFirst()
-        wake = nil
+        pauseEndedBy = nil
         dropWritten()
     }
 
@@ -90,7 +91,7 @@ package struct IntakeQueue: Sendable {
     /// again, it becomes a dead letter, so that bad messages cannot stop a source forever.
     package mutating func proceed(after wake: WakeReason) {
         guard let first = items.first else { return }
-        self.wake = wake
+        pauseEndedBy = wake
         if wake == .resumed { streak.reset() }
         if wake == .skipped {
             items[items.startIndex].outcome = first.outcome ?? .refused("skipped by an operator")
@@ -112,7 +113,7 @@ package struct IntakeQueue: Sendable {
         while items.first?.outcome == .written {
             items.removeFirst()
             streak.reset()
-            wake = nil
+            pauseEndedBy = nil
         }
     }
 }

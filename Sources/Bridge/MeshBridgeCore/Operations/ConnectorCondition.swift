@@ -17,9 +17,8 @@ package struct ConnectorCondition: Sendable {
     /// already hold the response to a reload.
     package var reported: ConnectorStatus
     package var role = Role.disconnected
-    /// Why the connector has paused itself.
     package var selfPauseReason: String?
-    /// The latest report of lost data. An operator may have acknowledged it already.
+    /// The latest gap (a report of lost data). An operator may have acknowledged it already.
     package var storedGap: ConnectorGap?
     private var requests: [ConnectorRequest] = []
     private var responses: [ConnectorRequest.Answer] = []
@@ -28,14 +27,15 @@ package struct ConnectorCondition: Sendable {
 
     package var status: ConnectorStatus {
         var status = reported
-        status.gap = request(.acknowledge)?.target == storedGap?.id ? nil : storedGap
+        let isGapAcknowledged = request(.acknowledge)?.target == storedGap?.id
+        status.gap = isGapAcknowledged ? nil : storedGap
         if !responses.isEmpty { status.answers = (reported.answers ?? []) + responses }
         guard role != .standby else {
             if request(.pause) != nil { status.pausedBy = .operator }
             return status
         }
-        // An active connector may still be delivering until it has noticed the pause.
-        if request(.pause) != nil, role != .active || pending(.pause) == nil {
+        let mayStillDeliver = role == .active && pending(.pause) != nil
+        if request(.pause) != nil, !mayStillDeliver {
             let cause = (selfPauseReason ?? reported.error).map { "; \($0)" } ?? ""
             (status.pausedBy, status.error) = (.operator, "paused by an operator" + cause)
         } else if let selfPauseReason {
@@ -47,9 +47,8 @@ package struct ConnectorCondition: Sendable {
 
     /// Returns the request of this kind, unless it already has a response.
     package func pending(_ action: ConnectorRequest.Action) -> ConnectorRequest? {
-        request(action).flatMap { request in
-            responses.contains { $0.id == request.id } ? nil : request
-        }
+        guard let stored = request(action) else { return nil }
+        return responses.contains { $0.id == stored.id } ? nil : stored
     }
 
     /// Adopts another process's responses, so that no request is carried out twice.
@@ -69,10 +68,9 @@ package struct ConnectorCondition: Sendable {
         if let request = pending(.acknowledge) {
             respond(request, refusal: status.gap.map { _ in "there has been another gap since" })
         }
-        // A connector that has just started does not know yet what blocks it.
-        if let skip = pending(.skip), skip.target != reported.blocking?.id,
-            reported.blocking != nil || reported.state == .running
-        {
+        // A connector that has just started does not know yet what blocks it, so a skip must wait.
+        let knowsWhatBlocks = reported.blocking != nil || reported.state == .running
+        if knowsWhatBlocks, let skip = pending(.skip), skip.target != reported.blocking?.id {
             respond(skip, refusal: "that event no longer blocks the connector")
         }
     }

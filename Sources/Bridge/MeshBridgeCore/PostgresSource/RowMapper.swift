@@ -28,7 +28,7 @@ package struct RowMapper: Sendable {
     /// to a record's address in the mesh still gets a message, which later becomes a dead letter.
     package func message(for row: [ColumnValue]) -> Message? {
         var record: RecordAddress?
-        if case .success(let address) = Result(catching: { try address(of: row) }) {
+        if case .success(let address) = Result(catching: { try addressUnlessExcluded(of: row) }) {
             guard let address else { return nil }
             record = address
         }
@@ -46,41 +46,39 @@ package struct RowMapper: Sendable {
         columnsToRequery: Set<String>, readCurrent: (RowLookup) throws -> [ColumnValue]?
     ) throws {
         let relation = layout.relation
-        guard
-            [change.old, change.new].allSatisfy({ $0 == nil || $0?.count == relation.columns.count }
-            )
-        else { throw BridgeError("PostgreSQL sent a row that does not match its table") }
+        for case let row? in [change.old, change.new] where row.count != relation.columns.count {
+            throw BridgeError("PostgreSQL sent a row that does not match its table")
+        }
         let old = change.old.map(layout.select)
         // A row without a valid address had no record.
-        let oldAddress = old.flatMap { try? address(of: $0) }
+        let oldAddress = old.flatMap { try? addressUnlessExcluded(of: $0) }
         var new = change.new ?? []
         for (index, value) in zip(new.indices, change.old ?? [])
         where new[index] == .unchanged && relation.identity.contains(index) { new[index] = value }
         let selected = change.new == nil ? nil : layout.select(new)
         if layout.hasOldValues, selected == old { return }
+        // Delete the old record. If the new row has the same address, it replaces this deletion.
         if let oldAddress { batch.add(Message(topic: topic, row: nil, record: oldAddress)) }
         guard let selected else { return }
         let walMessage: Message? = message(for: selected)
         batch.matches.record(isMatch: walMessage != nil)
         guard let walMessage else { return }
-        let omitted = layout.indexes.filter {
-            new[$0] == .unchanged
-                || columnsToRequery.contains(relation.columns[$0])
-                    && !relation.identity.contains($0)
+        let indexesToFetch = layout.indexes.filter {
+            let mayBeStale = columnsToRequery.contains(relation.columns[$0])
+            return new[$0] == .unchanged || (mayBeStale && !relation.identity.contains($0))
         }
-        if omitted.isEmpty { return batch.add(walMessage) }
+        if indexesToFetch.isEmpty { return batch.add(walMessage) }
         let lookup = RowLookup(
-            relation: relation.id, columns: omitted.map { relation.columns[$0] },
+            relation: relation.id, columns: indexesToFetch.map { relation.columns[$0] },
             identity: relation.identity.map { (relation.columns[$0], new[$0]) })
         guard let values = try readCurrent(lookup) else {
             // The change that removed the row comes later, and will update the record.
             if let record = walMessage.record { batch.withdraw(record) }
             return
         }
-        for (index, value) in zip(omitted, values) { new[index] = value }
-        batch.add(
-            Message(
-                topic: topic, row: rowEncoder.json(layout.select(new)), record: walMessage.record))
+        for (index, value) in zip(indexesToFetch, values) { new[index] = value }
+        let json = rowEncoder.json(layout.select(new))
+        batch.add(Message(topic: topic, row: json, record: walMessage.record))
     }
 
     package func layout(of relation: Relation) throws(SnapshotNeeded) -> RowLayout {
@@ -93,7 +91,7 @@ package struct RowMapper: Sendable {
             hasOldValues: Set(indexes).isSubset(of: relation.identity))
     }
 
-    private func address(of row: [ColumnValue]) throws -> RecordAddress? {
+    private func addressUnlessExcluded(of row: [ColumnValue]) throws -> RecordAddress? {
         let json = routingEncoder.json(row)
         if isFiltered, try !mapping.admits(row: json) { return nil }
         return RecordAddress(try mapping.deletion(row: json, topic: topic))

@@ -6,7 +6,7 @@ package import MeshAPI
 ///
 /// The position is a cursor plus named entries for each scope (a namespace, or one site's part of
 /// it). Hashes of the sink's settings are kept in a pseudo-scope, to detect changes to them. The
-/// server itself detects a changed key prefix.
+/// server itself detects a changed key prefix. An empty cursor means that there is no cursor yet.
 package struct SinkProgress: Sendable {
     /// The name of the pseudo-scope that holds the hashes of the settings.
     package static let filterScope = "#filter"
@@ -20,23 +20,22 @@ package struct SinkProgress: Sendable {
     package private(set) var progress: FeedProgress
     private var unsaved: FeedProgressUpdate?
     private let filter: FeedFilter
-    private var entries: [String: String]
+    private var settingHashes: [String: String]
 
     package init(_ stored: FeedProgress, filter: FeedFilter) {
         progress = stored
         self.filter = filter
-        entries = [
+        settingHashes = [
             Self.snapshotEntry: Fingerprint.of([filter.snapshot ?? ""]),
             Self.scopesEntry: Fingerprint.of(
                 filter.namespaces.sorted() + [""] + filter.sites.sorted()),
         ]
     }
 
-    private func differs(_ entry: String) -> Bool {
-        progress.scopes[Self.filterScope].map { $0[entry] != entries[entry] } ?? false
+    private func settingChanged(_ entry: String) -> Bool {
+        progress.scopes[Self.filterScope].map { $0[entry] != settingHashes[entry] } ?? false
     }
 
-    /// Whether the sink has never stored any progress.
     package var isNew: Bool { progress.scopes[Self.filterScope] == nil }
 
     /// Starts a new sink at the position that was saved for `start: now` before it first connected.
@@ -49,8 +48,8 @@ package struct SinkProgress: Sendable {
 
     /// If the destination has changed, marks all erasures as undelivered, so the feed repeats them.
     package mutating func bind(to destination: SinkDestination) {
-        entries[Self.destinationEntry] = destination.fingerprint
-        guard differs(Self.destinationEntry) else { return }
+        settingHashes[Self.destinationEntry] = destination.fingerprint
+        guard settingChanged(Self.destinationEntry) else { return }
         var update = FeedProgressUpdate(cursor: progress.cursor ?? "")
         update.scopes[Self.filterScope] = [Self.destinationEntry: destination.fingerprint]
         for (scope, stored) in progress.scopes where stored[Self.erasuresEntry] != nil {
@@ -63,13 +62,11 @@ package struct SinkProgress: Sendable {
     /// The request that continues from here, in the form that every server accepts.
     package var request: FeedRequest {
         var resumed = progress
-        for (scope, entries) in progress.scopes where entries[Self.erasuresEntry] != nil {
-            resumed.scopes[scope]?[Self.erasuresEntry] = nil
-        }
+        for scope in progress.scopes.keys { resumed.scopes[scope]?[Self.erasuresEntry] = nil }
         return request(from: resumed)
     }
 
-    /// Also asks for missed erasures, which servers before 0.3.0 refuse.
+    /// Also asks for missed erasures and an event per erased key. Servers before 0.3.0 refuse this.
     package var requestWithErasures: FeedRequest {
         var request = request(from: progress)
         (request.erasures, request.keyed) = (true, true)
@@ -80,10 +77,10 @@ package struct SinkProgress: Sendable {
         var resumed = progress
         resumed.scopes[Self.filterScope] = nil
         // The cursor has skipped the records of newly selected scopes, so it cannot be reused.
-        if differs(Self.scopesEntry) || resumed.cursor == "" { resumed.cursor = nil }
+        if settingChanged(Self.scopesEntry) || resumed.cursor == "" { resumed.cursor = nil }
         return FeedRequest(
             namespaces: filter.namespaces, sites: filter.sites, prefix: filter.prefix,
-            start: isNew ? filter.start : nil, reset: differs(Self.snapshotEntry),
+            start: isNew ? filter.start : nil, reset: settingChanged(Self.snapshotEntry),
             progress: isNew ? nil : resumed)
     }
 
@@ -92,8 +89,8 @@ package struct SinkProgress: Sendable {
         var update = update
         // Store changed settings only once caught up, so that an interrupted snapshot restarts.
         let stored = progress.scopes[Self.filterScope]
-        if stored != entries, stored == nil || isCaughtUp {
-            update.scopes[Self.filterScope] = entries
+        if stored != settingHashes, stored == nil || isCaughtUp {
+            update.scopes[Self.filterScope] = settingHashes
         }
         progress.advance(by: update)
         unsaved.merge(update)

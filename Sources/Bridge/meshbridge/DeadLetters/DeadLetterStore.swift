@@ -75,10 +75,8 @@ struct DeadLetterStore: Sendable {
 
     /// Deletes the metadata last, so that a crash leaves no orphaned payload.
     func remove(_ letter: DeadLetter) async throws {
-        try await delete(
-            partKeys(of: letter) + [
-                "\(keys.requests)\(letter.id)", "\(keys.deadLetters)\(letter.id)",
-            ])
+        let metadataKey = keys.deadLetters + letter.id
+        try await delete(partKeys(of: letter) + ["\(keys.requests)\(letter.id)", metadataKey])
     }
 
     /// A consistent view of the replay and discard requests by letter id; nil if they are changing.
@@ -87,11 +85,9 @@ struct DeadLetterStore: Sendable {
     /// pages could therefore see a later request and miss an earlier one.
     func requests() async throws -> [String: DeadLetter.Request?]? {
         let records = try await mesh.records(under: keys.requests)
-        if !records.isEmpty,
-            try await mesh.records(under: keys.requests).map(\.key) != records.map(\.key)
-        {
-            return nil
-        }
+        if records.isEmpty { return [:] }
+        let secondPass = try await mesh.records(under: keys.requests)
+        guard secondPass.map(\.key) == records.map(\.key) else { return nil }
         let pairs: [(String, DeadLetter.Request?)] = records.map {
             (String($0.key.dropFirst(keys.requests.count)), .init(rawValue: $0.text ?? ""))
         }

@@ -29,7 +29,7 @@ struct MessageReplayer: Sendable {
         do { write = try mapper.write(for: message) } catch { return error.description }
         guard let write else { return nil }
         guard Self.overwrites(try await writer.mergeKind(for: write)) else {
-            return try await writer.write([write], fallbackKey: UUID().uuidString)
+            return try await writer.writeOrRefusal([write], fallbackKey: UUID().uuidString)
         }
         do {
             return try await overwrite(with: write, entry: entry)

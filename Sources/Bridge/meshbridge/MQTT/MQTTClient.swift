@@ -31,9 +31,8 @@ actor MQTTClient {
     }
 
     /// Runs an operation during which a disconnection may mean that the session was taken over.
-    func trackingDrops<Value: Sendable>(_ operation: @Sendable () async throws -> Value)
-        async throws
-        -> Value
+    func recordingDisconnects<Value: Sendable>(_ operation: @Sendable () async throws -> Value)
+        async throws -> Value
     {
         do { return try await operation() } catch let error as MQTTDisconnection {
             contention.recordDrop(reason: error.reason, at: .now - start)

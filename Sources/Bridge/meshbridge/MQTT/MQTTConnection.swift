@@ -70,7 +70,7 @@ struct MQTTConnection: Sendable {
     }
 
     /// Like `packets`, for a sink, which need not store the messages that it receives.
-    func acknowledgedPackets(within timeout: TimeAmount) async throws -> [MQTTPacket] {
+    func receiveAndAcknowledge(within timeout: TimeAmount) async throws -> [MQTTPacket] {
         let packets = try await packets(within: timeout)
         for case .message(_, let id?, _) in packets { send(requests.acknowledge(id)) }
         return packets

@@ -7,17 +7,18 @@ import NIOCore
 actor MQTTPublisher {
     enum Publication {
         case event([UInt8], topic: String, retains: Bool)
-        case clearing(topic: String)
+        case clearing(topic: String)  // Removes the topic's retained message.
     }
 
     static let inFlightMax = 256
 
     private let settings: MQTTPublishing
-    /// How many of the next messages to send one at a time. A broker that disconnects because of
-    /// one of several messages in flight does not say which.
-    private var suspects = 0
-    /// A broker may disconnect after a refusal, and the next message must not be blamed for that.
-    private var followsRefusal = false
+    /// A broker that disconnects because of one of several messages in flight does not say which.
+    /// To find that message, the publisher then sends as many messages one at a time.
+    private var messagesToSendSingly = 0
+    /// A broker may disconnect just after it has refused a message. The messages that are then in
+    /// flight did not cause the disconnection, so they must not be reported as refused.
+    private var lastResponseWasRefusal = false
 
     init(_ settings: MQTTPublishing) { self.settings = settings }
 
@@ -28,10 +29,10 @@ actor MQTTPublisher {
     ) async throws {
         var unsent = Array(zip(outcomes.indices, publications))[...]
         var freeIDs = Array(1...UInt16(min(connection.limits.receiveMaximum, Self.inFlightMax)))
-        var inFlight: [UInt16: Int] = [:]
+        var inFlight: [UInt16: Int] = [:]  // Maps a packet id to an index of `outcomes`.
         while true {
             var bytes: [UInt8] = []
-            while suspects == 0 || inFlight.isEmpty, let id = freeIDs.last,
+            while messagesToSendSingly == 0 || inFlight.isEmpty, let id = freeIDs.last,
                 let (index, publication) = unsent.popFirst()
             {
                 do {
@@ -46,14 +47,15 @@ actor MQTTPublisher {
                     guard let index = inFlight.removeValue(forKey: id) else { continue }
                     freeIDs.append(id)
                     outcomes[index] = reason.outcome
-                    (suspects, followsRefusal) = (max(0, suspects - 1), reason.refusesMessage)
+                    messagesToSendSingly = max(0, messagesToSendSingly - 1)
+                    lastResponseWasRefusal = reason.refusesMessage
                     if case .deferred = reason.outcome { unsent = [] }
                 }
             } catch let error as MQTTDisconnection {
-                let isExplained = exchange(&followsRefusal, with: false)
-                if let reason = error.reason, reason.refusesMessage, !isExplained {
-                    suspects = inFlight.count
-                    if suspects == 1, let index = inFlight.values.first {
+                let followsRefusal = exchange(&lastResponseWasRefusal, with: false)
+                if let reason = error.reason, reason.refusesMessage, !followsRefusal {
+                    messagesToSendSingly = inFlight.count
+                    if inFlight.count == 1, let index = inFlight.values.first {
                         outcomes[index] = reason.outcome
                     }
                 }
@@ -67,16 +69,17 @@ actor MQTTPublisher {
         throws(BridgeError) -> [UInt8]
     {
         let (requests, type) = (connection.requests, CloudEventEncoder.contentType)
-        let (topic, packet) =
-            switch publication {
-            case .event(let body, let topic, let retains):
-                (
-                    topic,
-                    requests.publish(
-                        body, topic: topic, id: id, contentType: type, retains: retains)
-                )
-            case .clearing(let topic): (topic, requests.clear(topic: topic, id: id))
-            }
+        let topic: String
+        let packet: [UInt8]
+        switch publication {
+        case .event(let body, let eventTopic, let retains):
+            topic = eventTopic
+            packet = requests.publish(
+                body, topic: topic, id: id, contentType: type, retains: retains)
+        case .clearing(let clearedTopic):
+            topic = clearedTopic
+            packet = requests.clear(topic: topic, id: id)
+        }
         let reason = settings.refusal(
             topic: topic, packetBytes: packet.count, limits: connection.limits)
         if let reason { throw BridgeError("MQTT: \(reason)") }
@@ -84,7 +87,7 @@ actor MQTTPublisher {
     }
 
     private func responses(on connection: MQTTConnection) async throws -> [(UInt16, MQTTReason)] {
-        let packets = try await connection.acknowledgedPackets(within: .seconds(30))
+        let packets = try await connection.receiveAndAcknowledge(within: .seconds(30))
         if packets.isEmpty { throw BridgeError("MQTT: timed out waiting for the broker") }
         return packets.compactMap {
             if case .published(let id, let reason) = $0 { (id, reason) } else { nil }

@@ -40,8 +40,8 @@ actor MQTTSink: Sink {
 
     func keepAlive() async throws {
         let connection = try connection.requireOpen()
-        _ = try await client.trackingDrops {
-            try await connection.acknowledgedPackets(within: .zero)
+        _ = try await client.recordingDisconnects {
+            try await connection.receiveAndAcknowledge(within: .zero)
         }
     }
 
@@ -89,11 +89,10 @@ actor MQTTSink: Sink {
         let packet: [UInt8]
         do {
             packet = try publisher.packet(for: publication(of: delivery), id: 1, on: connection)
-        } catch {
-            return .refused(error.description)
-        }
-        let (filter, id) = (route.filter(for: event), UInt16(MQTTPublisher.inFlightMax + 1))
-        connection.send(connection.requests.subscribe(to: [filter], id: id) + packet)
+        } catch { return .refused(error.description) }
+        let filter = route.filter(for: event)
+        let subscribeID = UInt16(MQTTPublisher.inFlightMax + 1)  // Publications use the lower ids.
+        connection.send(connection.requests.subscribe(to: [filter], id: subscribeID) + packet)
         var search = RetainedSearch(erasure, event: encoder.encode(delivery))
         // Only the time spent waiting counts, so that a stalled process does not end the search.
         let poll = Duration.milliseconds(100)
@@ -101,19 +100,22 @@ actor MQTTSink: Sink {
         while silence < search.timeout {
             try Task.checkCancellation()
             let began = ContinuousClock.now
-            let packets = try await connection.acknowledgedPackets(within: TimeAmount(poll))
+            let packets = try await connection.receiveAndAcknowledge(within: TimeAmount(poll))
             silence += min(poll, .now - began)
-            for packet in packets where search.add(packet) { silence = .zero }
+            for received in packets {
+                let belongsToSearch = search.add(received)
+                if belongsToSearch { silence = .zero }
+            }
         }
         guard let outcome = search.outcome else {
             throw BridgeError("MQTT: timed out waiting for the broker")
         }
-        connection.send(connection.requests.unsubscribe(from: filter, id: id + 1))
+        connection.send(connection.requests.unsubscribe(from: filter, id: subscribeID + 1))
         let cleared = try await publish(search.topics.map { .clearing(topic: $0) }, on: connection)
         return cleared == .confirmed ? outcome : cleared
     }
 
-    /// Returns the first outcome that is not a confirmation, if there is one.
+    /// Returns `.confirmed` if all are confirmed, or else the first other outcome (nil if unsent).
     private func publish(_ publications: [MQTTPublisher.Publication], on connection: MQTTConnection)
         async throws -> DeliveryOutcome?
     {

@@ -64,7 +64,7 @@ actor MQTTSource: Source {
 
     func keepAlive() async throws {
         let connection = try connection.requireOpen()
-        try await client.trackingDrops { try await connection.requireConnected() }
+        try await client.recordingDisconnects { try await connection.requireConnected() }
     }
 
     func close() {
@@ -76,7 +76,7 @@ actor MQTTSource: Source {
         var received = Received()
         let connection = try connection.requireOpen()
         let timeout = TimeAmount.seconds(isSubscribed ? 1 : 10)
-        let packets = try await client.trackingDrops {
+        let packets = try await client.recordingDisconnects {
             try await connection.packets(within: timeout)
         }
         guard isSubscribed || !packets.isEmpty else {
@@ -87,9 +87,8 @@ actor MQTTSource: Source {
             case .message(var message, let id, _):
                 if let id { unacknowledged.append(id) }
                 // A sink sent this to clear an erased key. Storing it would restore the key.
-                if message.byteCount == 0, message.headers[MQTTRequest.erasureProperty] != nil {
-                    continue
-                }
+                let isErasure = message.headers[MQTTRequest.erasureProperty] != nil
+                if isErasure, message.byteCount == 0 { continue }
                 message.id = message.headers["id"]
                 received.messages.append(message)
             case .subscribed(let reasons):

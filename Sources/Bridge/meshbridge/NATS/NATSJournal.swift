@@ -17,10 +17,10 @@ struct NATSJournal {
     private static let takenOver = BridgeError("NATS: another bridge is running this sink")
 
     private let stream: NATSStream
-    private let holder: String
+    private let pingSubject: String
     private var lockVerifiedAt = ContinuousClock.now
-    private let first: UInt64
-    private var last: UInt64
+    private let firstEntry: UInt64
+    private var lastEntry: UInt64
     private var writer = JournalWriter(minimumBytes: 64 << 10)
     private var snapshotStart: UInt64?
 
@@ -28,13 +28,13 @@ struct NATSJournal {
     init(_ stream: NATSStream, replicas: Int64) throws {
         self.stream = stream
         let state = try stream.ensure(Self.spec(of: stream, replicas: replicas))
-        (first, last) = (max(1, state.first), state.last)
-        if let other = try stream.entry(last)?.message.headers[Self.holderHeader],
+        (firstEntry, lastEntry) = (max(1, state.first), state.last)
+        if let other = try stream.entry(lastEntry)?.message.headers[Self.holderHeader],
             try stream.connection.ping(other, timeoutMs: Self.takeoverMs)
         {
             throw Standby()
         }
-        holder = try stream.connection.servePings()
+        pingSubject = try stream.connection.servePings()
     }
 
     static func stream(beside events: NATSStream, sinkName: String) -> NATSStream {
@@ -52,28 +52,29 @@ struct NATSJournal {
     mutating func requireLock() throws {
         let now = ContinuousClock.now
         guard lockVerifiedAt.duration(to: now) > Self.leaseDuration else { return }
-        guard try stream.requireState().last == last else { throw Self.takenOver }
+        guard try stream.requireState().last == lastEntry else { throw Self.takenOver }
         lockVerifiedAt = now
     }
 
     /// Returns the latest checkpoint whose events are all in the event stream. Later checkpoints
     /// are skipped if that stream has lost its tail, in a power failure or by a restore. `ahead`
-    /// has the ids of the events that were already published beyond the checkpoint.
+    /// has the ids of the events that were already published beyond the checkpoint, and `sequence`
+    /// is where the event stream ended at the checkpoint. A recreated event stream has no progress.
     func load(for events: StreamState) throws -> (FeedProgress, sequence: UInt64?, ahead: [String])
     {
         var latest: (sequence: UInt64, time: Int64)?
         var (progress, sequence, ahead) = (FeedProgress(), UInt64?.none, [String]())
         // An update is usable only if it follows a snapshot without a gap (`isChained`).
         var (reader, isChained) = (JournalReader(), false)
-        for position in stride(from: first, through: last, by: 1) {
+        for position in stride(from: firstEntry, through: lastEntry, by: 1) {
             guard let (message, time) = try stream.entry(position), let part = message.body else {
                 isChained = false
                 continue
             }
             guard let checkpoint = try reader.add(part) else { continue }
             latest = (checkpoint.sequence ?? 0, time)
-            isChained =
-                (isChained || checkpoint.snapshot != nil) && checkpoint.sequence ?? 0 <= events.last
+            let hasAllEvents = (checkpoint.sequence ?? 0) <= events.last
+            isChained = (isChained || checkpoint.snapshot != nil) && hasAllEvents
             guard isChained else { continue }
             checkpoint.apply(to: &progress)
             (sequence, ahead) = (checkpoint.sequence, checkpoint.ahead ?? ahead)
@@ -89,16 +90,16 @@ struct NATSJournal {
     mutating func append(_ update: FeedProgressUpdate?, of progress: FeedProgress, base: Checkpoint)
         throws
     {
-        let (isSnapshot, start) = (writer.needsSnapshot, last + 1)
+        let (isSnapshot, start) = (writer.needsSnapshot, lastEntry + 1)
         for part in try writer.parts(for: update, of: progress, base: base) {
             let now = ContinuousClock.now
+            let condition = ("Nats-Expected-Last-Sequence", "\(lastEntry)")
             let entry = NATSConnection.Publication(
                 subject: Self.subject(of: stream),
-                headers: [("Nats-Expected-Last-Sequence", "\(last)"), (Self.holderHeader, holder)],
-                body: part)
+                headers: [condition, (Self.holderHeader, pingSubject)], body: part)
             switch try stream.connection.publish([entry])[0] {
             case .stored(let sequence), .duplicate(let sequence):
-                (last, lockVerifiedAt) = (sequence, now)
+                (lastEntry, lockVerifiedAt) = (sequence, now)
             case .failed(JSStreamWrongLastSequenceErr.rawValue, _): throw Self.takenOver
             case .failed(_, let reason): throw BridgeError("\(reason) in \(stream.name)")
             }

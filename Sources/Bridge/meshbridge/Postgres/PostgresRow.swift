@@ -57,9 +57,8 @@ final class PostgresRow {
         add("written_at", as: "timestamptz") { $0.event.writtenMs.flatMap(Timestamp.rfc3339) }
         add("snapshot") { $0.snapshot }
         for (index, column) in typed.enumerated() {
-            add(PostgresConnection.identifier(column.name), as: "\(column.type)") {
-                $0.cells[index]
-            }
+            let quotedName = PostgresConnection.identifier(column.name)
+            add(quotedName, as: "\(column.type)") { $0.cells[index] }
         }
         let conflict = replaces ? replacement(of: names) : ""
         add("scope") { $0.event.scope }

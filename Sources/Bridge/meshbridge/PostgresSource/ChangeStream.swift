@@ -38,10 +38,9 @@ final class ChangeStream {
         let deadline = ContinuousClock.now + .seconds(1)
         var isDrained = false
         while !isDrained, .now < deadline, !(batch.isFull && cursor.mayEndBatch) {
-            let isReady =
-                cursor.mayEndBatch && !cursor.isInTransaction
-                && (isReplyWanted || !batch.isEmpty)
-            switch try connection.next(until: isReady ? .now : deadline) {
+            let isAtBoundary = cursor.mayEndBatch && !cursor.isInTransaction
+            let shouldStopWaiting = isAtBoundary && (isReplyWanted || !batch.isEmpty)
+            switch try connection.next(until: shouldStopWaiting ? .now : deadline) {
             case .data(let bytes): try handle(ReplicationMessage(bytes))
             case .timeout: isDrained = true
             case .end: throw BridgeError("PostgreSQL ended the replication stream")
@@ -50,7 +49,8 @@ final class ChangeStream {
         guard cursor.mayEndBatch else { return nil }
         defer { batch = RowBatch() }
         matches.add(batch.matches)
-        return Received(messages: batch.messages, waiting: isDrained || batch.isEmpty ? 0 : 1)
+        let mayHaveBacklog = !isDrained && !batch.isEmpty
+        return Received(messages: batch.messages, waiting: mayHaveBacklog ? 1 : 0)
     }
 
     /// Advances the slot as far as a stored position allows. This also serves as the heartbeat.
@@ -88,7 +88,8 @@ final class ChangeStream {
         }
     }
 
-    /// Queries columns from the table. Values from a later transaction are marked as read ahead.
+    /// Queries columns from the table. If a later transaction wrote the row, the stream's next
+    /// values could be older, so these columns are queried until the stream has caught up.
     private func read(_ lookup: RowLookup) throws -> [ColumnValue]? {
         try awaitVisibility()
         guard let row = try database.read(lookup, from: mapper.table) else { return nil }

@@ -50,7 +50,7 @@ actor RabbitMQSink: Sink {
     func send(_ deliveries: [Delivery], report: inout SendReport) throws {
         let connection = try connection.requireOpen()
         let returnedBefore = returnedOnce
-        let closed = try connection.refusal {
+        let channelError = try connection.refusal {
             defer { collectOutcomes(of: deliveries, into: &report) }
             try keepAlive()
             for (index, delivery) in deliveries.enumerated() where connection.alarm == nil {
@@ -63,16 +63,16 @@ actor RabbitMQSink: Sink {
                 }
             }
         }
-        if let closed {
-            guard let bytes = closed.messageBytesMax else { throw closed }
+        if let channelError {
+            guard let bytes = channelError.messageBytesMax else { throw channelError }
             (sizeLimit, confirms) = ((bytes, .now), PublisherConfirms())
             try connection.enableConfirms()
         }
-        if let reason = connection.alarm ?? closed?.description {
+        if let reason = connection.alarm ?? channelError?.description {
             report.outcomes = report.outcomes.map { $0 ?? .deferred(reason) }
             returnedOnce = []
         } else if !returnedOnce.isSubset(of: returnedBefore) {
-            try topology.bind(on: connection)
+            try topology.bind(on: connection)  // A newly returned message may lack its binding.
         }
     }
 
@@ -97,12 +97,13 @@ actor RabbitMQSink: Sink {
     private func collectOutcomes(of deliveries: [Delivery], into report: inout SendReport) {
         for (index, id) in deliveries.map(\.id).enumerated() {
             guard let response = confirms.takeResponse(to: id) else { continue }
-            let isRepeat = returnedOnce.remove(id) != nil
+            let wasReturnedBefore = returnedOnce.remove(id) != nil
+            let mayRebindingHelp = !wasReturnedBefore && settings.queue != nil
             switch response {
             case .accepted: report.outcomes[index] = .confirmed
             case .rejected:
                 report.outcomes[index] = .deferred("RabbitMQ: a queue is full or unavailable")
-            case .returned(let reason) where isRepeat || settings.queue == nil:
+            case .returned(let reason) where !mayRebindingHelp:
                 report.outcomes[index] = .refused("RabbitMQ: \(reason)")
             case .returned(let reason):
                 returnedOnce.insert(id)

@@ -10,8 +10,7 @@ import MeshClient
 /// failing one stalls no other. The bridge has no local state, and operators send it requests by
 /// writing control records to its namespace in the mesh.
 actor Bridge {
-    /// Asks for a reload. The request is nil for a signal.
-    private struct Reload { var request: ConnectorRequest? }
+    private struct Reload { var request: ConnectorRequest? }  // A signal has no request.
 
     private static let pollInterval = Duration.seconds(1)
 
@@ -23,7 +22,7 @@ actor Bridge {
         of: Reload.self, bufferingPolicy: .bufferingNewest(16))
     private var settings: BridgeSettings
     private var tasks: [String: Task<Void, any Error>] = [:]
-    private var controls: [String: Data] = [:]
+    private var controlRecords: [String: Data] = [:]
     private var lastResponse: ConnectorRequest.Answer?
     private var reloadCount: Int = 0
     private var reviewedReloadCount: Int?
@@ -80,7 +79,7 @@ actor Bridge {
         let session = try MeshSession(new)
         if plan.changesServers || !session.hasToken(of: mesh) {
             _ = try await session.identify()
-            try await session.require([])
+            try await session.require([])  // Checks only the bridge's own namespace.
         }
         await stopConnectors(except: plan.unchanged)
         if plan.changesServers || !session.hasToken(of: mesh) { mesh.adopt(session) }
@@ -129,16 +128,16 @@ actor Bridge {
         } while (try? await Task.sleep(for: Self.pollInterval)) != nil
     }
 
-    /// Polls the control records of the bridge and its connectors, which share a key prefix. A new
+    /// Polls the control records, whose keys all start with the key of the reload request. A new
     /// process obeys the last reload request, which may have been made after it read its settings.
     private func fetchControls() async throws {
-        let key = ConnectorKeys.reload(bridge: settings.name)
-        let records = try await mesh.records(under: key)
-        let old = controls
-        controls = Dictionary(records.map { ($0.key, $0.body) }) { $1 }
-        guard controls != old else { return }
+        let reloadKey = ConnectorKeys.reload(bridge: settings.name)
+        let records = try await mesh.records(under: reloadKey)
+        let old = controlRecords
+        controlRecords = Dictionary(records.map { ($0.key, $0.body) }) { $1 }
+        guard controlRecords != old else { return }
         for monitor in monitors.all { monitor.noteNewControls() }
-        guard let body = controls[key], body != old[key] else { return }
+        guard let body = controlRecords[reloadKey], body != old[reloadKey] else { return }
         let request = try MeshJSON.decode(ConnectorRequest.self, from: body)
         reloads.continuation.yield(Reload(request: request))
     }
@@ -148,7 +147,7 @@ actor Bridge {
         let count: Int = reloadCount
         guard count != reviewedReloadCount else { return }
         try await RemovedConnectors(settings: settings, instance: instance, mesh: mesh)
-            .review(retiring: count > 0)
+            .review(retiring: count > 0)  // Only a reload deletes their leftover records.
         reviewedReloadCount = count
     }
 }

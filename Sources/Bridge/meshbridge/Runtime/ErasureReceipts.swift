@@ -12,7 +12,7 @@ import Synchronization
 /// A receipt is a mesh record that states this for one scope. The sink's saved feed progress has
 /// the same value, so a restarted process or a standby can write any missing receipts.
 final class ErasureReceipts: Sendable {
-    private static let entry = "erasures"
+    private static let erasuresEntry = "erasures"
     private static let interval = Duration.milliseconds(500)
 
     private struct State {
@@ -33,7 +33,7 @@ final class ErasureReceipts: Sendable {
     }
 
     func load(_ progress: FeedProgress) {
-        let receipts: [String: String] = progress.scopes.compactMapValues { $0[Self.entry] }
+        let receipts: [String: String] = progress.scopes.compactMapValues { $0[Self.erasuresEntry] }
         state.withLock { $0 = State(receipts: receipts, hasChanged: true) }
         let unselected: [Scope] = progress.scopes.keys.compactMap { Scope($0) }.filter {
             let site: String? = if case .site(let name) = $0.audience { name } else { nil }
@@ -48,7 +48,7 @@ final class ErasureReceipts: Sendable {
     func advance(by update: FeedProgressUpdate) {
         state.withLock { state in
             for (scope, entries) in update.scopes {
-                guard let receipt = entries[Self.entry] else { continue }
+                guard let receipt = entries[Self.erasuresEntry] else { continue }
                 state.receipts[scope] = receipt
                 state.hasChanged = true
             }
@@ -96,10 +96,8 @@ final class ErasureReceipts: Sendable {
             let scope = String(record.key.dropFirst(prefix.count))
             stored[scope] = String(decoding: record.body, as: UTF8.self)
         }
-        var writes: [BatchWrite] = []
-        for scope in stored.keys where receipts[scope] == nil {
-            writes.append(.delete(prefix + scope))
-        }
+        let obsoleteScopes: [String] = stored.keys.filter { receipts[$0] == nil }
+        var writes: [BatchWrite] = obsoleteScopes.map { .delete(prefix + $0) }
         for (scope, receipt) in receipts where stored[scope] != receipt {
             writes.append(.put(prefix + scope, Array(receipt.utf8), type: "text/plain"))
         }

@@ -30,8 +30,8 @@ struct MessageWriter: Sendable {
         do {
             while let request = stack.popLast(), let first = request.first {
                 let writes = request.map(\.write)
-                let key = "\(batchID)/\(first.position)/\(request.count)"
-                guard let reason = try await write(writes, fallbackKey: key) else {
+                let requestKey = "\(batchID)/\(first.position)/\(request.count)"
+                guard let reason = try await writeOrRefusal(writes, fallbackKey: requestKey) else {
                     report.outcomes += request.map { ($0.position, .written) }
                     report.written += writes
                     continue
@@ -47,22 +47,23 @@ struct MessageWriter: Sendable {
         return report
     }
 
-    /// Makes writes to one scope durable, or returns the reason why the mesh refuses them.
-    func write(_ writes: [MappedWrite], fallbackKey: String) async throws -> String? {
+    /// Makes writes to one scope durable and returns nil, or returns why the mesh refuses them.
+    func writeOrRefusal(_ writes: [MappedWrite], fallbackKey: String) async throws -> String? {
         guard let first = writes.first else { return nil }
         guard let merge = try await mergeKind(for: first) else {
             return "the namespace '\(first.namespace)' does not exist or is not allowed"
         }
         let single = writes.count == 1 ? first : nil
-        let key = single?.idempotencyKey(isLog: merge == "log", source: source) ?? fallbackKey
+        let messageKey = single?.idempotencyKey(isLog: merge == "log", source: source)
         return try await mesh.site.withShardFailover { client in
             do {
-                try await send(writes, key: key, to: client).requireDurable()
+                try await send(writes, requestKey: messageKey ?? fallbackKey, to: client)
+                    .requireDurable()
                 return nil
             } catch let problem as Problem where problem.refusesRequest {
                 guard let single, problem.isConflict, try await Self.isStored(single, at: client)
                 else { return describe(problem) }
-                return nil
+                return nil  // The record already has this value, so the conflict is harmless.
             }
         }
     }
@@ -71,7 +72,7 @@ struct MessageWriter: Sendable {
     func write(_ write: MappedWrite, as attempt: ReplayHistory.Attempt) async throws -> String? {
         let result = try await mesh.site.withShardFailover {
             try await send(
-                [write], key: attempt.requestKey, ifMatch: attempt.expected,
+                [write], requestKey: attempt.requestKey, ifMatch: attempt.expected,
                 ifAbsent: attempt.expected == nil, to: $0)
         }
         try result.requireDurable()
@@ -79,12 +80,12 @@ struct MessageWriter: Sendable {
     }
 
     private func send(
-        _ writes: [MappedWrite], key: String, ifMatch: String? = nil, ifAbsent: Bool = false,
+        _ writes: [MappedWrite], requestKey: String, ifMatch: String? = nil, ifAbsent: Bool = false,
         to client: NodeClient
     ) async throws -> WriteView {
         var options = NodeClient.WriteOptions()
         (options.site, options.origin) = (writes.first?.site, origin)
-        (options.ack, options.wait, options.idempotencyKey) = (ack, MeshSession.ackWait, key)
+        (options.ack, options.wait, options.idempotencyKey) = (ack, MeshSession.ackWait, requestKey)
         var batch = BatchRequest(namespace: writes.first?.namespace, writes: [])
         for write in writes {
             var operation: BatchWrite

@@ -22,7 +22,7 @@ struct WebhookRequests {
         proxyPassword = try settings.proxyPasswordFile.map(TextFile.secret)
         var defaults = [
             ("Content-Type", CloudEventEncoder.contentType), ("User-Agent", "meshbridge"),
-            ("Expect", ""),
+            ("Expect", ""),  // Stops libcurl from waiting for "100 Continue".
         ]
         if let password = try settings.credentials.password() {
             let pair = settings.credentials.username.map { Data("\($0):\(password)".utf8) }
