@@ -135,12 +135,12 @@ import Testing
         // If the link has survived 90 idle seconds, the next loss counts as an outage and changes
         // nothing. Sending a report refreshes the NAT's entry, so the link has not been idle then.
         var liveness = Liveness(now: Instant(nanoseconds: 0))
-        liveness.keepAlive = KeepAliveInterval(longest: .seconds(90))
+        liveness.natInterval = KeepAliveInterval(longest: .seconds(90))
         if hasSent { liveness.sent(.report(age: 0, [])) }
         liveness.sent(.ping(1))
         liveness.receivedMessage(now: Instant(nanoseconds: 0).advanced(by: .seconds(91)))
-        liveness.keepAlive?.lost(idle: .seconds(90))
-        #expect(liveness.keepAlive?.current == .seconds(hasSent ? 45 : 90))
+        liveness.natInterval?.lost(idle: .seconds(90))
+        #expect(liveness.natInterval?.current == .seconds(hasSent ? 45 : 90))
     }
 
     @Test func `keeps its interval when the peer closes it on purpose`() {

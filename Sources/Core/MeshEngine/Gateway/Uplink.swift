@@ -13,14 +13,15 @@ struct Uplink {
     /// The store counts as failed if it takes longer than this to save a peer's records.
     private static let storeTimeout: Duration = .seconds(15)
 
+    /// A hold-down is a waiting period after a failure. It keeps the gateway role from flapping.
     private var storeHoldDown: HoldDown = HoldDown()
     private var linkHoldDown: HoldDown = HoldDown()
     private var unlinkedSince: Instant?
     private var hasLinkFailed: Bool = false
-    private var submitted: UInt64 = 0
-    private var completed: UInt64 = 0
-    /// The newest message that was in the store's queue at `since`.
-    private var timed: (number: UInt64, since: Instant)?
+    private var ingestsSubmitted: UInt64 = 0
+    private var ingestsCompleted: UInt64 = 0
+    /// The newest ingest (a peer's message to save) that was in the store's queue at `since`.
+    private var timedIngest: (number: UInt64, since: Instant)?
 
     func isStoreWorking(now: Instant) -> Bool { storeHoldDown.isOver(now: now) }
 
@@ -31,17 +32,18 @@ struct Uplink {
 
     mutating func storeFailed(now: Instant) { storeHoldDown.failed(now: now) }
 
-    mutating func ingestSubmitted() { submitted += 1 }
+    mutating func ingestSubmitted() { ingestsSubmitted += 1 }
 
-    mutating func ingestCompleted() { completed += 1 }
+    mutating func ingestCompleted() { ingestsCompleted += 1 }
 
     /// Marks the store as failed if it is too slow. The queue of a busy store is never empty, so
-    /// this measures how long one message takes to pass through the queue.
+    /// this measures how long one ingest takes to pass through the queue.
     mutating func checkIngestDelay(now: Instant) {
-        if timed.map({ $0.number <= completed }) ?? true {
-            timed = submitted > completed ? (submitted, now) : nil
+        let isTimerFree: Bool = (timedIngest?.number ?? 0) <= ingestsCompleted
+        if isTimerFree {
+            timedIngest = ingestsSubmitted > ingestsCompleted ? (ingestsSubmitted, now) : nil
         }
-        if let timed, now.since(timed.since) > Self.storeTimeout { storeFailed(now: now) }
+        if now.since(timedIngest?.since ?? now) > Self.storeTimeout { storeFailed(now: now) }
     }
 
     /// Returns what to announce to the neighbours.
@@ -49,7 +51,7 @@ struct Uplink {
     /// - Parameter needsLink: whether this server is the gateway and knows where to dial.
     mutating func state(hasLink: Bool, needsLink: Bool, now: Instant) -> Presence.WAN {
         if hasLink { hasLinkFailed = false }
-        unlinkedSince = needsLink && !hasLink ? unlinkedSince ?? now : nil
+        unlinkedSince = (needsLink && !hasLink) ? (unlinkedSince ?? now) : nil
         if let unlinkedSince, !hasLinkFailed, now.since(unlinkedSince) > Self.linkTimeout {
             hasLinkFailed = true
             linkHoldDown.failed(now: now)

@@ -5,15 +5,16 @@ internal import MeshLink
 internal import MeshMembership
 
 /// Pings idle links, closes silent ones, and measures each peer's round trip and clock offset.
+/// On a *metered* link, one end pays for traffic, so it pings only as often as its NAT requires.
 struct KeepAlive {
     private let tuning: EngineTuning
     private var states: [LinkID: (liveness: Liveness, isSameSite: Bool)] = [:]
     /// What earlier metered links have shown about the NAT timeout on the path to a peer.
-    private var learned: BoundedCache<NodeID, KeepAliveInterval>
+    private var natIntervals: BoundedCache<NodeID, KeepAliveInterval>
 
     init(limits: EngineLimits, tuning: EngineTuning) {
         self.tuning = tuning
-        learned = BoundedCache(capacity: limits.links)
+        natIntervals = BoundedCache(capacity: limits.links)
     }
 
     subscript(id: LinkID) -> Liveness? { states[id]?.liveness }
@@ -21,10 +22,10 @@ struct KeepAlive {
     mutating func add(_ link: Link, now: Instant) {
         var liveness = Liveness(estimatedRoundTrip: link.origin.roundTrip, now: now)
         liveness.isMetered = link.isMetered
-        // Only the end that asked for metering adapts the ping interval.
+        // Only the end that pays for traffic adapts the ping interval.
         if link.isMetered {
-            liveness.keepAlive =
-                learned[link.node] ?? KeepAliveInterval(longest: tuning.meteredPingInterval)
+            liveness.natInterval =
+                natIntervals[link.node] ?? KeepAliveInterval(longest: tuning.meteredPingInterval)
         }
         states[link.id] = (liveness, link.isSameSite)
     }
@@ -33,10 +34,10 @@ struct KeepAlive {
 
     /// Remembers the ping interval for the next link, shortened if this one was lost while idle.
     mutating func linkDown(_ link: Link, reason: CloseReason, now: Instant, _ out: inout Output) {
-        guard let liveness = self[link.id], let before = liveness.keepAlive else { return }
+        guard let liveness = self[link.id], let before = liveness.natInterval else { return }
         var after: KeepAliveInterval = before
         if reason.isLoss { after.lost(idle: now.since(liveness.lastHeard)) }
-        learned[link.node] = after
+        natIntervals[link.node] = after
         if after.current < before.current {
             out.emit(.log(.keepAliveShortened(to: after.current), nil))
         }
@@ -70,16 +71,15 @@ struct KeepAlive {
 
     /// The records that were sent to a peer since it stopped responding; zero if it responds.
     func recordsLost(on id: LinkID, now: Instant) -> UInt64 {
-        isOverdue(id, now: now) ? self[id]?.recordsSinceHeard ?? 0 : 0
+        isOverdue(id, now: now) ? (self[id]?.recordsSinceHeard ?? 0) : 0
     }
 
     mutating func receive(
         pong number: UInt64, on link: Link, membership: inout Membership, now: Instant,
         _ out: inout Output
     ) {
-        if states[link.id]?.liveness.receivedPong(number, now: now) == false {
-            out.count(.pongUnasked)
-        }
+        let matchesPing: Bool? = states[link.id]?.liveness.receivedPong(number, now: now)
+        if matchesPing == false { out.count(.pongUnasked) }
         membership.responded(link.node, now: now)
     }
 

@@ -21,8 +21,8 @@ struct Liveness {
     private let estimatedRoundTrip: Duration
     var isMetered = false
     /// The ping interval that keeps a NAT mapping open. Only the end that pays for traffic has one.
-    var keepAlive: KeepAliveInterval?
-    private var askedForMetering: Bool { keepAlive != nil }
+    var natInterval: KeepAliveInterval?
+    private var askedForMetering: Bool { natInterval != nil }
     /// Sending refreshes a NAT mapping, so a silence tests the NAT timeout only if this is false.
     private var hasSentSinceHeard = false
     /// How far the peer's clock is ahead of this host's; nil until the peer has sent its time.
@@ -56,7 +56,7 @@ struct Liveness {
     /// Records incoming bytes without postponing the next ping. A peer on wire version 1 needs
     /// pings to keep the link open while it sends a long message.
     mutating func receivedBytes(now: Instant) {
-        if !hasSentSinceHeard { keepAlive?.survived(idle: now.since(lastHeard)) }
+        if !hasSentSinceHeard { natInterval?.survived(idle: now.since(lastHeard)) }
         (lastHeard, hasSentSinceHeard) = (now, false)
         recordsSentWhenHeard = recordsSent
     }
@@ -151,7 +151,7 @@ struct Liveness {
         isSameSite: Bool, _ tuning: EngineTuning, _ random: inout SeededGenerator
     ) -> Duration {
         // Jitter would make a NAT timeout near the interval look like occasional outages.
-        if let keepAlive, !roundTrips.isEmpty { return keepAlive.current }
+        if let natInterval, !roundTrips.isEmpty { return natInterval.current }
         let interval =
             isMetered && !roundTrips.isEmpty ? tuning.meteredPingInterval : tuning.pingInterval
         return random.jittered(interval * (isSameSite ? tuning.sameSiteFactor : 1), by: 0.2)

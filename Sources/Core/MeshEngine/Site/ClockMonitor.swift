@@ -16,17 +16,17 @@ struct ClockMonitor {
         host.wall(now: now).map {
             ClockReading(
                 wall: $0, at: now, status: host.verdict.status,
-                isCheckedByCentre: host.verdict.source != nil)
+                isCheckedByCentre: host.verdict.decidingRank != nil)
         }
     }
 
-    /// Takes the host's time in milliseconds since 1970. If the clock was set, every comparison
-    /// starts again.
+    /// Records the host's time, in milliseconds since 1970.
     mutating func read(
         wall: UInt64, links: LinkTable, keepAlive: inout KeepAlive, now: Instant,
         _ out: inout Output
     ) {
-        guard host.recordReading(wall, now: now) else { return }
+        let wasClockSet: Bool = host.recordReading(wall, now: now)
+        guard wasClockSet else { return }
         for link in links.sorted {
             keepAlive.remeasureClock(on: link.id, now: now)
             sendTime(to: link, now: now, &out)
@@ -47,22 +47,21 @@ struct ClockMonitor {
             out.emit(.correctClock(by: correction))
         }
         let isCentral: Bool = links.own.ticket.isCentral
-        let before: Duration? = host.offsetForPeers
+        let oldOffset: Duration? = host.offsetForPeers
         host.updatePeerClocks(areKnown: !witnesses.isEmpty, now: now)
-        // If the centre and one site disagree, either may be wrong. A central server therefore
-        // waits up to `checkTimeout` for more sites before it reports a dispute.
+        // If a central server and one site disagree, either may be wrong. The central server
+        // therefore waits up to `checkTimeout` for more sites before it reports a dispute.
         host.verdict.update(
             witnesses, isCentral: isCentral,
             isComplete: hasWaitedEnough(witnesses, links: links, membership: membership, now: now),
             mayDispute: !isCentral
                 || now.since(host.peerClocksSince ?? now) >= HostClock.checkTimeout)
         host.isTimeSource =
-            isCentral || host.verdict.source == .central
+            isCentral || host.verdict.decidingRank == .central
             || links.unordered.contains(where: \.isCentral)
-        // Peers are updated if the served time is new, or moved by a quarter of the tolerance.
-        guard let after = host.offsetForPeers,
-            before.map({ HostClock.agrees((after - $0) * 4) }) != true
-        else { return }
+        guard let newOffset = host.offsetForPeers else { return }
+        // A change within a quarter of the clock tolerance is too small to send to the peers.
+        if let oldOffset, HostClock.agrees((newOffset - oldOffset) * 4) { return }
         for link in links.sorted { sendTime(to: link, now: now, &out) }
     }
 

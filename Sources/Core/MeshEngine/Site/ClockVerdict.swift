@@ -20,7 +20,7 @@ package struct ClockReading: Sendable {
     package let wall: UInt64
     package let at: Instant
     package let status: ClockStatus
-    /// Whether the centre's time, direct or relayed, decided the status.
+    /// Whether a central server's time, direct or relayed, decided the status.
     package let isCheckedByCentre: Bool
 }
 
@@ -31,7 +31,7 @@ struct ClockVerdict {
     struct Witness {
         enum Rank {
             case central
-            /// A server of this site that reaches the centre, and passes on the centre's time.
+            /// A server of this site that is linked to a central server, and passes on its time.
             case relay
             case other
         }
@@ -43,7 +43,7 @@ struct ClockVerdict {
 
     private(set) var status = ClockStatus.unchecked
     /// The rank of the clocks that decided; nil if they did not outrank this server's.
-    private(set) var source: Witness.Rank?
+    private(set) var decidingRank: Witness.Rank?
 
     /// How far the right time is ahead of this host's clock; nil unless that clock is wrong.
     var error: Duration? {
@@ -59,17 +59,15 @@ struct ClockVerdict {
         for rank in [Witness.Rank.central, .relay] where !isCentral {
             let offsets = witnesses.filter { $0.rank == rank }.map(\.offset)
             guard !offsets.isEmpty else { continue }
-            source = rank
+            decidingRank = rank
             status = Self.dissent(offsets).map { .wrong($0) } ?? .confirmed
             return
         }
-        // The centre's verdict holds through an outage, until this host's clock is set.
-        guard source == nil else { return }
+        // A central server's or relay's verdict outlasts an outage, until this host's clock is set.
+        guard decidingRank == nil else { return }
         let votes = isCentral ? Self.votesBySite(witnesses) : witnesses.map(\.offset)
         let dissent = Self.dissent(votes)
-        if let dissent, votes.count >= 2,
-            votes.count(where: { HostClock.agrees($0 - dissent) }) * 2 > votes.count
-        {
+        if let dissent, Self.hasMajority(for: dissent, among: votes) {
             status = .wrong(dissent)
         } else if dissent != nil, !mayDispute {
             status = .unchecked
@@ -78,10 +76,14 @@ struct ClockVerdict {
         }
     }
 
+    private static func hasMajority(for offset: Duration, among votes: [Duration]) -> Bool {
+        votes.count >= 2 && votes.count(where: { HostClock.agrees($0 - offset) }) * 2 > votes.count
+    }
+
     /// The median of the offsets that disagree with this host's clock, if most of them do.
     private static func dissent(_ offsets: [Duration]) -> Duration? {
-        let others = offsets.filter { !HostClock.agrees($0) }.sorted()
-        return others.count * 2 > offsets.count ? others[others.count / 2] : nil
+        let disagreeing = offsets.filter { !HostClock.agrees($0) }.sorted()
+        return disagreeing.count * 2 > offsets.count ? disagreeing[disagreeing.count / 2] : nil
     }
 
     /// The servers of a site often share a time source, so together they have one vote.

@@ -22,9 +22,7 @@ package struct ApprovalQueue {
     /// A server that has not connected for this long is no longer listed.
     static let timeout = Duration.seconds(600)
 
-    enum Admission {
-        case isNew, isKnown, isFull
-    }
+    enum Admission { case isNew, isKnown, isFull }
 
     private(set) var servers: [NodeID: UnapprovedServer] = [:]
 

@@ -15,7 +15,6 @@ package protocol RecordIndex {
     /// The hashes of the sixteen children of a node of an author's tree; `level` is at least 1.
     func children(of author: Author, in scope: Scope, level: Int, index: UInt64) throws -> [Digest]
 
-    /// The live sequences of a leaf.
     func liveBits(of author: Author, in scope: Scope, leaf: UInt64) throws -> LeafBits
 }
 

@@ -46,7 +46,7 @@ package struct DiscardArchive {
             && context.erasures[scope]?.covers(version.record, at: version.dot) != true
         {
             work.report(.discarded, version.record.key, in: scope, at: version.dot)
-            if pages.last?.bytes.count ?? .max >= pageBytes { pages.append(([], 0)) }
+            if (pages.last?.bytes.count ?? .max) >= pageBytes { pages.append(([], 0)) }
             pages[pages.count - 1].bytes +=
                 DiscardedRecord(scope: scope, version: version, discardedAt: 0).encoded
             pages[pages.count - 1].count += 1

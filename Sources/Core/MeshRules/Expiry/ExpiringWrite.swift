@@ -3,41 +3,41 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Adds expiry information to a write, as *extensions*: optional tagged values in the record, each
-/// an `Extensions.Field`. If a JSON object is merged member by member, each member has its own
-/// record, and `field` is the member's name. An empty `field` stands for the whole key.
+/// Adds expiry information to a record as *extensions*, which are optional tagged values.
 ///
 /// An *automatic* record is one that no client asked for: the tombstone of an expired key, or an
-/// unchanged member that is written again with a new lifetime.
+/// unchanged part of a JSON object that is written again with a new lifetime. Such a record must
+/// lose to a client's concurrent write, so it keeps the timestamp of the version that it replaces.
 extension RecordContent {
     func with(_ lifetime: Lifetime?, isAutomatic: Bool = false) -> RecordContent {
-        var write: RecordContent = self
-        write.lifetime = kind == .put ? lifetime : nil
-        write.isAutomatic = isAutomatic
-        return write
+        var content: RecordContent = self
+        content.lifetime = kind == .put ? lifetime : nil
+        content.isAutomatic = isAutomatic
+        return content
     }
 
-    /// The size of the extensions. `automatic` has no content, only 3 bytes of tag and length.
+    /// The size of the extensions. The one that marks a record as automatic takes 3 bytes.
     var expiryByteCount: Int {
         (lifetime == nil ? 0 : Lifetime.fieldByteCount) + (isAutomatic ? 3 : 0)
     }
 
-    /// An automatic record omits the request's idempotency key. The record keeps an older version's
-    /// timestamp, which peers would mistake for the time of the request.
+    /// Peers date a request by the records that carry its idempotency key. An automatic record's
+    /// old timestamp would make the request look older than it is, so that record omits the key.
     func extensions(ofRequest request: Extensions) -> Extensions {
-        var all: Extensions = request
+        var result: Extensions = request
         if isAutomatic {
-            let requestTags: [UInt8] = [RequestInfo.tag, RequestFingerprint.tag]
-            all = Extensions(all.fields.filter { !requestTags.contains($0.tag) }).setting(
-                .automatic)
+            let idempotencyTags: [UInt8] = [RequestInfo.tag, RequestFingerprint.tag]
+            let otherExtensions = request.fields.filter { !idempotencyTags.contains($0.tag) }
+            result = Extensions(otherExtensions).setting(.automatic)
         }
-        return lifetime.map { all.setting($0.field) } ?? all
+        return lifetime.map { result.setting($0.field) } ?? result
     }
 
-    /// An automatic record keeps the timestamp of the version that it replaces, so a concurrent
-    /// write wins even on older servers that know nothing of expiry. Returns nil for other records.
+    /// The timestamp that an automatic record keeps, or nil for any other record. Older servers
+    /// know nothing of expiry, but this timestamp makes them prefer a concurrent write too.
     func preservedStamp(from live: @autoclosure () -> [RecordVersion]) -> HybridTime? {
         guard isAutomatic else { return nil }
-        return live().filter { field.isEmpty || $0.record.part == field }.map(\.record.stamp).max()
+        let isWholeKey: Bool = field.isEmpty
+        return live().filter { isWholeKey || $0.record.part == field }.map(\.record.stamp).max()
     }
 }

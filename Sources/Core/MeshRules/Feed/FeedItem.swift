@@ -20,7 +20,6 @@ package struct FeedItem: Sendable {
         case complete
     }
 
-    /// See `EventID`.
     package let id: String
     package let scope: Scope
     package let kind: Kind

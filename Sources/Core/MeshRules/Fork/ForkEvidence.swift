@@ -82,7 +82,7 @@ extension RecordTransaction {
             if let other { retained = [header, other] }
         }
         if let furthest = sorted.max(by: { $0.last < $1.last }),
-            furthest.last > retained.map(\.last).max() ?? 0
+            furthest.last > (retained.map(\.last).max() ?? 0)
         {
             retained.append(furthest)
         }

@@ -42,7 +42,7 @@ extension NodeLogs {
         }
         // Drop every log that a later log continues. Each remaining log is the end of a chain.
         for entry in tips.values.flatMap(\.lineage)
-        where entry.through >= tips[entry.generation]?.frontier ?? .max {
+        where entry.through >= (tips[entry.generation]?.frontier ?? .max) {
             tips[entry.generation] = nil
         }
         return tips.filter(\.value.hasFirstCommit)

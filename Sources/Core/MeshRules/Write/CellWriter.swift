@@ -34,8 +34,7 @@ struct CellWriter {
     /// - Parameter hasFloor: Nil if the change is not a decrement, which keeps the previous flag.
     func append(
         _ cell: CounterCell, of counter: KeyName, at dot: Dot, hasFloor: Bool? = nil,
-        with writer: inout LogWriter,
-        in work: inout Workspace, followUps: inout FollowUps
+        with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
     ) {
         // If two nodes applied the same increment, the cell keeps (*pins*) the increment's ID. When
         // an ID is newly pinned, schedule a check of whether this node must undo the increment.
@@ -48,8 +47,7 @@ struct CellWriter {
             hasFloor ?? FloorBreach.usesFloor(dot.author.node, among: work.liveVersions(counter))
         writer.append(
             cell.record(counter.key, stamp: stamp, adding: setsFlag ? FloorBreach.floorFlag : nil),
-            at: dot, merge: .counter, to: counter.scope,
-            in: &work, followUps: &followUps)
+            at: dot, merge: .counter, to: counter.scope, in: &work, followUps: &followUps)
     }
 
     private func pinsNewIncrements(

@@ -39,8 +39,7 @@ struct CounterLimits {
         throw .floor(
             FloorShortage(
                 missingRights: RightsMessage(counter.scope, counter.key, amount: lacking),
-                value: value,
-                ownRights: available, holders: holders))
+                value: value, ownRights: available, holders: holders))
     }
 
     /// Adds an amount to the planned state of a counter, unless the counter would overflow.

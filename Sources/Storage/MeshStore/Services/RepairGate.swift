@@ -11,7 +11,8 @@ internal import Synchronization
 /// scope awaits a *refill*, in which peers send its records again. System namespaces are exempt
 /// from the gate, because a server needs them to repair itself.
 package struct RepairGate: Sendable {
-    /// How long a corrupt row counts as under repair. It is limited, as all peers may lack it too.
+    /// How long a corrupt row counts as under repair. Every peer may lack the row too, so without a
+    /// limit the scope could stay blocked forever.
     private static let repairWindow = Duration.seconds(600)
 
     let store: StoreReader
@@ -42,7 +43,7 @@ package struct RepairGate: Sendable {
         guard let age = recentCorruptionAge else { return false }
         // Corruption that a read has just found is not yet counted in the database.
         if age < .seconds(1) { return true }
-        return try snapshot?.lostRecordCount(in: scope) ?? store.lostRecordCount(in: scope) > 0
+        return try (snapshot?.lostRecordCount(in: scope) ?? store.lostRecordCount(in: scope)) > 0
     }
 
     package func requireComplete(_ scope: Scope) throws {
@@ -72,20 +73,18 @@ package struct RepairGate: Sendable {
         guard let recoveryStatus, recoveryStatus.awaitsRefill else {
             return queue.submit(.write(request, done))
         }
-        let parts = ([request.first] + request.others).filter { part in
+        let atRisk = ([request.first] + request.others).filter { part in
             part.writes.contains { $0.condition != .none } && !part.scope.isBuiltIn
                 && recoveryStatus.awaitsRefill(of: part.scope)
         }
-        guard let scope = parts.first?.scope else { return queue.submit(.write(request, done)) }
-        if parts.contains(where: { $0.writes.contains(where: \.condition.acceptsAbsentKey) }) {
+        guard let scope = atRisk.first?.scope else { return queue.submit(.write(request, done)) }
+        if atRisk.contains(where: { $0.writes.contains(where: \.condition.acceptsAbsentKey) }) {
             return done(.failure(.repairing(scope)))
         }
+        let keyAbsent: StoreError = .preconditionFailed(current: nil)
         queue.submit(
             .write(request) { result in
-                done(
-                    result.mapError {
-                        $0.cause == .preconditionFailed(current: nil) ? .repairing(scope) : $0
-                    })
+                done(result.mapError { $0.cause == keyAbsent ? .repairing(scope) : $0 })
             })
     }
 }

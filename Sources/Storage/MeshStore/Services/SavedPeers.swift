@@ -38,15 +38,14 @@ package struct SavedPeers: Sendable {
     }
 
     package func save(reports: [(node: NodeID, report: [UInt8], age: Duration)]) throws {
-        try localState.put(
-            .report,
-            reports.map { node, report, age in
-                var writer = WireWriter()
-                let ageMilliseconds = UInt64(max(0, age.nanoseconds / 1_000_000))
-                let now: UInt64 = wallMilliseconds()
-                writer.u64(now - min(now, ageMilliseconds))
-                return (node.array, writer.bytes + report)
-            })
+        let rows: [(name: [UInt8], value: [UInt8])] = reports.map { node, report, age in
+            var writer = WireWriter()
+            let ageMilliseconds = UInt64(max(0, age.nanoseconds / 1_000_000))
+            let now: UInt64 = wallMilliseconds()
+            writer.u64(now - min(now, ageMilliseconds))
+            return (node.array, writer.bytes + report)
+        }
+        try localState.put(.report, rows)
     }
 
     package func reports() throws -> [NodeID: (bytes: [UInt8], age: Duration)] {

@@ -89,11 +89,9 @@ struct Broadcast {
     ) {
         guard !seen.has(log, through: through) else { return }
         let due: Instant = now.advanced(by: graftTimeout)
-        if branches[id]?.announced(log, through: through, due: due, limit: announcementsMax)
-            == false
-        {
-            out.count(.announcementsOverLimit)
-        }
+        let hadRoom = branches[id]?.announced(
+            log, through: through, due: due, limit: announcementsMax)
+        if hadRoom == false { out.count(.announcementsOverLimit) }
     }
 
     func isAwaiting(on id: LinkID) -> Bool { branches[id]?.isAwaiting ?? false }
