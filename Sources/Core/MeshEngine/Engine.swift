@@ -546,7 +546,7 @@ package struct Engine {
         case .wantCertificate(let node, let source):
             guard let link = links.link(to: source) else { return }
             credentials.requestCertificate(of: node, on: link.id, &out)
-        case .advertised(let node, let host): dialler.addGossiped(node, at: host, now: now, &out)
+        case .advertised(let id, let address): dialler.addGossiped(id, at: address, now: now, &out)
         case .dial(let node): dialler.probe(node, membership: &membership, now: now)
         case .changed(let node, let state):
             roster.memberChanged(node, to: state, presence: membership.member(node)?.presence, &out)

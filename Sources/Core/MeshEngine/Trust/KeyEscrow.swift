@@ -7,7 +7,8 @@ internal import MeshMembership
 internal import MeshTrust
 
 /// Leaves this server's storage encryption key in escrow with peers, and keeps their keys. A key
-/// may be held within its owner's site, or by that site's central servers (`Ticket.escrowsKey`).
+/// may be held within its owner's site, or by that site's central servers. Central servers also
+/// hold each other's keys (`Ticket.escrowsKey`).
 ///
 /// The article `SealedRecords` has the rules. A locked server fetches its key with `KeySearch`.
 struct KeyEscrow {
