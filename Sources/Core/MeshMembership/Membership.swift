@@ -158,8 +158,7 @@ package struct Membership: Sendable {
             own.advance(past: presence.version)  // Peers need a new version to mark us alive.
             return announcePresence()
         }
-        let isRunning: Bool = table.reinstate(node)
-        guard isRunning else { return }
+        guard table.reinstate(node) else { return }  // The member is not running.
         transition(node, to: .alive, now: now)
         reassessRemote(node, now: now)
     }

@@ -14,7 +14,7 @@ internal import MeshTrust
 struct FollowUps {
     /// The requests that may have been applied twice.
     var retries: RetryRepair
-    /// Finds this node's records that were overwritten unseen because of a fork, to archive them.
+    /// Finds this node's writes that a fork has destroyed, so that they can be archived.
     var forkLosses: ForkLosses = ForkLosses()
     /// The revocations that took effect in this transaction.
     private(set) var revocations: [Revocation] = []
@@ -24,13 +24,14 @@ struct FollowUps {
 
     /// The first sequence number of each of this node's commits that was found corrupt.
     private var corruptCommits: [LogName: Set<UInt64>] = [:]
+    /// Nodes whose certificates were all signed by retired keys, which voids their records.
     private var retiredNodes: Set<NodeID> = []
     /// Logs of revoked nodes whose inventory (list of valid commits) has arrived.
     private var logsWithNewInventory: Set<LogName> = []
     /// Sequence numbers whose records no longer supersede others, after a fork or a revocation.
     private var voidedRanges: [LogName: ClosedRange<UInt64>] = [:]
-    /// Nodes for which a log's first commit was replaced or removed. The first commit orders the
-    /// log after the node's earlier logs, so records in the earlier logs may become live again.
+    /// Nodes for which a log's first commit was replaced or removed. That commit lets the log
+    /// supersede records in the node's earlier logs. Without it, those may become live again.
     private var changedLineages: Set<NodeLogsID> = []
     /// Logs that a revocation has shortened, so that their heads must move back.
     private var truncatedLogs: Set<LogName> = []

@@ -108,17 +108,19 @@ import Testing
     /// Makes `oldCentre` list a record that is not obsolete, as a thief with its key could.
     private func forgeList(naming dot: Dot) async throws {
         for request in try ScopePurgeLists(of: carts, []).writes(
-            adding: sequencesByAuthor(dot), frontierSum: 0)
+            adding: sequencesByAuthor(dot), writtenCount: 0)
         {
             _ = try await oldCentre.writer.write(request)
         }
     }
 
     /// The number of relist requests that `siteServer` holds. They are records in the site's status
-    /// scope, which `CopyCodec.scope` returns.
+    /// scope, which `CopyCodec.statusScope` returns.
     private func relistRequestCount() throws -> Int {
-        try siteServer.reader.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max)
-            .count
+        try siteServer.reader.list(
+            CopyCodec.statusScope(at: "s1"), prefix: [], after: nil, limit: .max
+        )
+        .count
     }
 
     /// Writes a cart and an order, deletes the cart, and lets `oldCentre` purge both. Afterwards
@@ -250,7 +252,7 @@ import Testing
             Write(.put, try RecordKey("purged/junk"), body: [1]),
         ]
         _ = try await staleServer.writer.write(
-            WriteRequest(scope: CopyCodec.scope(at: "s1"), writes: writes))
+            WriteRequest(scope: CopyCodec.statusScope(at: "s1"), writes: writes))
         for _ in 0..<2 { try await purgeAndSync(after: 60, newCentre, siteServer, staleServer) }
         try expectValue("x", in: carts)
     }
@@ -290,7 +292,7 @@ import Testing
             try await self.purgeAndSync(self.newCentre)
         }
         let openRequests = try newCentre.reader.list(
-            CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max)
+            CopyCodec.statusScope(at: "s1"), prefix: [], after: nil, limit: .max)
         #expect(
             try openRequests.map(\.key) == [
                 RelistRequest.key(of: carts, by: siteServer.reader.author.node)

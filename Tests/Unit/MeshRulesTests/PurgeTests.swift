@@ -73,13 +73,13 @@ private struct Fleet {
     }
 
     /// Forges a purge list with the centre's key. Each dot (an author and a sequence number) names
-    /// a record to remove. With a `frontierSum` of 0, servers obey without waiting for more
+    /// a record to remove. With a `writtenCount` of 0, servers obey without waiting for more
     /// records.
     func forge(_ dots: [Dot], in scope: Scope) async throws {
         let sets = Dictionary(grouping: dots, by: \.author).mapValues {
             SequenceSet($0.map { $0.sequence...$0.sequence })
         }
-        for request in try ScopePurgeLists(of: scope, []).writes(adding: sets, frontierSum: 0) {
+        for request in try ScopePurgeLists(of: scope, []).writes(adding: sets, writtenCount: 0) {
             _ = try await centre.writer.write(request)
         }
     }
@@ -245,7 +245,7 @@ private struct Fleet {
                 2...(PurgeList.sequencesPerList + 5)
             ])
         ]
-        let listWrites = try lists.writes(adding: long, frontierSum: 7).flatMap(\.first.writes)
+        let listWrites = try lists.writes(adding: long, writtenCount: 7).flatMap(\.first.writes)
         #expect(
             try listWrites.map {
                 try PurgeList(decoding: $0.body).logs[WriterGeneration(1)]?.ranges
@@ -261,7 +261,7 @@ private struct Fleet {
             (Author(node: node, generation: WriterGeneration(16 * $0)), scattered)
         }
         #expect(throws: ScopePurgeLists.Overflow.self) {
-            try lists.writes(adding: Dictionary(uniqueKeysWithValues: many), frontierSum: 0)
+            try lists.writes(adding: Dictionary(uniqueKeysWithValues: many), writtenCount: 0)
         }
     }
 
@@ -270,7 +270,7 @@ private struct Fleet {
         let bytes = Hex.decode("01ac020107000000000000000200020502")!
         var list = PurgeList()
         list.add(SequenceSet([10...12, 1...2, 3...3]), of: WriterGeneration(7))
-        list.frontierSum = 300
+        list.writtenCount = 300
         #expect(list.encoded == bytes)
         #expect(try PurgeList(decoding: bytes) == list)
         for count in bytes.indices {

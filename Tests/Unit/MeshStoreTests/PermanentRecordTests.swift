@@ -53,7 +53,8 @@ import Testing
     }
 
     private func copies(at store: Store, site: String) throws -> Int {
-        try store.reader.list(CopyCodec.scope(at: site), prefix: [], after: nil, limit: .max).count
+        try store.reader.list(CopyCodec.statusScope(at: site), prefix: [], after: nil, limit: .max)
+            .count
     }
 
     private func erasure(of scope: Scope, by key: SigningKey) throws -> PermanentRecord {
@@ -155,7 +156,7 @@ import Testing
             try #require(PermanentRecord(name, body: [])),
             try erasure(of: orders, by: thief.reader.identity.nodeKey),
         ]
-        let copyScope = CopyCodec.scope(at: "s1")
+        let copyScope = CopyCodec.statusScope(at: "s1")
         let writes = try forged.map { try CopyCodec.write(of: RecordCopy($0)) }
         _ = try await thief.writer.write(WriteRequest(scope: copyScope, writes: writes))
         let keyOfCentre = "copy/\(centre.reader.identity.certificate.node)/00"

@@ -209,7 +209,7 @@ enum FeedVectors {
             WriterGeneration(7): [1...3, 10...12],
             WriterGeneration(263): [200...200, 202...16_384],
         ]
-        #expect(list.frontierSum == 300)
+        #expect(list.writtenCount == 300)
         #expect(list.logs.mapValues(\.ranges) == ranges)
     }
 

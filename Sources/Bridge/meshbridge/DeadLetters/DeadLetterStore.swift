@@ -75,7 +75,7 @@ struct DeadLetterStore: Sendable {
 
     /// Deletes the metadata last, so that a crash leaves no orphaned payload.
     func remove(_ letter: DeadLetter) async throws {
-        let metadataKey = keys.deadLetters + letter.id
+        let metadataKey = "\(keys.deadLetters)\(letter.id)"
         try await delete(partKeys(of: letter) + ["\(keys.requests)\(letter.id)", metadataKey])
     }
 

@@ -21,7 +21,7 @@ package struct PurgeList: Hashable, Sendable {
     package private(set) var logs: [WriterGeneration: SequenceSet] = [:]
     /// How many records had been written to the scope, as far as the list's author knew. A server
     /// with a lower count may still lack the versions that replace the listed records.
-    package var frontierSum: UInt64 = 0
+    package var writtenCount: UInt64 = 0
 
     package init() {}
 
@@ -68,7 +68,7 @@ package struct PurgeList: Hashable, Sendable {
     package init(merging versions: some Sequence<Record>) {
         for list in versions.compactMap({ try? PurgeList(decoding: $0.body) }) {
             logs = logs.isEmpty ? list.logs : logs.merging(list.logs) { $0.union($1) }
-            frontierSum = max(frontierSum, list.frontierSum)
+            writtenCount = max(writtenCount, list.writtenCount)
         }
     }
 
@@ -79,7 +79,7 @@ package struct PurgeList: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = WireWriter()
         writer.u8(1)
-        writer.varint(frontierSum)
+        writer.varint(writtenCount)
         writer.count(logs.count)
         for (generation, set) in logs.sorted(by: { $0.key.value < $1.key.value }) {
             writer.u64(generation.value)
@@ -91,7 +91,7 @@ package struct PurgeList: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("purge list version") }
-        frontierSum = try reader.varint()
+        writtenCount = try reader.varint()
         var previous: UInt64?
         for _ in 0..<(try reader.count("logs", limit: Record.bodyBytesMax)) {
             let generation = try reader.u64()

@@ -12,7 +12,7 @@ package enum CopyCodec {
     private static let prefix: [UInt8] = Array("copy/".utf8)
     private static let contentType: String = "application/vnd.mesh.copy"
 
-    package static func scope(at site: String) -> Scope {
+    package static func statusScope(at site: String) -> Scope {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
     }
 

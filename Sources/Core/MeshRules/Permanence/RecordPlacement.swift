@@ -57,7 +57,7 @@ package struct RecordPlacement: Sendable {
         where seenServerNames.insert([certificate.ticket.site, certificate.ticket.node]).inserted {
             guard !isGone(certificate), let history = histories[certificate.node],
                 history.first == certificate,
-                newest.allows(.write, CopyCodec.scope(at: certificate.ticket.site))
+                newest.allows(.write, CopyCodec.statusScope(at: certificate.ticket.site))
             else { continue }
             serversBySite[certificate.ticket.site, default: []].append(history)
         }

@@ -114,8 +114,9 @@ package struct PurgeRule: Sendable {
     /// Whether to wait before applying a recent list. If this server has fewer of the scope's
     /// records than the list's author had, the successors of listed records may still be missing. A
     /// list does not count as recent if `arrived` is more than a minute in the future.
-    package func mustWait(for list: PurgeList, arrived: FeedPosition, frontierSum: UInt64) -> Bool {
-        retention != .dropped && frontierSum < list.frontierSum
+    package func mustWait(for list: PurgeList, arrived: FeedPosition, writtenCount: UInt64) -> Bool
+    {
+        retention != .dropped && writtenCount < list.writtenCount
             && arrived <= FeedPosition(at: now + 60_000)
             && arrived.age(at: now) < min(undoPeriod, Self.day)
     }

@@ -6,7 +6,7 @@ package import MeshReplication
 /// Reads and updates all purge lists of one scope. A purge list is a replicated record in which the
 /// centre names the sequence numbers that every server should remove.
 ///
-/// Each updated list gets a `frontierSum`: how many records had been written to the scope, as far
+/// Each updated list gets a `writtenCount`: how many records had been written to the scope, as far
 /// as its author knew. A server with a lower count knows that it should catch up before it purges.
 package struct ScopePurgeLists: Sendable {
     /// A list would not fit in a record.
@@ -46,7 +46,8 @@ package struct ScopePurgeLists: Sendable {
 
     /// The requests that add sequence numbers to the lists. Unchanged lists are not written.
     package func writes(
-        adding additions: [Author: SequenceSet], futureDated: DotSet = DotSet(), frontierSum: UInt64
+        adding additions: [Author: SequenceSet], futureDated: DotSet = DotSet(),
+        writtenCount: UInt64
     ) throws(Overflow) -> [WriteRequest] {
         var grown: [RecordKey: PurgeList] = [:]
         for (author, set) in additions {
@@ -61,12 +62,12 @@ package struct ScopePurgeLists: Sendable {
             let key: RecordKey = PurgeList.futureDatedKey(of: LogName(scope: scope, author: author))
             grown[key, default: lists[key] ?? PurgeList()].add(set, of: author.generation)
         }
-        return try writes(writing: grown, frontierSum: frontierSum)
+        return try writes(writing: grown, writtenCount: writtenCount)
     }
 
     /// The requests that remove all sequence numbers except `kept` from the lists.
     package func writes(
-        keeping kept: DotSet, frontierSum: UInt64
+        keeping kept: DotSet, writtenCount: UInt64
     ) throws(Overflow) -> [WriteRequest] {
         var shrunk: [RecordKey: PurgeList] = lists.filter { !PurgeList.isFutureDated($0.key) }
             .mapValues { _ in PurgeList() }
@@ -75,17 +76,17 @@ package struct ScopePurgeLists: Sendable {
                 shrunk[key, default: PurgeList()].add(part, of: author.generation)
             }
         }
-        return try writes(writing: shrunk, frontierSum: frontierSum)
+        return try writes(writing: shrunk, writtenCount: writtenCount)
     }
 
     /// Packs the changed lists into requests that each fit in one commit.
     private func writes(
-        writing changed: [RecordKey: PurgeList], frontierSum: UInt64
+        writing changed: [RecordKey: PurgeList], writtenCount: UInt64
     ) throws(Overflow) -> [WriteRequest] {
         var batches: [(writes: [Write], byteCount: Int)] = []
         for key in changed.keys.sorted(by: { $0.utf8.lexicographicallyPrecedes($1.utf8) }) {
             guard var list = changed[key], list.logs != lists[key]?.logs else { continue }
-            list.frontierSum = frontierSum
+            list.writtenCount = writtenCount
             let body = list.encoded
             guard body.count <= Record.bodyBytesMax else { throw Overflow() }
             // The allowance covers the key and a version vector.

@@ -24,7 +24,7 @@ struct GapTracker {
     ///
     /// - Parameter after: The log's last sequence number before the message.
     /// - Returns: Whether the author has to send the omitted records.
-    mutating func openGapIfCellsSkipped(
+    mutating func openGapIfRecordsSkipped(
         in commits: [AdmittedCommit], of received: ReceivedCommits, after: UInt64,
         work: inout Workspace
     ) -> Bool {

@@ -15,18 +15,19 @@ struct ContentClock {
 
     var reading: ClockReading?
 
-    /// - Parameter signed: when the oldest and the newest known release were signed.
+    /// - Parameter signed: when the oldest and the newest known release were signed, in seconds
+    ///   since 1970. A clock that shows an earlier time must be wrong.
     func time(at now: Instant, signed: ClosedRange<Int64>?) -> RolloutTime {
-        var own = Int64(Glibc.time(nil))
+        var hostSeconds = Int64(Glibc.time(nil))
         if let reading {
             let elapsed = now.since(reading.at).nanoseconds / 1_000_000
-            own = (Int64(clamping: reading.wall) &+ elapsed) / 1000
+            hostSeconds = (Int64(clamping: reading.wall) &+ elapsed) / 1000
         }
-        let clock = ScheduleClock(own: own, evidence, signed: signed)
+        let clock = ScheduleClock(own: hostSeconds, evidence, signed: signed)
         let latest = clock.latestPossible.map { time in
             // If the UTC offset fell within the last three hours, as when summer time ends, later
             // local times have already occurred once. Their activations must not be undone.
-            let repeated = Self.parts(time - 3 * 3600).tm_gmtoff - Self.parts(time).tm_gmtoff
+            let repeated = Self.utcOffset(at: time - 3 * 3600) - Self.utcOffset(at: time)
             return LocalMinute.text(at: time + Self.undoMarginSeconds + Int64(max(0, repeated)))
         }
         return RolloutTime(
@@ -34,6 +35,7 @@ struct ContentClock {
             latestPossible: latest)
     }
 
+    /// Whether the clocks of other servers agree with this host's clock.
     private var evidence: ScheduleClock.Evidence {
         switch reading?.status ?? .unchecked {
         case .unchecked: .pending
@@ -44,9 +46,9 @@ struct ContentClock {
         }
     }
 
-    private static func parts(_ time: Int64) -> tm {
+    private static func utcOffset(at time: Int64) -> Int {
         var (seconds, parts) = (time_t(clamping: time), tm())
         localtime_r(&seconds, &parts)
-        return parts
+        return parts.tm_gmtoff
     }
 }

@@ -227,7 +227,7 @@ package final class Republisher: Sendable {
     ) throws -> Bool {
         var (scope, write): (Scope, Write) = (record.name.scope, record.write)
         if let site = target.site {
-            scope = CopyCodec.scope(at: site)
+            scope = CopyCodec.statusScope(at: site)
             guard let copy = verifiableCopy(of: record) else { return false }
             write = try CopyCodec.write(of: copy)
             let name = KeyName(scope: scope, key: write.key)

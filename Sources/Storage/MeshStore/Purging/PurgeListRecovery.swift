@@ -23,6 +23,7 @@ struct PurgeListRecovery {
     /// Called between steps. It may wait, or throw to end the work.
     let pause: () throws -> Void
 
+    /// - Parameter revokedCentres: How many central servers are revoked; a rise starts a review.
     /// - Returns: the time until it has to run again.
     func run(_ ledger: inout PurgeLedger, revokedCentres: Int) throws -> Duration {
         // Another revocation may discard more lists while this method runs. `lossCount` then
@@ -61,18 +62,18 @@ struct PurgeListRecovery {
         // may have copied the false entries into its own lists. Keep only the trusted entries.
         if mayBeForged, let trusted = ledger.dotsToKeepListed(among: scan.writtenDots) {
             blocklists.set(ledger.allDots, for: scope, lossCount: blocklists.lossCount)
-            try writer.purges.write(lists.writes(keeping: trusted, frontierSum: scan.writtenCount))
+            try writer.purges.write(lists.writes(keeping: trusted, writtenCount: scan.writtenCount))
         }
         try writer.purges.write(
             writer.purges.purgeLists(of: scope).writes(
                 adding: ledger.unlistedVerified.logs, futureDated: ledger.futureDated,
-                frontierSum: scan.writtenCount))
+                writtenCount: scan.writtenCount))
         ledger.reconcile(with: try writer.purges.purgeLists(of: scope), under: rule)
     }
 
     /// Checks for an answer to the open request, and writes the next request if one is needed.
     private func requestRelisting(_ ledger: inout PurgeLedger) throws {
-        let statusScope: Scope = CopyCodec.scope(at: store.site)
+        let statusScope: Scope = CopyCodec.statusScope(at: store.site)
         let node: NodeID = store.author.node
         if !ledger.requested.isEmpty {
             let requestKey = KeyName(

@@ -66,7 +66,7 @@ struct PurgeListing {
         for (author, end) in removedLogEnds { plan.advance(author, frontier: end) }
         let requests = try lists.writes(
             adding: plan.additions, futureDated: DotSet(plan.futureDated),
-            frontierSum: scan.writtenCount)
+            writtenCount: scan.writtenCount)
         try writer.purges.write(requests)
         return !requests.isEmpty
     }

@@ -93,7 +93,7 @@ struct RelistReview {
         knowledge.requestAge = version.position.age(at: now)
         let (confirmed, isFinal): (DotSet, Bool) = request.validate(knowledge)
         try writer.purges.write(
-            lists.writes(adding: confirmed.logs, frontierSum: scan.writtenCount))
+            lists.writes(adding: confirmed.logs, writtenCount: scan.writtenCount))
         return isFinal
     }
 }

@@ -183,7 +183,7 @@ struct ScopePurge {
         // Hiding the old values now would leave their keys empty, so wait for the new values.
         if let newest = lists.newest, policies.first?.policy.merge != .log {
             if rule.mustWait(
-                for: newest.list, arrived: newest.position, frontierSum: scan.writtenCount)
+                for: newest.list, arrived: newest.position, writtenCount: scan.writtenCount)
             {
                 return min(rule.interval, Self.urgentRetryDelayMax)
             }
