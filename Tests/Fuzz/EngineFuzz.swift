@@ -263,7 +263,7 @@ struct EngineScript {
             if let turn {
                 var outcome = try session.receive(turn, FixedIndex(5000))
                 if byte() & 7 == 0 { outcome.isInSync = true }
-                outcome.windows = 1 + Int(byte() & 3)
+                outcome.subsetCount = 1 + Int(byte() & 3)
                 result = .outcome(outcome)
             } else {
                 var outcome = SyncSession.Outcome()
