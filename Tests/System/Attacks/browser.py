@@ -69,7 +69,7 @@ class Home:
         script = SCRIPT.replace("API", api).replace("HOME", self.origin).replace("NAME", name).replace("AUTH", auth)
         return f"<!doctype html><html><head></head><body><script>{script}</script></body></html>"
 
-    def visit(self, bed, name, url, seconds=60):
+    def visit(self, bed, name, url):
         """What a page reports once Chromium has opened it, until it says that it is through."""
         browser = subprocess.Popen(
             [CHROMIUM, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
@@ -78,7 +78,7 @@ class Home:
         try:
             # The page's time begins when Chromium has started, which it shows by writing this file.
             eventually((bed.scratch / f"chromium-{name}/DevToolsActivePort").exists, "Chromium to start")
-            until(lambda: "end" in self.reports.get(name, {}), seconds)
+            until(lambda: "end" in self.reports.get(name, {}), 60)
         finally:
             os.killpg(browser.pid, signal.SIGKILL)
             browser.wait()
@@ -107,7 +107,7 @@ def open_pages_in_a_browser(bed):
     content = f"http://127.0.0.1:{content_port}/content/menu/index.html"
     for name, url in (("foreign", home.origin + "/"), ("published", content), ("stored", f"{api}/v1/records/notes/page")):
         # A stored page must never run, so its visit lasts until the timeout.
-        seen = home.visit(bed, name, url, 15) if name == "stored" else home.visit(bed, name, url)
+        seen = home.visit(bed, name, url)
         if name == "stored":
             expect(not seen, f"a stored page ran: {seen}")
             continue
