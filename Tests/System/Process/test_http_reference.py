@@ -18,6 +18,10 @@ class Site:
         self.urls += [url for server in self.ask("GET", "/v1/servers").json()["servers"]
                       for url in server["urls"] if url not in self.urls]
 
+    def try_last(self, failed):
+        """If two threads each rotated the list instead, they could return to the failed server."""
+        self.urls = sorted(self.urls, key=lambda url: url == failed)
+
     def ask(self, method, path, headers=None, **more):
         """Try each server in turn with one idempotency key, so that a write counts once."""
         headers = dict(headers or {})
@@ -25,14 +29,15 @@ class Site:
             headers.setdefault("Idempotency-Key", str(uuid.uuid4()))
         cause = None
         for _ in range(20):
+            url = self.urls[0]
             try:
-                answer = self.session.request(method, self.urls[0] + path, headers=headers, timeout=3, **more)
+                answer = self.session.request(method, url + path, headers=headers, timeout=3, **more)
                 if answer.status_code < 500:
                     answer.raise_for_status()
                     return answer
             except (requests.ConnectionError, requests.Timeout) as error:
                 cause = error    # Such as a certificate that is not trusted.
-            self.urls = self.urls[1:] + self.urls[:1]
+            self.try_last(url)
             time.sleep(0.2)
         raise TimeoutError("no server answers") from cause
 
@@ -40,8 +45,9 @@ class Site:
         """Yield every change. After a failure, resume at the next server from the last checkpoint."""
         refused = 0
         while True:
+            url = self.urls[0]
             try:
-                with self.session.get(self.urls[0] + "/v1/changes", params={"namespace": namespace, "since": since},
+                with self.session.get(url + "/v1/changes", params={"namespace": namespace, "since": since},
                                       headers={"Accept": "application/x-ndjson"}, stream=True,
                                       timeout=(3, 40)) as answer:
                     answer.raise_for_status()
@@ -55,7 +61,7 @@ class Site:
                 refused += error.response is not None
                 if refused > 50:
                     raise
-            self.urls = self.urls[1:] + self.urls[:1]
+            self.try_last(url)
             time.sleep(0.2)
 '''
 
