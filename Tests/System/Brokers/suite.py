@@ -18,6 +18,8 @@ from harness import TOP, Mesh, Sandbox, eventually, is_release_check
 from harness.brokers import Bridge, Certificates
 
 KILL_ROUNDS = 10 if is_release_check() else 1
+# Each round restarts the target. RabbitMQ needs 10 s of processor time for that, or 80 s on a busy machine.
+KILL_TIMEOUT = 480 + 120 * KILL_ROUNDS
 CONFINED = [TOP / "tools/packaging/tests/confine.py", TOP / "tools/packaging/bridge/meshbridge.service"]
 MANUAL = TOP / "Sources/Documentation/Connectors"
 # Syntax of SQL, NATS, MQTT, AMQP and HTTP, and two spellings of one letter.
@@ -234,6 +236,7 @@ class SinkSuite(Fixture):
         self.assert_becomes(self.state, expected | {"k/last": 1})
         self.assert_becomes(lambda: bridge.metric("events_total", "out"), 1)
 
+    @pytest.mark.timeout(KILL_TIMEOUT)
     def test_no_log_entry_is_lost_to_kills(self):
         orders = self.namespace(self.name, "log", "site")
         bridge = self.bridge(sinks={"out": self.sink(orders)})
@@ -382,6 +385,7 @@ class SourceSuite(SinkSuite):
         bridge.wait_for("running", "in")
         return bridge
 
+    @pytest.mark.timeout(KILL_TIMEOUT)
     def test_no_message_is_lost_or_written_twice_despite_kills(self):
         orders = self.namespace(self.name, "log", "site")
         bridge = self.start_source(orders, concurrency=4)
