@@ -158,7 +158,7 @@ package struct Membership: Sendable {
             own.advance(past: presence.version)  // Peers need a new version to mark us alive.
             return announcePresence()
         }
-        guard table.reinstate(node) else { return }  // The member is not running.
+        guard table.reinstate(node) else { return }
         transition(node, to: .alive, now: now)
         reassessRemote(node, now: now)
     }

@@ -14,7 +14,7 @@ internal import MeshTrust
 struct FollowUps {
     /// The requests that may have been applied twice.
     var retries: RetryRepair
-    /// Finds this node's writes that a fork has destroyed, so that they can be archived.
+    /// Finds this node's records that a fork may have let others overwrite unseen, to archive them.
     var forkLosses: ForkLosses = ForkLosses()
     /// The revocations that took effect in this transaction.
     private(set) var revocations: [Revocation] = []

@@ -149,9 +149,9 @@ struct CommitIngester {
             // A repair message that has only headers does not show that records are missing.
             outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.advancesLog
             // Other authors' records may be waiting for proof that record 15 exists, so keep the
-            // signed header. Do not keep it if we have never seen this log. The waiting records
-            // also need the log's first commit to tell what they supersede, and that commit may
-            // never arrive.
+            // signed header. Do not keep it if the message continues a log that we have never seen.
+            // The waiting records also need the log's first commit to tell what they supersede, and
+            // that commit may never arrive.
             let hasSeenLog: Bool = head.signedThrough > 0
             if !message.advancesLog || hasSeenLog {
                 storeProofOfLength(of: received, certificates, in: &work, outcome: &outcome)
