@@ -41,7 +41,8 @@ class RabbitMQ(Daemon):
                 f"ssl_options.certfile = {self.tls.cert}\nssl_options.keyfile = {self.tls.key}\n"
             )
         (self.folder / "rabbitmq.conf").write_text(text)
-        return self._script("rabbitmq-server")
+        # Linux shares processor time among sessions. In that of the tests, RabbitMQ's own timeouts can end its boot.
+        return ["/usr/bin/setsid", *self._script("rabbitmq-server")]
 
     def ctl(self, *arguments: str) -> None:
         program, *rest = self._script("rabbitmqctl")
