@@ -23,7 +23,7 @@ struct PurgeListRecovery {
     /// Called between steps. It may wait, or throw to end the work.
     let pause: () throws -> Void
 
-    /// - Parameter revokedCentres: How many centres are revoked; a rise may mean forged lists.
+    /// - Parameter revokedCentres: Counts revoked central servers; a rise may mean forged lists.
     /// - Returns: the time until it has to run again.
     func run(_ ledger: inout PurgeLedger, revokedCentres: Int) throws -> Duration {
         // Another revocation may discard more lists while this method runs. `lossCount` then
