@@ -43,8 +43,7 @@ package struct Engine {
 
     // Records, and where they are durable.
     private var replicator: Replicator
-    private var acknowledger: Acknowledger
-    private var ackResponder: AckResponder
+    private var acks: AckExchange
     private var delivery: DeliveryTracker = DeliveryTracker()
     /// Asks peers for what a write needs: `rights` (a share of a bounded counter) to be applied, or
     /// a `fence` (their promise never to apply it) to be refused for good.
@@ -84,8 +83,7 @@ package struct Engine {
         enrolment = Enrolment(own: own, limits: limits, tuning: tuning)
         credentials = CredentialExchange(secretChanges: secrets, limits: limits)
         replicator = Replicator(limits: limits, tuning: tuning)
-        acknowledger = Acknowledger(own: own, mesh: membership.identity.mesh)
-        ackResponder = AckResponder(identity: membership.identity)
+        acks = AckExchange(own: own, identity: membership.identity)
         negotiator = WriteNegotiator(own: own, limits: limits)
         selfCheck = SelfCheck(tuning: tuning)
         reportGossip = ReportGossip(own: own.node, now: now)
@@ -127,11 +125,13 @@ package struct Engine {
             if let link = links[id] { replicator.send(page: page, rest: rest, to: link, &out) }
         case .syncNow: replicator.syncNow()
         case .hasLosingCommits(let authors): replicator.restoreLosingCommits(of: authors)
-        case .acknowledge(let write): acknowledger.wait(for: write, links: links, now: now, &out)
+        case .acknowledge(let write): acks.requester.wait(for: write, links: links, now: now, &out)
         // A lookup without a link was for a local write, and one with a link for a peer's request.
-        case .commitFound(nil, let log, let end): acknowledger.commitFound(log, end: end)
-        case .commitFound(.some, let log, let end):
-            ackResponder.commitFound(log, range: end, isDraining: departure.isDraining, &out)
+        case .commitFound(nil, let log, let sequence, let result):
+            acks.requester.commitFound(result, at: sequence, of: log, links: links, &out)
+        case .commitFound(let id?, let log, let sequence, let result):
+            acks.responder.commitFound(
+                result, at: sequence, of: log, for: id, isDraining: departure.isDraining, &out)
         case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping:
             negotiator.handle(input, routes: routes, shards: shards, now: now, &out)
         case .writeTimerFired: expireWrites(now)
@@ -193,11 +193,11 @@ package struct Engine {
             .syncAnswer, .syncEnd:
             let action = try replicator.receive(message, on: link, own: links.own, now: now, &out)
             performSync(action, on: link, now)
-        case .ackRequest(let bytes):
-            try ackResponder.receive(
-                request: bytes, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
-                links: links, membership: membership, &out)
-        case .ack(let bytes): try receive(ReplicaAck(fromPeer: bytes), on: link)
+        case .ackRequest, .ack, .wantCommit:
+            try acks.receive(
+                message, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
+                roster: roster, links: links, membership: membership, credentials: &credentials,
+                replicator: &replicator, now: now, &out)
         case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp,
             .centreConfirmed:
             try negotiator.receive(
@@ -303,7 +303,7 @@ package struct Engine {
     // MARK: Records
 
     private mutating func didCommit(_ message: CommitsMessage, _ now: Instant) {
-        acknowledger.didCommit(message)
+        acks.requester.didCommit(message)
         replicator.committed(message, links: links, isLargeSite: membership.isLargeSite, &out)
         delivery.extend(message.log, to: message.through, own: links.own, now: now)
     }
@@ -315,7 +315,7 @@ package struct Engine {
         let (message, link) = (request.message, links[id])
         gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.didStore(message, outcome: outcome, from: id, links: links, now: now, &out)
-        ackResponder.didStore(
+        acks.responder.didStore(
             message, outcome: outcome, isFromAuthor: link?.node == message.author.node,
             isDraining: departure.isDraining, &out)
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
@@ -360,19 +360,10 @@ package struct Engine {
         }
     }
 
-    private mutating func receive(_ ack: ReplicaAck, on link: Link) throws(PeerFault) {
-        guard ack.log.author.node == links.own.node else {
-            return try ackResponder.relay(ack, from: link, &out)
-        }
-        try acknowledger.receive(
-            ack, on: link, isHolderRevoked: roster.isRevoked(ack.holder), links: links,
-            membership: membership, credentials: &credentials, &out)
-    }
-
     private var routes: RightsRoutes { RightsRoutes(links: links, membership: membership) }
 
     private mutating func expireWrites(_ now: Instant) {
-        acknowledger.tick(links: links, now: now, &out)
+        acks.requester.tick(links: links, now: now, &out)
         negotiator.tick(routes: routes, replicator: &replicator, now: now, &out)
     }
 
@@ -385,7 +376,7 @@ package struct Engine {
         let link: Link = links.add(id, peer, origin: origin, now: now)
         keepAlive.add(link, now: now)
         replicator.add(link, links: links, now: now, &out)
-        acknowledger.linkUp(link.node)
+        acks.requester.linkUp(link.node)
         delivery.add(link)
         negotiator.add(link, &out)
         admit(link.certificate, now)
@@ -436,7 +427,7 @@ package struct Engine {
     private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         enrolment.closed(id)
         guard let link = links.remove(id) else { return }
-        ackResponder.linkDown(id)
+        acks.responder.linkDown(id)
         replicator.linkDown(link, keepAlive: keepAlive, links: links, now: now, &out)
         out.emit(.log(.linkEnded(with: link.certificate, reason), id))
         keepAlive.linkDown(link, reason: reason, now: now, &out)
@@ -623,6 +614,7 @@ package struct Engine {
 
     private mutating func didCountRecords(_ counts: StoreCounts, _ now: Instant) {
         reportGossip.didCountRecords(counts, now: now)
+        acks.responder.didCount(corruptionEvents: counts.corruptionEvents)
         if let request = takeUnsaved(now: now) { out.request(request) }
         selfCheck.compareCounts(
             counts, reports: reports, progress: replicator.progress, links: links,

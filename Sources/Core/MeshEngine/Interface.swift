@@ -78,8 +78,8 @@ package enum Input: Sendable {
     /// The certificates are in order of age, the newest last.
     case certificatesFound(LinkID, [[UInt8]])
     case revocationVerified(LinkID, isValid: Bool)
-    /// The link is nil if this node itself has asked, and the range is nil if it is unknown.
-    case commitFound(LinkID?, LogName, StoredRange?)
+    /// The link is nil if this node itself has asked.
+    case commitFound(LinkID?, LogName, UInt64, CommitLookup)
     case storeCounted(StoreCounts)
     /// A peer's request for counter rights was granted, or there were none to give.
     case rightsTransferred(LinkID)

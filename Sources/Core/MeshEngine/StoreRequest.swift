@@ -27,7 +27,7 @@ package enum StoreRequest: Sendable {
     case escrowKey(LinkID, NodeID, Bytes32)
     /// Reads a peer's storage key by its hash: `escrowedKeyFound`.
     case findEscrowedKey(LinkID, NodeID, Digest)
-    /// Finds the complete commit at a sequence number, where 0 means the last: `commitFound`.
+    /// Finds the commit at a sequence number, which for a peer must be complete: `commitFound`.
     case findCommit(LinkID?, LogName, UInt64)
     /// Counts the records of each scope: `storeCounted`.
     case countRecords

@@ -54,6 +54,14 @@ package struct LogHead: Hashable, Sendable {
     /// Whether this node counts as having seen every record up to the frontier.
     package var isIntact: Bool { forkStart == nil && firstCorrupt == nil }
 
+    /// Whether the log's complete commits may be acknowledged.
+    ///
+    /// Holes prevent that only during a refill, when they may be chunks of an awaited file.
+    /// Those that remain can be permanent, because anti-entropy resends no superseded record.
+    package func mayAcknowledge(isRefilling: Bool) -> Bool {
+        isRefilling ? isIntact : forkStart == nil
+    }
+
     /// How far the author is known to have written, even if those records are not here.
     package var signedThrough: UInt64 { max(frontier, evidence?.through ?? 0) }
 

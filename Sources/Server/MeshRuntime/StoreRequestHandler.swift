@@ -48,12 +48,12 @@ package struct StoreRequestHandler {
             }
             return .escrowedKeyFound(link, key ?? nil)
         case .findCommit(let link, let log, let sequence):
-            // Sequence number 0 asks for the log's last commit.
-            let range = store.attempt("read a log's position") {
-                try sequence == 0
-                    ? store.logs.end(of: log) : store.logs.storedRange(sequence, of: log)
+            let result: CommitLookup? = store.attempt("read a log's position") {
+                try link == nil
+                    ? store.logs.commit(at: sequence, of: log)
+                    : store.logs.completeCommit(at: sequence, of: log)
             }
-            return .commitFound(link, log, range ?? nil)
+            return .commitFound(link, log, sequence, result ?? .unavailable)
         case .countRecords:
             return store.attempt("count the records", recordCounts).map(Input.storeCounted)
         case .saveAddress(let node, let address):

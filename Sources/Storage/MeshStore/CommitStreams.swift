@@ -29,7 +29,7 @@ package struct CommitStreams: Sendable {
             guard author.node == store.identity.certificate.node else { break }
             let log = LogName(scope: scope, author: author)
             try store.recovery.withLock { $0 }?.peerLacks(log, after: after)
-        case .backfill, .dots, .commits, .evidence, .losers: break
+        case .backfill, .wholeCommit, .dots, .commits, .evidence, .losers: break
         }
         var missingRows: Set<CorruptItem> = []
         let chunk = try store.read { snapshot in
@@ -56,6 +56,10 @@ package struct CommitStreams: Sendable {
                         ? .backfill(scope, author, after: next, through: through) : nil
                 }
                 return chunk
+            case .wholeCommit(let scope, let author, let sequence):
+                let log = LogName(scope: scope, author: author)
+                return try reader.addingForkEvidence(
+                    try reader.commits(log, [sequence], records: .withSuperseded), of: log)
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
                 return try reader.addingForkEvidence(
@@ -83,9 +87,10 @@ package struct CommitStreams: Sendable {
 /// A log *forks* if its author signs two commits for one sequence number, and the higher hash
 /// loses. Signed headers that show a fork, or the length of a log, are stored as *evidence*.
 struct StreamReader {
-    /// Which of a commit's live records to send.
-    enum Selection {
+    /// Which of a commit's records to send. Only `withSuperseded` goes beyond the live ones.
+    enum Selection: Equatable {
         case all
+        case withSuperseded
         case only(Set<UInt64>)
 
         func contains(_ sequence: UInt64) -> Bool {
@@ -327,7 +332,7 @@ struct StreamReader {
             let offset = header.offset(of: row.sequence)
             guard missingOffsets.remove(offset) != nil else { continue }
             let maySend =
-                row.isLive
+                row.isLive || wanted == .withSuperseded
                 || (includesSuperseded
                     && (try? Record(decoding: row.bytes))?.carriesIdempotencyKeys == true)
             if maySend, wanted.contains(row.sequence) {

@@ -182,6 +182,72 @@ class Counters(SiteTestCase):
         self.assertNotIn("lost", warnings(self.high))
 
 
+class Acknowledgements(SiteTestCase):
+    def setUp(self):
+        super().setUp()
+        self.mesh.namespace(self.centre, "status", "register", audience="site", writers="site")
+        self.converge(self.centre, *self.site)
+
+    def put(self, server, key, query=""):
+        return server.http("PUT", f"{RECORDS}status/{key}?{query}", time.monotonic_ns())
+
+    def pending(self, server, key, level):
+        """Write while the level is out of reach, and return the URL to poll."""
+        response = self.put(server, key, f"ack={level}&wait=0ms")
+        self.assertEqual(response.status, 202, response.body)
+        return response.json()["ask"]
+
+    def assert_reached(self, server, url):
+        response = server.http("GET", url + "&wait=8s")
+        self.assertEqual(response.status, 200, response.body)
+
+    def test_a_replica_that_lost_overwritten_records_acknowledges_old_and_new_writes(self):
+        self.stop(self.centre, self.high)
+        url = self.pending(self.low, "door", "site:2")
+        self.start(self.high)
+        self.converge(*self.site)
+        for _ in range(3):
+            self.assertTrue(self.put(self.low, "door", "ack=site:2&wait=8s").json()["reached"])
+        self.stop(self.high)
+        lose(self.high, "DELETE FROM record WHERE key = 'door'")
+        self.start(self.high)
+        self.converge(*self.site)
+        self.assertTrue(self.put(self.low, "light", "ack=site:2&wait=8s").json()["reached"])
+        self.assert_reached(self.low, url)
+
+    def test_an_author_counts_itself_only_for_the_writes_that_it_has(self):
+        self.stop(self.centre, self.low)
+        lost, kept = (self.pending(self.high, key, "site:2") for key in ("lost", "kept"))
+        self.stop(self.high)
+        lose(self.high, "DELETE FROM record WHERE key = 'lost'")
+        self.start(self.high)
+        self.assertEqual(self.high.http("GET", lost).status, 503)
+        self.start(self.low)
+        self.converge(*self.site)
+        self.assert_reached(self.high, kept)
+        self.assertIn(self.high.http("GET", lost).status, (404, 503))
+
+    def test_the_centre_acknowledges_writes_that_were_overwritten_while_it_was_down(self):
+        self.stop(self.centre)
+        # One of the two is the gateway, and relays for the other.
+        polls = [(server, self.pending(server, server.name, "central")) for server in self.site * 3]
+        self.converge(*self.site)
+        self.start(self.centre)
+        self.converge(self.centre, *self.site)
+        for server, url in polls:
+            self.assert_reached(server, url)
+
+    def test_a_write_is_acknowledged_after_author_and_replica_have_restarted(self):
+        self.stop(self.centre, self.high)
+        urls = [self.pending(self.low, key, "site:2") for key in ("door", "light")]
+        self.start(self.high)
+        self.converge(*self.site)
+        self.stop(*self.site)
+        self.start(*self.site)
+        for url in urls:
+            self.assert_reached(self.low, url)
+
+
 class Access(SiteTestCase):
     def setUp(self):
         super().setUp()

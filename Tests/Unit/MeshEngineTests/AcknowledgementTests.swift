@@ -29,6 +29,9 @@ extension [Effect] {
             return (try? AckRequest(decoding: bytes)).map { (id, $0) }
         }
     }
+    fileprivate var streams: [StreamRequest] {
+        compactMap { if case .store(.readStream(_, let stream)) = $0 { stream } else { nil } }
+    }
     fileprivate var timers: [Duration] {
         compactMap { if case .setWriteTimer(let delay) = $0 { delay } else { nil } }
     }
@@ -72,12 +75,12 @@ extension [Effect] {
     /// An encoded acknowledgement in the name of `server`. Passing another key forges it.
     private func ack(
         of server: DataDirectory.Identity, signed key: SigningKey? = nil, commit: Digest? = nil,
-        log: LogName? = nil, through: UInt64 = 1
+        log: LogName? = nil, after: UInt64 = 0, through: UInt64 = 1
     ) -> [UInt8] {
         let signed = ReplicaAck(
             of: log ?? ownCommit.log,
             StoredRange(
-                after: 0, through: through,
+                after: after, through: through,
                 commit: commit ?? ownCommit.commits[0].header.id(in: EngineHarness.mesh)),
             key: key ?? server.nodeKey, mesh: EngineHarness.mesh)
         let name = server.certificate.node.array
@@ -176,14 +179,46 @@ extension [Effect] {
     @Test func `of a write from before a restart needs the commit hash from the store`() throws {
         var harness = harness()
         let (id, _) = harness.link(neighbour.certificate, dialled: true)
-        let requested = harness.step(waitFor(.site(2), at: harness))
-        #expect(requested.lookups == [ownCommit.log])
-        // The engine does not know the commit's hash yet, so it cannot check this acknowledgement.
-        #expect(harness.step(.message(id, ack(of: neighbour))).acknowledged.isEmpty)
-        let end = StoredRange(
-            after: 0, through: 1, commit: ownCommit.commits[0].header.id(in: EngineHarness.mesh))
-        _ = harness.step(.commitFound(nil, ownCommit.log, end))
-        #expect(harness.step(.message(id, ack(of: neighbour))).acknowledged.count == 1)
+        _ = harness.step(waitFor(.site(2), at: harness))
+        let hash: Digest = ownCommit.commits[0].header.id(in: EngineHarness.mesh)
+        for stored in [Digest.zero, hash] {
+            // The engine does not know the commit's hash, so it cannot check this yet.
+            let received = harness.step(.message(id, ack(of: neighbour)))
+            #expect(received.acknowledged.isEmpty && received.lookups == [ownCommit.log])
+            let range = StoredRange(after: 0, through: 1, commit: stored)
+            let checked = harness.step(.commitFound(nil, ownCommit.log, 1, .found(range)))
+            #expect(checked.acknowledged.count == (stored == hash ? 1 : 0))
+        }
+    }
+
+    @Test func `that skips a waiting write is followed by a request for it`() throws {
+        var harness = harness()
+        let (id, _) = harness.link(neighbour.certificate, dialled: true)
+        let second: CommitsMessage = try commit(2)
+        _ = harness.step(.committed([ownCommit, second]))
+        let write = AckTracker.PendingWrite(
+            number: 2, log: ownCommit.log, through: 2, level: .site(2),
+            deadline: harness.now.advanced(by: .seconds(1)))
+        _ = harness.step(.acknowledge(write))
+        _ = harness.step(waitFor(.site(2), at: harness))
+        let hash: Digest = second.commits[0].header.id(in: EngineHarness.mesh)
+        let effects = harness.step(
+            .message(id, ack(of: neighbour, commit: hash, after: 1, through: 2)))
+        #expect(effects.acknowledged.map(\.number) == [2])
+        #expect(effects.ackRequests.map(\.request.through) == [1])
+    }
+
+    @Test func `lets a replica fetch the commit once, and only while the write waits`() {
+        var harness = harness()
+        let (id, _) = harness.link(neighbour.certificate, dialled: true)
+        let want: Input = .message(id, LinkMessage.wantCommit(ownCommit.log, 1).encoded)
+        _ = harness.step(.committed([ownCommit]))
+        #expect(harness.step(want).streams.isEmpty)
+        _ = harness.step(waitFor(.site(2), at: harness))
+        let whole: StreamRequest = .wholeCommit(ownCommit.scope, ownCommit.author, containing: 1)
+        #expect(harness.step(want).streams == [whole])
+        _ = harness.step(.streamRead(id, [], rest: nil))
+        #expect(harness.step(want).streams.isEmpty)
     }
 
     @Test func `is refused at once if too many writes are waiting`() throws {
@@ -302,7 +337,7 @@ extension [Effect] {
         let (id, _) = harness.link(own.certificate, dialled: false)
         let requested = harness.step(.message(id, ackRequest(ownCommit.log)))
         #expect(requested.lookups == [ownCommit.log])
-        #expect(harness.step(.commitFound(id, ownCommit.log, nil)).acks.isEmpty)
+        #expect(harness.step(.commitFound(id, ownCommit.log, 1, .unavailable)).acks.isEmpty)
         var outcome = IngestOutcome()
         (outcome.stored, outcome.frontier, outcome.hasAdvanced) = (1, 1, true)
         // The outcome has no commit hash, as after a fork, so nothing is acknowledged.
@@ -330,27 +365,59 @@ extension [Effect] {
         #expect(requests.isEmpty)
     }
 
-    @Test func `is not sent if a peer other than the author omitted records`() throws {
-        let commit = ownCommit.commits[0]
-        let messageWithoutRecords = CommitsMessage(
-            scope: ownCommit.scope, author: ownCommit.author, after: 0, through: 1,
-            commits: [
-                Commit(
-                    header: commit.header, signature: commit.signature,
-                    proof: CommitProof(noneOf: commit.header), records: [])
-            ])
+    @Test func `covers no earlier records once the log has holes`() throws {
+        var harness = EngineHarness(neighbour.certificate, key: neighbour.nodeKey)
+        let (id, _) = harness.link(own.certificate, dialled: false)
         var outcome = IngestOutcome()
-        (outcome.frontier, outcome.hasAdvanced) = (1, true)
-        outcome.commit = TestMesh.bytes(5, 5)
-        for (sender, count) in [(gateway, 0), (own, 1)] {
-            var harness = EngineHarness(neighbour.certificate, key: neighbour.nodeKey)
-            let (id, _) = harness.link(own.certificate, dialled: false)
-            let from =
-                sender.certificate.node == own.certificate.node
-                ? id : harness.link(sender.certificate, dialled: false).0
-            _ = harness.step(.message(id, ackRequest(ownCommit.log)))
-            #expect(harness.ingest(from, messageWithoutRecords, outcome).acks.count == count)
+        outcome.hasAdvanced = true
+        outcome.commit = .zero
+        for sequence: UInt64 in 1...4 {
+            outcome.previousFrontier = sequence - 1
+            outcome.frontier = sequence
+            outcome.hasHoles = sequence > 2
+            _ = harness.ingest(id, try commit(sequence), outcome)
+            let acks = harness.step(.message(id, ackRequest(ownCommit.log, sequence))).acks
+            #expect(acks.map(\.ack.range.after) == [outcome.hasHoles ? sequence - 1 : 0])
         }
+        var counts = StoreCounts()
+        counts.corruptionEvents = 1
+        _ = harness.step(.storeCounted(counts))
+        let effects = harness.step(.message(id, ackRequest(ownCommit.log, 4)))
+        #expect(effects.acks.isEmpty && effects.lookups == [ownCommit.log])
+    }
+
+    @Test func `is not sent if a peer other than the author omitted records`() throws {
+        #expect(try ackCount(omitting: 0, sender: gateway) == 0)
+        #expect(try ackCount(omitting: 0, sender: own) == 1)
+    }
+
+    @Test func `is not sent if the successor of an omitted record is in another commit`() throws {
+        #expect(try ackCount(omitting: 1, sender: own) == 0)
+    }
+
+    /// How often the neighbour acknowledges a commit that arrives with one of its two records.
+    private func ackCount(omitting offset: Int, sender: DataDirectory.Identity) throws -> Int {
+        let writer = PeerWriter(own, generation: 1)
+        let whole: Commit = writer.commit(
+            ownCommit.scope, [try writer.record("k"), try writer.record("k")])
+        let omitted: Digest = Record.id(of: whole.records[offset], in: EngineHarness.mesh)
+        let partial = Commit(
+            header: whole.header, signature: whole.signature,
+            proof: whole.proof.dropping([offset: omitted]), records: [whole.records[1 - offset]])
+        let message = CommitsMessage(
+            scope: ownCommit.scope, author: ownCommit.author, after: 0, through: 2,
+            commits: [partial])
+        var outcome = IngestOutcome()
+        outcome.frontier = 2
+        outcome.hasAdvanced = true
+        outcome.commit = TestMesh.bytes(5, 5)
+        var harness = EngineHarness(neighbour.certificate, key: neighbour.nodeKey)
+        let (id, _) = harness.link(own.certificate, dialled: false)
+        let from: LinkID =
+            sender.certificate.node == own.certificate.node
+            ? id : harness.link(sender.certificate, dialled: false).0
+        _ = harness.step(.message(id, ackRequest(ownCommit.log, 2)))
+        return harness.ingest(from, message, outcome).acks.count
     }
 
     @Test func `is refused for another site's log, and beyond the request limit`() throws {

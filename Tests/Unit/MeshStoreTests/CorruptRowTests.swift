@@ -64,6 +64,21 @@ private let prices = Scope("prices@site/s1")!
         #expect(try reopened.root(of: menu) == centre.root(of: menu))
     }
 
+    @Test func `a hole keeps only its own commit from being acknowledged`() async throws {
+        let store = try await syncedStore()
+        for index in 1...4 { try await store.put(prices, "k\(index)", "v") }
+        let log = LogName(scope: prices, author: store.reader.author)
+        store.close()
+        try mesh.corrupt(identity, "DELETE FROM record WHERE key IN ('k1', 'k3')")
+        let reopened = try mesh.store(identity)
+        try reopened.scrubAll()
+        let logs: LogReader = reopened.reader.logs
+        let held: [UInt64] = try (1...5).filter { try logs.holds($0, of: log) }
+        #expect(held == [2, 4])
+        #expect(try logs.completeCommit(at: 3, of: log) == .incomplete)
+        #expect(try logs.completeCommit(at: 5, of: log) == .unavailable)
+    }
+
     /// The key of a lost row is unknown, so the change feed cannot report its removal. A new epoch
     /// tells the feed's consumers to start over.
     @Test func `a lost row starts a new feed epoch`() async throws {

@@ -14,13 +14,21 @@ internal import MeshTrust
 /// arrive now may not be handed over to another server.
 struct AckResponder {
     private static let rangesMax: Int = 1024
+    private static let lookupsPerLinkMax: Int = 256
+
+    private struct Lookup: Hashable {
+        let log: LogName
+        let sequence: UInt64
+    }
 
     private let identity: Membership.Identity
     /// Each log's latest range that was stored without gaps. It answers most requests from memory.
+    /// In a log with holes it spans only the latest message, as any earlier record may be lost.
     private var storedRanges: BoundedCache<LogName, StoredRange> = BoundedCache(capacity: rangesMax)
     private var requests: PendingAckRequests<LinkID> = PendingAckRequests()
     private var relayedRequests: PendingAckRequests<LinkID> = PendingAckRequests()
-    private var pendingLookups: Set<LogName> = []
+    private var pendingLookups: [LinkID: Set<Lookup>] = [:]
+    private var corruptionEvents: Int = 0
     /// Several peers ask for the same acknowledgement, which is signed only once.
     private var lastSigned: ReplicaAck?
 
@@ -29,6 +37,13 @@ struct AckResponder {
     mutating func linkDown(_ id: LinkID) {
         requests.removeAll(id)
         relayedRequests.removeAll(id)
+        pendingLookups[id] = nil
+    }
+
+    /// Forgets the stored ranges after new corruption, which may lie in any of them.
+    mutating func didCount(corruptionEvents count: Int) {
+        if count != corruptionEvents { storedRanges = BoundedCache(capacity: Self.rangesMax) }
+        corruptionEvents = count
     }
 
     mutating func receive(
@@ -67,51 +82,80 @@ struct AckResponder {
     private mutating func findCommit(
         _ sequence: UInt64, of log: LogName, for id: LinkID, _ out: inout Output
     ) {
-        if pendingLookups.insert(log).inserted { out.request(.findCommit(id, log, sequence)) }
+        guard pendingLookups[id, default: []].count < Self.lookupsPerLinkMax else {
+            return out.count(.ackRequestsOverLimit)
+        }
+        if pendingLookups[id, default: []].insert(Lookup(log: log, sequence: sequence)).inserted {
+            out.request(.findCommit(id, log, sequence))
+        }
     }
 
     mutating func commitFound(
-        _ log: LogName, range: StoredRange?, isDraining: Bool, _ out: inout Output
+        _ result: CommitLookup, at sequence: UInt64, of log: LogName, for id: LinkID,
+        isDraining: Bool, _ out: inout Output
     ) {
-        pendingLookups.remove(log)
-        if let range, !isDraining { acknowledge(range, of: log, &out) }
+        guard pendingLookups[id]?.remove(Lookup(log: log, sequence: sequence)) != nil, !isDraining
+        else { return }
+        switch result {
+        case .found(let range): acknowledge(range, of: log, &out)
+        case .incomplete: out.send(.wantCommit(log, sequence), to: id)
+        case .unavailable: break
+        }
     }
 
     /// Acknowledges the commits that the store has taken, if they are complete.
-    ///
-    /// A sender omits records that it claims are superseded. Only the author is trusted with that
-    /// claim, so a log that advances without its records is not acknowledged.
     mutating func didStore(
         _ message: CommitsMessage, outcome: IngestOutcome, isFromAuthor: Bool, isDraining: Bool,
         _ out: inout Output
     ) {
-        guard message.advancesLog, outcome.hasAdvanced, outcome.frontier > outcome.previousFrontier
-        else { return }
         let log: LogName = message.log
-        var nextSequence: UInt64 = outcome.previousFrontier + 1
-        let isComplete: Bool = message.commits.allSatisfy { commit in
-            let header = commit.header
+        guard message.advancesLog else {
+            for commit in message.commits { findRequested(in: commit.header.range, of: log, &out) }
+            return
+        }
+        let previous: UInt64 = outcome.previousFrontier
+        guard outcome.hasAdvanced, outcome.frontier > previous else { return }
+        guard message.through == outcome.frontier, let commit = outcome.commit,
+            Self.isComplete(message, after: previous, isFromAuthor: isFromAuthor)
+        else {
+            // The particular commit that a request awaits may still be complete.
+            storedRanges[log] = nil
+            return findRequested(in: (previous + 1)...outcome.frontier, of: log, &out)
+        }
+        let cachedStart: UInt64? = storedRanges[log].flatMap {
+            $0.through == previous && !outcome.hasHoles ? $0.after : nil
+        }
+        let range = StoredRange(
+            after: cachedStart ?? previous, through: outcome.frontier, commit: commit)
+        storedRanges[log] = range
+        if !isDraining { acknowledge(range, of: log, &out) }
+    }
+
+    /// Whether a message has every record after `frontier`.
+    ///
+    /// An author broadcasts each commit without the records that later ones in it supersede, and is
+    /// trusted with omissions of that shape. After any other, the successor may be yet to come.
+    private static func isComplete(
+        _ message: CommitsMessage, after frontier: UInt64, isFromAuthor: Bool
+    ) -> Bool {
+        let mayOmit: Bool = isFromAuthor && message.commits.count == 1
+        var nextSequence: UInt64 = frontier + 1
+        return message.commits.allSatisfy { commit in
+            let header: CommitHeader = commit.header
             if header.last < nextSequence { return true }
             defer { nextSequence = header.last + 1 }
             return header.first <= nextSequence
-                && (isFromAuthor || commit.records.count == header.count)
+                && (commit.records.count == header.count
+                    || (mayOmit && commit.proof.present.last == true))
         }
-        guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
-            // The cached range cannot be extended. The particular commit that a request awaits may
-            // still be complete, so ask the store for it.
-            if storedRanges[log].take() != nil, let waiting = requests.first(for: log) {
-                findCommit(waiting.through, of: log, for: waiting.requester, &out)
-            }
-            return
+    }
+
+    private mutating func findRequested(
+        in span: ClosedRange<UInt64>, of log: LogName, _ out: inout Output
+    ) {
+        for (id, through) in requests.open(log, in: span) {
+            findCommit(through, of: log, for: id, &out)
         }
-        let cachedStart: UInt64? = storedRanges[log].flatMap {
-            $0.through == outcome.previousFrontier ? $0.after : nil
-        }
-        let range = StoredRange(
-            after: cachedStart ?? outcome.previousFrontier, through: outcome.frontier,
-            commit: commit)
-        storedRanges[log] = range
-        if !isDraining { acknowledge(range, of: log, &out) }
     }
 
     /// Answers the open requests that a durable range satisfies.
@@ -139,6 +183,11 @@ struct AckResponder {
         }
         let forwarded = AckRequest(request.log, through: request.through, .receiver)
         for link in centralLinks { out.send(.ackRequest(forwarded.encoded), to: link.id) }
+    }
+
+    /// The neighbours for which this gateway awaits the centre's acknowledgement of a record.
+    func relaying(_ log: LogName, at sequence: UInt64) -> [LinkID] {
+        relayedRequests.open(log, in: sequence...sequence).map(\.requester)
     }
 
     /// Passes the centre's acknowledgement of a neighbour's log to those who asked for it.

@@ -15,13 +15,14 @@ internal import MeshTrust
 struct Acknowledger {
     /// Only a deadline this close gets a timer. For a later one, the engine's tick comes first.
     private static let timerHorizon: Duration = .milliseconds(300)
+    private static let uncheckedMax: Int = 256
 
     private var tracker: AckTracker
     private var hedging: RequestHedging = RequestHedging()
     /// All waiting writes share one timer.
     private var timerDue: Instant?
-    /// This server's logs whose end the store is looking up.
-    private var pendingLookups: Set<LogName> = []
+    /// The acknowledgements whose commit the store is looking up, oldest first.
+    private var unchecked: [(ack: ReplicaAck, role: AckTracker.ReplicaRole)] = []
 
     init(own: Certificate, mesh: MeshID) {
         tracker = AckTracker(own: own.node, isCentral: own.ticket.isCentral, mesh: mesh)
@@ -32,7 +33,14 @@ struct Acknowledger {
     }
 
     /// A peer that links again may have another disk, so its acknowledgements are void.
-    mutating func linkUp(_ node: NodeID) { tracker.forget(node) }
+    mutating func linkUp(_ node: NodeID) {
+        tracker.forget(node)
+        unchecked.removeAll { $0.ack.holder == node }
+    }
+
+    func isWaiting(_ log: LogName, at sequence: UInt64) -> Bool {
+        tracker.isWaiting(log, at: sequence)
+    }
 
     /// Makes a write wait. If too many are waiting, reports its current durability at once.
     mutating func wait(
@@ -79,9 +87,20 @@ struct Acknowledger {
         }
     }
 
-    mutating func commitFound(_ log: LogName, end: StoredRange?) {
-        pendingLookups.remove(log)
-        if let end { tracker.setLogEnd(log, at: end.through, with: end.commit) }
+    mutating func commitFound(
+        _ result: CommitLookup, at sequence: UInt64, of log: LogName, links: LinkTable,
+        _ out: inout Output
+    ) {
+        while let index = unchecked.firstIndex(where: {
+            $0.ack.log == log && $0.ack.range.through == sequence
+        }) {
+            let (ack, role) = unchecked.remove(at: index)
+            let commit: Digest? =
+                if case .found(let own) = result, own.through == sequence { own.commit } else {
+                    nil
+                }
+            check(ack, from: role, against: commit, links: links, &out)
+        }
     }
 
     /// Takes an acknowledgement of one of this server's logs.
@@ -105,8 +124,22 @@ struct Acknowledger {
             role = AckTracker.ReplicaRole(
                 isSameSite: member.site == links.own.ticket.site, isCentral: member.isCentral)
         }
-        let (verdict, effects) = tracker.receive(ack, from: role)
-        if verdict == .commitMismatch { out.count(.ackCommitMismatch) }
+        if let commit = tracker.commitID(of: ack.log, endingAt: ack.range.through) {
+            return check(ack, from: role, against: commit, links: links, &out)
+        }
+        if unchecked.contains(where: { $0.ack == ack }) { return }
+        guard unchecked.count < Self.uncheckedMax else { return out.count(.ackOverLimit) }
+        unchecked.append((ack, role))
+        out.request(.findCommit(nil, ack.log, ack.range.through))
+    }
+
+    /// Counts an acknowledgement if it ends with the commit that this server wrote there.
+    private mutating func check(
+        _ ack: ReplicaAck, from role: AckTracker.ReplicaRole, against commit: Digest?,
+        links: LinkTable, _ out: inout Output
+    ) {
+        guard commit == ack.range.commit else { return out.count(.ackCommitMismatch) }
+        let effects: [AckTracker.Effect] = tracker.receive(ack, from: role)
         if role.isSameSite, case .complete(_, let status)? = effects.last {
             hedging.fastestReplicas = status.holders
         }
@@ -122,9 +155,6 @@ struct Acknowledger {
             switch effect {
             case .requestAck(let log, let through, let level):
                 requestAcks(of: log, through: through, level: level, links: links, hedgeStart, &out)
-            case .readLogEnd(let log):
-                // No peer has asked (nil), and sequence number 0 selects the log's last commit.
-                if pendingLookups.insert(log).inserted { out.request(.findCommit(nil, log, 0)) }
             case .complete(let writeID, let status):
                 out.count(status.isMet ? .ackMet : .ackLate)
                 out.emit(.acknowledged(writeID, status))

@@ -23,10 +23,12 @@ struct PendingAckRequests<Requester: Hashable & Comparable & Sendable>: Sendable
         ranges[log]?[requester].map { through <= $0.high } ?? false
     }
 
-    /// The open request with the lowest sequence number.
-    func first(for log: LogName) -> (through: UInt64, requester: Requester)? {
-        let open: [(UInt64, Requester)] = (ranges[log] ?? [:]).map { ($0.value.low, $0.key) }
-        return open.min { $0 < $1 }
+    /// Each requester's highest sequence number within `span` that may still be awaited.
+    func open(_ log: LogName, in span: ClosedRange<UInt64>) -> [(
+        requester: Requester, through: UInt64
+    )] {
+        (ranges[log] ?? [:]).filter { span.overlaps($0.value.low...$0.value.high) }
+            .sorted { $0.key < $1.key }.map { ($0.key, min($0.value.high, span.upperBound)) }
     }
 
     /// - Returns: false if the requester has open requests for too many logs.

@@ -417,7 +417,7 @@ struct Replicator {
         }
     }
 
-    private mutating func stream(_ requests: [StreamRequest], to link: Link, _ out: inout Output) {
+    mutating func stream(_ requests: [StreamRequest], to link: Link, _ out: inout Output) {
         sender.queue(requests, to: link.id, &out)
         sendMore(link, &out)
     }

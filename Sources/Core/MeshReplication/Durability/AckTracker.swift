@@ -5,8 +5,7 @@ package import MeshCore
 /// Tracks local writes that wait until enough replicas have acknowledged them.
 ///
 /// This is a state machine without I/O. It requests acks, repeats the requests, and completes a
-/// write at its `AckLevel` or its deadline. An ack counts only if its commit hash matches what this
-/// server wrote. See the article `Acknowledgements`.
+/// write at its `AckLevel` or its deadline. See the article `Acknowledgements`.
 package struct AckTracker: Sendable {
     package static let waitingMax = 4096
     /// How many recent local commits are remembered for checking acks.
@@ -59,17 +58,8 @@ package struct AckTracker: Sendable {
     package enum Effect: Hashable, Sendable {
         /// Request acks from the servers that count towards the level.
         case requestAck(LogName, through: UInt64, AckLevel)
-        /// Read the log's last sequence number and commit hash, and pass them to `setLogEnd`.
-        case readLogEnd(LogName)
         /// The write with this number has reached its level or its deadline.
         case complete(UInt64, Status)
-    }
-
-    package enum Verdict: Hashable, Sendable {
-        /// The ack was recorded, or was already known.
-        case accepted
-        /// This server wrote another commit at that sequence number, or no longer remembers which.
-        case commitMismatch
     }
 
     private typealias AcksByReplica = [NodeID: (range: StoredRange, role: ReplicaRole)]
@@ -85,7 +75,6 @@ package struct AckTracker: Sendable {
     /// The log of each header in `commits`, oldest first.
     private var evictionOrder: ArraySlice<LogName> = []
     private var commits: [LogName: ArraySlice<CommitHeader>] = [:]
-    private var logEnds: [LogName: (through: UInt64, commit: Digest)] = [:]
 
     package init(own: NodeID, isCentral: Bool, mesh: MeshID) {
         self.own = own
@@ -115,6 +104,16 @@ package struct AckTracker: Sendable {
         return list[low]
     }
 
+    /// The hash of a recent local commit; nil if none is remembered that ends there.
+    package func commitID(of log: LogName, endingAt sequence: UInt64) -> Digest? {
+        commit(log, at: sequence).flatMap { $0.last == sequence ? $0.id(in: mesh) : nil }
+    }
+
+    /// The sequence number to request for a write. Replicas acknowledge only whole commits.
+    private func target(of write: PendingWrite) -> UInt64 {
+        commit(write.log, at: write.through)?.last ?? write.through
+    }
+
     /// Starts waiting for acks of a write. Returns nil if too many writes are waiting already.
     package mutating func track(_ write: PendingWrite, now: Instant) -> [Effect]? {
         let acks: AcksByReplica = acksByLog[write.log] ?? [:]
@@ -124,15 +123,10 @@ package struct AckTracker: Sendable {
         guard waitingCount < Self.waitingMax else { return nil }
         waitingCount += 1
         waiting[write.log, default: []].append(write)
-        // Replicas acknowledge only whole commits.
-        let commit = commit(write.log, at: write.through)
-        var effects: [Effect] = commit == nil ? [.readLogEnd(write.log)] : []
-        let through = commit?.last ?? write.through
-        if (requested[write.log]?[write.level]?.through ?? 0) < through {
-            requested[write.log, default: [:]][write.level] = (through, now)
-            effects.append(.requestAck(write.log, through: through, write.level))
-        }
-        return effects
+        let through: UInt64 = target(of: write)
+        guard (requested[write.log]?[write.level]?.through ?? 0) < through else { return [] }
+        requested[write.log, default: [:]][write.level] = (through, now)
+        return [.requestAck(write.log, through: through, write.level)]
     }
 
     package func status(_ log: LogName, _ through: UInt64, level: AckLevel) -> Status {
@@ -172,35 +166,46 @@ package struct AckTracker: Sendable {
         return earlier.through >= ack.range.through && earlier.after <= ack.range.after
     }
 
-    /// Records an ack of a local log. The caller must have verified its signature.
-    package mutating func receive(
-        _ ack: ReplicaAck, from role: ReplicaRole
-    ) -> (verdict: Verdict, effects: [Effect]) {
+    /// Records an ack of a local log. The caller must have verified its signature and commit hash.
+    package mutating func receive(_ ack: ReplicaAck, from role: ReplicaRole) -> [Effect] {
         let (log, range) = (ack.log, ack.range)
-        if isRedundant(ack) { return (.accepted, []) }
-        let expectedHash: Digest? =
-            if let commit = commit(log, at: range.through), commit.last == range.through {
-                commit.id(in: mesh)
-            } else if let end = logEnds[log], end.through == range.through {
-                end.commit
-            } else {
-                nil
-            }
-        guard expectedHash == range.commit else {
-            return (.commitMismatch, expectedHash == nil ? [.readLogEnd(log)] : [])
-        }
+        if isRedundant(ack) { return [] }
         if acksByLog[log] == nil, acksByLog.count >= Self.logsMax {
             acksByLog = acksByLog.filter { waiting[$0.key] != nil }
         }
         // Extend the replica's earlier range if no gap separates it from this one.
-        let earlierStart = acksByLog[log]?[ack.holder].flatMap {
-            $0.range.through >= range.after ? $0.range.after : nil
+        var merged: StoredRange = range
+        if let earlier = acksByLog[log]?[ack.holder]?.range, earlier.through >= range.after,
+            range.through >= earlier.after
+        {
+            let last: StoredRange = earlier.through > range.through ? earlier : range
+            merged = StoredRange(
+                after: min(earlier.after, range.after), through: last.through, commit: last.commit)
         }
-        let merged = StoredRange(
-            after: min(earlierStart ?? range.after, range.after), through: range.through,
-            commit: range.commit)
         acksByLog[log, default: [:]][ack.holder] = (merged, role)
-        return (.accepted, completeWrites(in: log, isExpired: { _ in false }))
+        let completions: [Effect] = completeWrites(in: log, isExpired: { _ in false })
+        return requestSkipped(in: log, through: merged.after) + completions
+    }
+
+    /// Asks for the last waiting write before an ack's range. Its ack in turn leads to the next.
+    private mutating func requestSkipped(in log: LogName, through end: UInt64) -> [Effect] {
+        guard let write = lastWaiting(in: log, where: { $0.through <= end }),
+            let last = requested[log]?[write.level], target(of: write) < last.through
+        else { return [] }
+        let through: UInt64 = target(of: write)
+        requested[log]?[write.level]?.through = through
+        return [.requestAck(log, through: through, write.level)]
+    }
+
+    private func lastWaiting(in log: LogName, where isIncluded: (PendingWrite) -> Bool)
+        -> PendingWrite?
+    {
+        waiting[log]?.filter(isIncluded).max { $0.through < $1.through }
+    }
+
+    /// Whether a write waits for the ack of exactly this sequence number.
+    package func isWaiting(_ log: LogName, at sequence: UInt64) -> Bool {
+        waiting[log]?.contains { target(of: $0) == sequence } ?? false
     }
 
     package func isWaiting(_ log: LogName) -> Bool { waiting[log] != nil }
@@ -209,11 +214,6 @@ package struct AckTracker: Sendable {
     /// disk.
     package mutating func forget(_ node: NodeID) {
         for log in acksByLog.keys { acksByLog[log]?[node] = nil }
-    }
-
-    package mutating func setLogEnd(_ log: LogName, at through: UInt64, with commit: Digest) {
-        if logEnds[log] == nil, logEnds.count >= Self.logsMax { logEnds = [:] }
-        logEnds[log] = (through, commit)
     }
 
     private mutating func completeWrites(
@@ -245,8 +245,9 @@ package struct AckTracker: Sendable {
         for (log, levels) in requested.sorted(by: { $0.key < $1.key }) {
             for (level, last) in levels.sorted(by: { $0.key.name < $1.key.name })
             where now.since(last.at) >= Self.retryInterval {
-                requested[log]?[level]?.at = now
-                effects.append(.requestAck(log, through: last.through, level))
+                let through: UInt64? = lastWaiting(in: log) { $0.level == level }.map(target)
+                requested[log]?[level] = through.map { ($0, now) }
+                if let through { effects.append(.requestAck(log, through: through, level)) }
             }
         }
         return effects

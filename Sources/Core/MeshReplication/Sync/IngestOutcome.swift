@@ -13,9 +13,10 @@ package struct IngestOutcome: Sendable {
     package var previousFrontier: UInt64 = 0
     /// The sequence number up to which the log is now known.
     package var frontier: UInt64 = 0
-    /// The hash of the log's last commit. It is nil if the log is forked or corrupt, in which case
-    /// this server does not acknowledge it.
+    /// The hash of the log's last commit; nil if this server may acknowledge nothing of the log.
     package var commit: Digest?
+    /// Whether earlier records of the log were lost to corruption.
+    package var hasHoles: Bool = false
     /// For a waiting or forked log, the sequence number that new signed headers prove it reached.
     package var signedThrough: UInt64?
     /// The number of new live records.

@@ -24,6 +24,7 @@ struct CommitIngester {
     private let forkEvidence: ForkEvidence
     private let forkResolver: ForkResolver
     private let incidentDetector: IncidentDetector
+    private let missingRecords: MissingRecords
     private var merger: CommitMerger
     private(set) var counterGaps: GapTracker
 
@@ -35,6 +36,7 @@ struct CommitIngester {
         incidentDetector = IncidentDetector(
             node: ruleContext.node, missingRecords: input.missingRecords,
             wallMilliseconds: input.wallMilliseconds)
+        missingRecords = input.missingRecords
         merger = CommitMerger(ruleContext, input: input)
         counterGaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
     }
@@ -118,7 +120,9 @@ struct CommitIngester {
         followUps.forkLosses.finish(received.message, at: ruleContext.node, outcome: &outcome)
         let head: LogHead = work.head(log)
         outcome.frontier = head.frontier
-        outcome.commit = head.isIntact ? head.id : nil
+        let isRefilling: Bool = missingRecords.mayAffect(log.scope)
+        outcome.commit = head.mayAcknowledge(isRefilling: isRefilling) ? head.id : nil
+        outcome.hasHoles = head.firstCorrupt != nil
         if outcome.waitsFor != nil { work.counts.commitsDeferred += 1 }
         return outcome
     }

@@ -56,11 +56,12 @@ package struct Acknowledger: Sendable {
             guard access.hasAnyGrant(scope.namespace) else {
                 throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
             }
-            guard let end = try store.logs.end(of: LogName(scope: scope, author: dot.author)),
-                end.through >= dot.sequence
+            guard try store.logs.holds(dot.sequence, of: LogName(scope: scope, author: dot.author))
             else {
+                try store.repairs.requireComplete(scope)
                 throw MeshError(
-                    .notFound, "this server made no such write in \(scope); ask the one that did")
+                    .notFound, "this server has no such write in \(scope); ask the one that made it"
+                )
             }
         }
         let required = try requirement(options, for: positions.map(\.scope.namespace))

@@ -9,28 +9,56 @@ package struct LogReader: Sendable {
     let source: StoreReader
     let mesh: MeshID
 
-    /// A log's frontier and last commit; nil if the log is absent, forked or corrupt.
+    /// A log's frontier and last commit; nil if the log is absent or forked.
     package func end(of log: LogName) throws -> StoredRange? {
         let head = try source.read { try $0.head(of: log) }
-        guard head.isIntact, head.frontier > 0 else { return nil }
+        guard head.forkStart == nil, head.frontier > 0 else { return nil }
         return StoredRange(after: 0, through: head.frontier, commit: head.id)
     }
 
-    /// The commit that contains a sequence number; nil unless all its records are stored and
-    /// `end(of:)` knows the log.
-    package func storedRange(_ sequence: UInt64, of log: LogName) throws -> StoredRange? {
-        guard let end = try end(of: log), sequence <= end.through else { return nil }
+    /// Finds the commit at a sequence number, if this server may acknowledge all its records.
+    package func completeCommit(at sequence: UInt64, of log: LogName) throws -> CommitLookup {
+        let isRefilling: Bool = source.accessScopes.missingRecords.mayAffect(log.scope)
         var reads = ReadSet()
         reads.commits[log] = [sequence...sequence]
-        let commits = try source.read { try $0.fetch(reads) }.commits[log] ?? []
-        guard let commit = commits.first(where: { $0.header.range.contains(sequence) }),
-            commit.proof.presentCount == commit.header.count,
-            commit.rows.count == commit.header.count, commit.rows.values.allSatisfy(\.isIntact)
-        else { return nil }
-        let header = commit.header
-        return StoredRange(
-            after: header.first - 1, through: header.last,
-            commit: header.id(in: mesh))
+        return try source.read { snapshot -> CommitLookup in
+            let head: LogHead = try snapshot.head(of: log)
+            guard head.mayAcknowledge(isRefilling: isRefilling), sequence <= head.frontier else {
+                return .unavailable
+            }
+            let commits: [StoredCommit] = try snapshot.fetch(reads).commits[log] ?? []
+            guard let commit = commits.first(where: { $0.header.range.contains(sequence) }),
+                commit.proof.presentCount == commit.header.count,
+                commit.rows.count == commit.header.count,
+                commit.rows.values.allSatisfy({ $0.isIntact && $0.isHashTrusted })
+            else { return .incomplete }
+            return .found(range(of: commit.header))
+        }
+    }
+
+    /// Finds the commit at a sequence number by its header, whichever of its records remain.
+    package func commit(at sequence: UInt64, of log: LogName) throws -> CommitLookup {
+        guard try end(of: log) != nil else { return .unavailable }
+        let header: CommitHeader? = try source.read {
+            try $0.commit(of: log, containing: sequence)?.header ?? $0.end(of: log)?.header
+        }
+        guard let header, header.range.contains(sequence) else { return .unavailable }
+        return .found(range(of: header))
+    }
+
+    /// Whether this server counts as a copy of its own write: it has the write or a successor.
+    package func holds(_ sequence: UInt64, of log: LogName) throws -> Bool {
+        let head: LogHead = try source.read { try $0.head(of: log) }
+        // Unless records were lost, an absent one was superseded.
+        if head.isIntact, source.accessScopes.missingRecords.ownWrites[log] == nil {
+            return sequence <= head.frontier
+        }
+        guard case .found = try completeCommit(at: sequence, of: log) else { return false }
+        return true
+    }
+
+    private func range(of header: CommitHeader) -> StoredRange {
+        StoredRange(after: header.first - 1, through: header.last, commit: header.id(in: mesh))
     }
 
     /// The logs of user records that some nodes wrote, with their frontiers.
