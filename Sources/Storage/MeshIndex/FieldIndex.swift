@@ -6,13 +6,15 @@ package import MeshStore
 /// Runs queries on the fields of JSON records, using a secondary index in its own SQLite database.
 ///
 /// `IndexFollower` derives the index from the store's change feed, so it can always be rebuilt. A
-/// namespace is indexed when it is first queried. Each query first catches up with the feed, so its
-/// result includes every write that this server has acknowledged. The index yields only keys; the
-/// values come from the store, which verifies them.
+/// namespace is indexed when it is first queried. A query waits until the namespaces that it reads
+/// have caught up, so its result includes every write that this server has acknowledged. The index
+/// yields only keys; the values come from the store, which verifies them.
 package final class FieldIndex: Sendable {
     let store: StoreReader
     package let follower: IndexFollower
-    package let sqlScheduler = SQLScheduler()
+    package let updates: IndexUpdates
+    let slots: QuerySlots = QuerySlots()
+    let sqlScheduler = SQLScheduler()
     /// All scans share this thread, so that they occupy one core and none of the store's readers.
     let scanThread: ReaderPool = ReaderPool(count: 1)
     let scans = PausedScans()
@@ -23,6 +25,7 @@ package final class FieldIndex: Sendable {
         follower = IndexFollower(of: store, path: path, observer: observer) {
             store.purging.isBeforeHorizon($0)
         }
+        updates = IndexUpdates(of: follower)
     }
 
     /// The indexed fields of a namespace; nil if it has no definition.
@@ -30,18 +33,17 @@ package final class FieldIndex: Sendable {
         try StoredDefinition.read(namespace, in: store)
     }
 
-    package func catchUp() throws { try follower.catchUp() }
-
     /// Drops the unfinished scans of a namespace, whose page tokens could reveal erased records.
     package func cancelScans(of namespace: String) async {
         // While this runs on their thread, all scans are paused.
         await Task(executorPreference: scanThread) { self.scans.removeAll(of: namespace) }.value
     }
 
-    /// Shrinks the index's files by a bounded amount, and drops abandoned scans. Call about once
-    /// a second.
+    /// Starts the background updates that are due, shrinks the index's files by a bounded amount,
+    /// and drops abandoned scans. Call about once a second.
     package func maintain() {
         follower.maintain()
+        updates.wakeIfLagging()
         scans.removeExpired()
     }
 }

@@ -6,7 +6,8 @@ internal import MeshStore
 
 /// Saves two positions of the store's change feed in the index file's table `place`.
 ///
-/// `appliedRow` says how far the feed has been applied. `readRow` says where the feed ended when
+/// `appliedRow` says how far every namespace has applied the feed. One that was further ahead
+/// repeats some changes at a restart, which is harmless. `readRow` says where the feed ended when
 /// the index last read records. The index may contain data as new as `readRow`. If the store is
 /// restored to an earlier position, the index must therefore be rebuilt.
 enum IndexCheckpoint {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CSQLite
-internal import Dispatch
 internal import Glibc
 internal import MeshCore
 internal import MeshQuery
@@ -19,34 +18,34 @@ package struct IndexIncomplete: Error, Sendable {
 
 /// Keeps the query index up to date by applying the store's change feed to it.
 ///
-/// A new namespace is backfilled in batches. Writes to the store never wait for the index, and a
-/// failure here harms no record: a lost or corrupt file is rebuilt.
+/// Each namespace has its own position in the feed, and is built and updated in slices. Writes
+/// never wait for the index, and a failure here harms no record: a lost or corrupt file is rebuilt.
 package final class IndexFollower: Sendable {
-    private static let recordsPerCommit = 500
     /// The saved position may lag for this many calls of `maintain`.
     private static let unsavedTicksMax = 600
 
     struct NamespaceIndex {
         let tables: IndexTables
         var isComplete: Bool
-        var count = 0
-        let composites = CompositeIndexes()
+        var position: FeedPosition
+        var count: Int = 0
+        let composites: CompositeIndexes = CompositeIndexes()
+        /// This opens when the tables become complete or are dropped.
+        let buildEnded: Latch = Latch()
+        /// Only its holder queues slices, so that many waiting queries delay no other namespace.
+        let turn: AsyncSemaphore = AsyncSemaphore(permits: 1)
     }
 
     private struct State {
         var database: DatabasePool?
         var indexes: [String: NamespaceIndex] = [:]
-        var position = FeedPosition.beginning
-        /// The ID of the feed that `position` refers to. When the ID changes, the store may contain
-        /// records that the feed never reported, so the index is rebuilt.
+        /// The ID of the feed that the positions refer to. When the ID changes, the store may
+        /// contain records that the feed never reported, so the index is rebuilt.
         var epoch: [UInt8] = []
-        /// The position saved in the file. It lags behind `position` after changes are skipped.
-        var savedPosition = FeedPosition.beginning
-        var ticksSinceSave = 0
-        /// Whether a namespace is being added to `indexes`, so that no change may be skipped.
-        var isAddingNamespace = false
-        /// Signalled and replaced when an index becomes complete or is dropped.
-        var progress = DispatchSemaphore(value: 0)
+        /// The position saved in the file, which every index has reached.
+        var savedPosition: FeedPosition = .beginning
+        var ticksSinceSave: Int = 0
+        var hasLookedForFile: Bool = false
     }
 
     let store: any IndexSource
@@ -56,12 +55,11 @@ package final class IndexFollower: Sendable {
     /// records, and must be rebuilt. On a standby, reading the feed throws instead.
     private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     private let observer: (any IndexObserver)?
-    /// Serialises all changes to the index.
-    private let queue = DispatchQueue(label: "mesh.index")
+    let queue: IndexQueue = IndexQueue()
     private let state = Mutex(State())
     private let vacuum = Mutex(IndexVacuum())
 
-    /// Nothing is opened before the first query.
+    /// Nothing is opened before the first query or call of `maintain`.
     init(
         of store: any IndexSource, path: String?, observer: (any IndexObserver)? = nil,
         hasMissedPurge: @escaping @Sendable (FeedPosition) -> Bool = { _ in false }
@@ -72,115 +70,149 @@ package final class IndexFollower: Sendable {
         self.path = path
     }
 
+    var namespaces: [String] { state.withLock { Array($0.indexes.keys) } }
+
+    func index(of namespace: String) -> NamespaceIndex? { state.withLock { $0.indexes[namespace] } }
+
+    func completeIndex(_ spec: IndexSpec) throws -> (index: NamespaceIndex, database: DatabasePool)
+    {
+        let (index, database) = state.withLock { ($0.indexes[spec.namespace], $0.database) }
+        guard let index, let database, spec.matches(index.tables) else {
+            throw IndexIncomplete(namespace: spec.namespace, count: 0)
+        }
+        if index.isComplete { return (index, database) }
+        throw IndexIncomplete(namespace: spec.namespace, count: index.count)
+    }
+
     // MARK: Following
 
-    /// Starts to build a namespace's tables, unless they match its definition and its policy.
-    /// Returns a predicate that tells whether given tables match.
-    @discardableResult
-    func require(_ namespace: String) throws -> (NamespaceIndex?) -> Bool {
-        let definition: IndexDefinition =
-            try StoredDefinition.read(namespace, in: store) ?? IndexDefinition(fields: [])
-        // Without a policy the audience is "", which matches no scope, so nothing is indexed.
-        let audience: String = try store.currentScope(of: namespace).map(IndexTables.audience) ?? ""
-        func isCurrent(_ index: NamespaceIndex?) -> Bool {
-            index?.tables.definition == definition && index?.tables.audience == audience
-        }
-        // Avoid the queue if the tables are current, as it may be busy with other namespaces.
-        if !isCurrent(state.withLock { $0.indexes[namespace] }) {
-            try queue.sync { try self.startBuild(namespace, definition, audience: audience) }
-        }
-        return isCurrent
+    /// Whether a namespace's index has changes to apply. This does no I/O.
+    func lags(_ namespace: String) -> Bool {
+        let (position, epoch) = state.withLock { ($0.indexes[namespace]?.position, $0.epoch) }
+        guard let position else { return false }
+        return epoch != store.epoch || store.hasChanged(namespace, after: position)
     }
 
-    /// Returns the complete tables of a namespace, waiting up to `timeout` while they are built.
-    func index(
-        _ namespace: String, _ timeout: Duration = .seconds(1)
-    ) throws -> (NamespaceIndex, DatabasePool) {
-        let deadline: DispatchTime = .now() + timeout / Duration.seconds(1)
-        let isCurrent: (NamespaceIndex?) -> Bool = try require(namespace)
-        while true {
-            let (index, database, progress) = state.withLock {
-                ($0.indexes[namespace], $0.database, $0.progress)
+    /// Blocks until every index has passed the present end of the feed.
+    package func catchUp() throws {
+        let target: FeedPosition = store.lastPosition
+        for namespace in namespaces where lags(namespace) {
+            while try queue.sync({ try applySlice(of: namespace) }) ?? target < target {}
+        }
+    }
+
+    /// Applies some of a namespace's changes. Only a job on the queue may call this.
+    ///
+    /// - Returns: The index's new position if changes remain, and otherwise nil.
+    func applySlice(of namespace: String) throws -> FeedPosition? {
+        discardIfFeedRestarted()
+        guard lags(namespace), let tables: IndexTables = tables(serving: namespace) else {
+            return nil
+        }
+        var slice = FeedSlice(of: namespace, from: skipUnchanged())
+        var capture = ChangeCapture(of: namespace, tables, for: observer)
+        var hasWritten: Bool = false
+        do {
+            try commit { db in
+                var writer = IndexWriter(tables, db)
+                try queue.slice {
+                    for change in try slice.step(in: store, hasMissedPurge: hasMissedPurge) {
+                        hasWritten = true
+                        try capture.record(change.key, in: change.scope, of: db) {
+                            try writer.put(change.state, of: change.key, in: change.scope)
+                        }
+                    }
+                    return !slice.isExhausted
+                }
+                try writer.finish()
+                return slice.positions.values.min() ?? .beginning
             }
-            guard let index, let database, isCurrent(index) else {
-                throw IndexIncomplete(namespace: namespace, count: 0)
+        } catch {
+            guard error is IndexFile.Outdated || isCorruption(error) else { throw error }
+            deleteDatabase()
+            return nil
+        }
+        if hasWritten { capture.report() }
+        state.withLock { state in
+            for (name, position) in slice.positions { state.indexes[name]?.position = position }
+        }
+        return slice.isExhausted ? nil : slice.positions[namespace]
+    }
+
+    /// Moves each index past other namespaces' changes without I/O, and returns the positions.
+    private func skipUnchanged() -> [String: FeedPosition] {
+        state.withLock { state in
+            for (name, position) in state.indexes.mapValues(\.position) {
+                state.indexes[name]?.position = store.skipUnchanged(name, after: position)
             }
-            if index.isComplete { return (index, database) }
-            guard progress.wait(timeout: deadline) == .success else {
-                throw IndexIncomplete(namespace: namespace, count: index.count)
-            }
-            // Each waiter wakes the next.
-            progress.signal()
+            return state.indexes.mapValues(\.position)
         }
     }
 
-    /// Applies the changes since the last call.
-    func catchUp() throws {
-        let (position, epoch, hasIndexes) = state.withLock {
-            ($0.position, $0.epoch, !$0.indexes.isEmpty)
+    /// Runs a transaction that also saves the position which `body` returns.
+    private func commit(_ body: (Database) throws -> FeedPosition) throws {
+        let saved: FeedPosition = try open().write { db in
+            let position: FeedPosition = try body(db)
+            try IndexCheckpoint.save(position, of: state.withLock { $0.epoch }, from: store, in: db)
+            return position
         }
-        if hasIndexes, epoch != store.epoch { discard() }
-        guard hasIndexes, position < store.lastPosition, !trySkipToEnd() else { return }
-        try queue.sync { try self.follow() }
-    }
-
-    /// If no indexed namespace has changed, moves to the feed's end without I/O and returns true.
-    @discardableResult
-    private func trySkipToEnd() -> Bool {
-        let (end, epoch) = (store.lastPosition, store.epoch)
-        return state.withLock { state in
-            let position: FeedPosition = state.position
-            guard !state.isAddingNamespace, state.epoch == epoch, !state.indexes.isEmpty,
-                state.indexes.keys.allSatisfy({ store.lastChange(in: $0) <= position })
-            else { return false }
-            state.position = max(position, end)
-            return true
+        state.withLock { state in
+            state.savedPosition = saved
+            state.ticksSinceSave = 0
         }
     }
 
-    /// Opens the database, and creates or replaces a namespace's tables unless they are current.
-    private func startBuild(_ namespace: String, _ definition: IndexDefinition, audience: String)
-        throws
-    {
-        let database = try open()
-        let known = state.withLock { $0.indexes[namespace] }
-        if let known, known.tables.definition == definition, known.tables.audience == audience {
-            return
-        }
-        state.withLock { $0.isAddingNamespace = true }
-        defer { state.withLock { $0.isAddingNamespace = false } }
+    private func discardIfFeedRestarted() {
+        let epoch: [UInt8] = store.epoch
+        if state.withLock({ !$0.indexes.isEmpty && $0.epoch != epoch }) { deleteDatabase() }
+    }
+
+    // MARK: Building
+
+    /// Starts to build a namespace's tables, unless they match.
+    func require(_ spec: IndexSpec) async throws {
+        if spec.matches(tables(serving: spec.namespace)) { return }
+        try await queue.run { try self.startBuild(spec) }
+    }
+
+    private func startBuild(_ spec: IndexSpec) throws {
+        discardIfFeedRestarted()
+        let database: DatabasePool = try open()
+        let namespace: String = spec.namespace
+        let known: IndexTables? = tables(serving: namespace)
+        if spec.matches(known) { return }
         // The feed covers the scopes that appear after this position.
-        let (position, epoch) = (store.lastPosition, store.epoch)
-        let scopes = try store.scopes().filter {
-            $0.namespace == namespace && IndexTables.audience(of: $0) == audience
+        let position: FeedPosition = store.lastPosition
+        if namespaces.isEmpty {
+            let epoch: [UInt8] = store.epoch
+            state.withLock { $0.epoch = epoch }
+            try commit { _ in position }
         }
-        let tables = try database.write { db in
-            if let known { try known.tables.drop(db) }
+        let scopes: [Scope] = try store.scopes().filter {
+            $0.namespace == namespace && IndexTables.audience(of: $0) == spec.audience
+        }
+        let tables: IndexTables = try database.write { db in
+            try known?.drop(db)
             try db.run(
                 "INSERT OR REPLACE INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(namespace),
-                .bytes(definition.encoded), .text(audience))
-            let tables = IndexTables(number: db.lastInsertedRowID, definition, audience: audience)
+                .bytes(spec.definition.encoded), .text(spec.audience))
+            let tables = IndexTables(
+                number: db.lastInsertedRowID, spec.definition, audience: spec.audience)
             try tables.create(db)
             return tables
         }
-        if state.withLock({ $0.indexes.isEmpty }) {
-            try database.write {
-                try IndexCheckpoint.save(position, of: epoch, from: store, in: $0)
-            }
-            state.withLock {
-                ($0.position, $0.savedPosition, $0.epoch) = (position, position, epoch)
-            }
-        }
-        state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isComplete: false) }
-        queue.async { self.backfill(namespace, tables, scopes: scopes[...], after: nil) }
+        replace(
+            namespace, with: NamespaceIndex(tables: tables, isComplete: false, position: position))
+        queue.submit { self.backfill(namespace, tables, scopes: scopes[...], after: nil) }
     }
 
-    /// Indexes one batch of existing records and queues the next, so other work can run in between.
+    /// Indexes one slice of existing records and queues the next, so other work can run in between.
     private func backfill(
         _ namespace: String, _ tables: IndexTables, scopes: ArraySlice<Scope>, after: RecordKey?
     ) {
-        let isWanted = state.withLock { $0.indexes[namespace]?.tables.number == tables.number }
-        guard isWanted, let database = state.withLock({ $0.database }) else { return }
+        guard let index = index(of: namespace), index.tables.number == tables.number,
+            let database = state.withLock({ $0.database })
+        else { return }
         do {
             guard let scope = scopes.first else {
                 try database.write { db in
@@ -189,81 +221,43 @@ package final class IndexFollower: Sendable {
                     // Without statistics, SQLite's planner chooses the wrong index.
                     try db.execute(sql: "PRAGMA analysis_limit = 1000; ANALYZE")
                 }
-                state.withLock { $0.indexes[namespace]?.isComplete = true }
-                observer?.indexReplaced(namespace)
-                return wakeWaiters()
+                return serve(namespace, from: tables)
             }
-            let page = try store.list(scope, after: after, limit: Self.recordsPerCommit)
+            var last: RecordKey? = after
             try database.write { db in
                 var writer = IndexWriter(tables, db)
-                for record in page { try writer.put(record, of: record.key, in: scope) }
+                try queue.slice {
+                    let page = try store.list(scope, after: last, limit: IndexQueue.recordsPerStep)
+                    for record in page { try writer.put(record, of: record.key, in: scope) }
+                    state.withLock { $0.indexes[namespace]?.count += page.count }
+                    last = page.count < IndexQueue.recordsPerStep ? nil : page.last?.key
+                    return last != nil
+                }
                 try writer.finish()
                 try IndexCheckpoint.saveReadPosition(from: store, in: db)
             }
-            state.withLock { $0.indexes[namespace]?.count += page.count }
-            let isLast = page.count < Self.recordsPerCommit
-            queue.async {
+            queue.submit { [last] in
                 self.backfill(
-                    namespace, tables, scopes: isLast ? scopes.dropFirst() : scopes,
-                    after: isLast ? nil : page.last?.key)
+                    namespace, tables, scopes: last == nil ? scopes.dropFirst() : scopes,
+                    after: last)
             }
         } catch {
             // The next query restarts the build.
-            state.withLock { $0.indexes[namespace] = nil }
+            replace(namespace, with: nil)
             store.report(operation: "build a query index", error: error)
             do { try database.write(tables.delete) } catch {
                 store.report(operation: "drop an unfinished query index", error: error)
             }
-            wakeWaiters()
         }
     }
 
-    private func wakeWaiters() {
-        state.withLock { exchange(&$0.progress, with: DispatchSemaphore(value: 0)) }.signal()
-    }
-
-    private func follow() throws {
-        let database = try open()
-        let target = store.lastPosition
-        while !trySkipToEnd() {
-            let (position, epoch, indexes) = state.withLock { ($0.position, $0.epoch, $0.indexes) }
-            guard position < target, !indexes.isEmpty else { return }
-            let page = try store.changes(after: position, limit: Self.recordsPerCommit) {
-                indexes[$0.namespace] != nil
-            }
-            if hasMissedPurge(position) { return deleteDatabase() }
-            // The page may include changes after `target`, for which the store's caches may still
-            // be stale. Stop at `target`, so that the next call applies those changes again and
-            // notifies live queries again.
-            let isFeedExhausted = page.position == position
-            let reached = isFeedExhausted ? target : min(page.position, target)
-            var captures: [ChangeCapture] = []
-            try database.write { db in
-                for (name, changes) in Dictionary(grouping: page.changes, by: \.scope.namespace) {
-                    guard let tables = indexes[name]?.tables else { continue }
-                    var writer = IndexWriter(tables, db)
-                    var capture = ChangeCapture(of: name, tables, for: observer)
-                    for change in changes {
-                        try capture.record(change.key, in: change.scope, of: db) {
-                            try writer.put(change.state, of: change.key, in: change.scope)
-                        }
-                    }
-                    try writer.finish()
-                    captures.append(capture)
-                }
-                try IndexCheckpoint.save(reached, of: epoch, from: store, in: db)
-            }
-            for capture in captures { capture.report() }
-            state.withLock { state in
-                state.position = max(state.position, reached)
-                (state.savedPosition, state.ticksSinceSave) = (reached, 0)
-            }
-        }
+    private func replace(_ namespace: String, with index: NamespaceIndex?) {
+        state.withLock { exchange(&$0.indexes[namespace], with: index) }?.buildEnded.open()
     }
 
     /// Adds a multi-column SQLite index in the background. Queries keep working meanwhile.
     func build(_ key: IndexKey, in namespace: String, for composites: CompositeIndexes) {
-        queue.async { [self] in
+        queue.submit { [self] in
             let (index, database) = state.withLock { ($0.indexes[namespace], $0.database) }
             guard let index, let database, index.composites === composites else { return }
             do { try composites.build(key, in: database) } catch {
@@ -290,115 +284,64 @@ package final class IndexFollower: Sendable {
         state.withLock { $0.indexes[namespace]?.tables }
     }
 
-    /// Switches to complete and current tables. Call within `pausingUpdates`.
+    /// Switches to complete tables. Only a job on the queue, as in `pausingUpdates`, may call this.
     func serve(_ namespace: String, from tables: IndexTables) {
-        state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isComplete: true) }
+        guard let old: NamespaceIndex = index(of: namespace) else { return }
+        let new = NamespaceIndex(tables: tables, isComplete: true, position: old.position)
+        state.withLock { $0.indexes[namespace] = new }
         observer?.indexReplaced(namespace)
-        wakeWaiters()
+        old.buildEnded.open()
     }
 
     // MARK: The database
 
-    /// The layout of the tables and the version of ICU. A file with another value is rebuilt.
-    private static var format: Int32 { 2 << 24 | Collation.libraryVersion }
-
     private var fileExists: Bool { path.map { access($0, F_OK) == 0 } ?? false }
 
-    /// The file has another format, or the store cannot continue from its position.
-    private struct Outdated: Error {}
-
-    /// Shrinks the index's files by a bounded amount. Call about once a second.
+    /// Saves the position and shrinks the files by a bounded amount. Call about once a second.
     func maintain() {
-        guard let database = state.withLock({ $0.database }) else { return }
-        trySkipToEnd()
-        if path == nil { return }
-        let (saved, position, ticks) = state.withLock { state in
-            state.ticksSinceSave += 1
-            return (state.savedPosition, state.position, state.ticksSinceSave)
+        // In memory there is nothing to save, and a long query may occupy the queue.
+        guard path != nil else {
+            _ = skipUnchanged()
+            return
         }
-        // Save now and then, or a restart would reread the skipped changes or have to rebuild.
-        if saved < position, ticks >= Self.unsavedTicksMax || hasMissedPurge(saved) {
-            // After a failure the older position stays valid, and the next call tries again.
-            try? queue.sync { try savePosition() }
+        queue.sync {
+            // An existing file is followed from the start, so that no query finds a backlog.
+            if !state.withLock({ exchange(&$0.hasLookedForFile, with: true) }), fileExists {
+                // After a failure, the first query tries again and reports the error.
+                _ = try? open()
+            }
+            discardIfFeedRestarted()
+            guard let database = state.withLock({ $0.database }) else { return }
+            let (saved, ticks) = state.withLock { state in
+                state.ticksSinceSave += 1
+                return (state.savedPosition, state.ticksSinceSave)
+            }
+            // Save now and then, or a restart would reread the skipped changes or have to rebuild.
+            if let position: FeedPosition = skipUnchanged().values.min(), saved < position,
+                ticks >= Self.unsavedTicksMax || hasMissedPurge(saved)
+            {
+                // After a failure the older position stays valid, and the next call tries again.
+                try? commit { _ in position }
+            }
+            // An error, such as a busy reader or a full disk, only postpones the vacuum.
+            try? database.withWriter { db in try vacuum.withLock { try $0.step(db) } }
         }
-        // An error, such as a busy reader or a full disk, only postpones the vacuum.
-        try? database.withWriter { db in try vacuum.withLock { try $0.step(db) } }
     }
 
-    private func savePosition() throws {
-        let (database, position, epoch) = state.withLock { ($0.database, $0.position, $0.epoch) }
-        try database?.write { try IndexCheckpoint.save(position, of: epoch, from: store, in: $0) }
-        state.withLock { ($0.savedPosition, $0.ticksSinceSave) = (position, 0) }
-    }
-
-    /// The catalogue of indexed namespaces. `whole` is 1 once the backfill is complete.
-    private static let schema = """
-        CREATE TABLE IF NOT EXISTS namespace(number INTEGER PRIMARY KEY AUTOINCREMENT,
-            name TEXT NOT NULL UNIQUE, definition BLOB NOT NULL, audience TEXT NOT NULL,
-            whole INTEGER NOT NULL);
-        """
-
-    /// Opens the database, and replaces it with an empty one if it is corrupt or outdated.
     private func open() throws -> DatabasePool {
         if let known = state.withLock({ $0.database }) { return known }
-        do { return try load() } catch {
-            guard let path, !isOutage(error) else { throw error }
-            for suffix in ["", "-wal", "-shm"] { unlink(path + suffix) }
-            return try load()
-        }
-    }
-
-    private func load() throws -> DatabasePool {
-        let options = Database.Options { db in
-            Collation.install(in: db.handle)
-            try IndexVacuum.enable(db)
-            // The feed repeats the commits that a power failure loses.
-            try db.execute(sql: "PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON")
-            try db.execute(sql: "PRAGMA cache_size = -8192; PRAGMA temp_store = MEMORY")
-            try SQLFunctions.install(in: db)
-        }
-        let database = try DatabasePool(
-            path: path ?? Database.inMemory, readerCount: path == nil ? 0 : 2, options: options)
-        let epoch = store.epoch
-        let (position, indexes) = try database.write {
-            db -> (FeedPosition, [String: NamespaceIndex]) in
-            if try db.integer("PRAGMA user_version") != Self.format {
-                guard try !db.tableExists("namespace") else { throw Outdated() }
-                try db.execute(sql: Self.schema + "PRAGMA user_version = \(Self.format)")
-                // A new file contains no erased records, so mark all erasures as applied.
-                try IndexScrub.save(try store.erasureMarks(), in: db)
-            }
-            guard let position = try IndexCheckpoint.resume(in: db, from: store) else {
-                throw Outdated()
-            }
-            // Drop the tables that were still being filled when the process ended.
-            try Self.drop("WHERE whole = 0", db)
-            var indexes: [String: NamespaceIndex] = [:]
-            for (name, tables) in try Self.catalogue("WHERE whole = 1", db) {
-                indexes[name] = NamespaceIndex(tables: tables, isComplete: true)
-            }
-            return (position, indexes)
-        }
+        let epoch: [UInt8] = store.epoch
+        let file: IndexFile = try IndexFile.open(at: path, of: store)
         state.withLock { state in
-            (state.database, state.position, state.indexes) = (database, position, indexes)
-            (state.epoch, state.savedPosition) = (epoch, position)
+            state.database = file.database
+            state.epoch = epoch
+            state.savedPosition = file.position
+            for (name, tables) in file.indexes {
+                state.indexes[name] = NamespaceIndex(
+                    tables: tables, isComplete: true, position: file.position)
+            }
         }
-        return database
-    }
-
-    private static func catalogue(_ whereClause: String, _ db: Database) throws -> [(
-        String, IndexTables
-    )] {
-        try db.rows("SELECT name, number, definition, audience FROM namespace \(whereClause)") {
-            row in
-            let definition = try IndexDefinition(decoding: row.bytes(2))
-            return (row.text(0), IndexTables(number: row.int(1), definition, audience: row.text(3)))
-        }
-    }
-
-    static func drop(_ whereClause: String, _ db: Database) throws {
-        for (_, tables) in try catalogue(whereClause, db) { try tables.drop(db) }
-        try db.execute(sql: "DELETE FROM namespace \(whereClause)")
+        return file.database
     }
 
     /// Deletes the index, because it is corrupt or the feed cannot bring it up to date. The next
@@ -407,9 +350,7 @@ package final class IndexFollower: Sendable {
 
     private func deleteDatabase() {
         closeDatabase()
-        defer { wakeWaiters() }
-        guard let path else { return }
-        for suffix in ["", "-wal", "-shm"] { unlink(path + suffix) }
+        if let path { IndexFile.delete(at: path) }
     }
 
     /// Stops any build, and leaves the files for another follower.
@@ -422,7 +363,10 @@ package final class IndexFollower: Sendable {
         let (database, indexes) = state.withLock {
             (exchange(&$0.database, with: nil), exchange(&$0.indexes, with: [:]))
         }
-        for name in indexes.keys { observer?.indexReplaced(name) }
+        for (name, index) in indexes {
+            observer?.indexReplaced(name)
+            index.buildEnded.open()
+        }
         database?.close()
     }
 }
@@ -432,4 +376,10 @@ func isOutage(_ error: any Error) -> Bool {
     if case StoreError.unavailable = error { return true }
     guard let code: Int32 = (error as? SQLError)?.primaryCode else { return false }
     return code == SQLITE_INTERRUPT || code == SQLITE_ABORT
+}
+
+/// Whether an error shows that the index database is corrupt.
+func isCorruption(_ error: any Error) -> Bool {
+    let code: Int32? = (error as? SQLError)?.primaryCode
+    return error is CorruptIndexRow || code == SQLITE_CORRUPT || code == SQLITE_NOTADB
 }

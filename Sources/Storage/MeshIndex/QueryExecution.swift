@@ -9,10 +9,13 @@ extension FieldIndex {
     /// Runs a query against the index. This blocks on disk I/O.
     ///
     /// - Parameter timeout: how long to wait for an index that is being built.
-    package func execute(_ query: Query, timeout: Duration = .seconds(1)) throws -> ResultPage {
+    package func execute(_ query: Query, timeout: Duration = .seconds(1)) async throws -> ResultPage
+    {
         var query = query
         if let text = query.text, TextSearch.words(of: text).isEmpty { query.text = nil }
-        return try translatingErrors(in: query.namespace) { try runIndexed(query, timeout) }
+        return try await translatingErrors(in: query.namespace) {
+            try await runIndexed(query, timeout)
+        }
     }
 
     /// Runs a query from an index if one fits, and otherwise scans records for one time slice.
@@ -28,12 +31,14 @@ extension FieldIndex {
         let declared: IndexDefinition? = try definition(of: query.namespace)
         if mayUseIndex, query.scan == .start, let declared, query.benefits(from: declared) {
             // Fall back to a scan while the index is being built.
-            do { return try execute(query, timeout: .milliseconds(100)) } catch is IndexIncomplete {
+            do {
+                return try await execute(query, timeout: .milliseconds(100))
+            } catch is IndexIncomplete {
             }
         }
         do {
             return try await Task(executorPreference: scanThread) { [self] in
-                try translatingErrors(in: query.namespace) { try runSlice(query, declared) }
+                try await translatingErrors(in: query.namespace) { try runSlice(query, declared) }
             }.value
         } catch let error as SQLError where error.primaryCode == SQLITE_FULL {
             throw QueryError(
@@ -54,24 +59,47 @@ extension FieldIndex {
         return result
     }
 
-    /// Starts building the indexes that a query needs, and waits briefly for them.
-    package func prepare(for query: Query) throws {
+    /// Brings the indexes that a query needs up to date, and waits briefly for any that are new.
+    package func prepare(for query: Query) async throws {
         try query.check { try definition(of: $0) }
-        for name in query.namespaces { _ = try follower.index(name) }
+        for name in query.namespaces { _ = try await updates.prepare(name) }
     }
 
     /// Counts the kinds of values in each indexed field.
-    package func statistics(of namespace: String) throws -> FieldStatistics {
-        try translatingErrors(in: namespace) {
-            try catchUp()
-            let (index, database) = try follower.index(namespace)
-            try catchUp()
-            return try database.read { try index.tables.statistics(of: namespace, $0) }
+    package func statistics(of namespace: String) async throws -> FieldStatistics {
+        try await statistics(of: updates.prepare(namespace))
+    }
+
+    func statistics(of spec: IndexSpec) async throws -> FieldStatistics {
+        try await translatingErrors(in: spec.namespace) {
+            try await read(spec) { index, db, _ in
+                try index.tables.statistics(of: spec.namespace, db)
+            }
         }
     }
 
-    private func translatingErrors<T>(in namespace: String, _ body: () throws -> T) throws -> T {
-        do { return try body() } catch is CorruptIndexRow {
+    /// Runs `body` on a snapshot of the index once a slot is free. It may run twice.
+    private func read<Value: Sendable>(
+        _ spec: IndexSpec,
+        _ body:
+            @escaping @Sendable (IndexFollower.NamespaceIndex, Database, StepMeter) throws -> Value
+    ) async throws -> Value {
+        try await slots.run { [follower] promote in
+            let attempt: @Sendable () throws -> Value = {
+                let (index, database) = try follower.completeIndex(spec)
+                return try database.read { db in
+                    try StepMeter.measure(db, promote: promote) { try body(index, db, $0) }
+                }
+            }
+            // An index in memory has one connection, which queries share with its updates.
+            return try follower.path == nil ? await follower.queue.run(attempt) : attempt()
+        }
+    }
+
+    private func translatingErrors<T>(in namespace: String, _ body: () async throws -> T)
+        async throws -> T
+    {
+        do { return try await body() } catch let error where isCorruption(error) {
             follower.discard()
             throw IndexIncomplete(namespace: namespace, count: 0)
         } catch let error as SQLError {
@@ -82,9 +110,6 @@ extension FieldIndex {
             switch error.primaryCode {
             case SQLITE_INTERRUPT:
                 throw QueryError("the query exceeded its time limit; add filters to narrow it")
-            case SQLITE_CORRUPT, SQLITE_NOTADB:
-                follower.discard()
-                throw IndexIncomplete(namespace: namespace, count: 0)
             case SQLITE_ERROR where complexityErrors.contains(where: message.hasPrefix):
                 throw QueryError("the query is too complex (\(message)); use fewer conditions")
             // The definition was replaced, or the index discarded, after the tables were chosen.
@@ -96,27 +121,24 @@ extension FieldIndex {
         }
     }
 
-    private func runIndexed(_ query: Query, _ timeout: Duration) throws -> ResultPage {
+    private func runIndexed(_ query: Query, _ timeout: Duration) async throws -> ResultPage {
         try query.check { try definition(of: $0) }
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
         try store.repairs.requireComplete(namespaces: query.namespaces, site: site)
-        // `catchUp` makes `follower` apply the store's change feed to the indexes. It discards them
-        // if the feed has restarted, so it must run before the tables are chosen. The second call
-        // applies the changes that arrived during the wait for the tables.
-        try catchUp()
-        let (index, database) = try follower.index(query.namespace, timeout)
-        let joined = try query.join.map { try follower.index($0.namespace, timeout).0.tables }
-        try catchUp()
-        let result: ResultPage = try database.read { db in
-            try StepMeter.measure(db) { meter in
-                try QueryRun(query, index.tables, joined: joined, db: db, store: store)
-                    .execute(meter)
+        let spec: IndexSpec = try await updates.prepare(query.namespace, timeout: timeout)
+        var joinSpec: IndexSpec?
+        if let join = query.join {
+            joinSpec = try await updates.prepare(join.namespace, timeout: timeout)
+        }
+        return try await read(spec) { [follower, store, joinSpec] index, db, meter in
+            let joined: IndexTables? = try joinSpec.map(follower.completeIndex)?.index.tables
+            let run = try QueryRun(query, index.tables, joined: joined, db: db, store: store)
+            let result: ResultPage = try run.execute(meter)
+            // Build a composite index once queries have wasted enough work for lack of it.
+            if let key: IndexKey = result.indexUse.flatMap(index.composites.note) {
+                follower.build(key, in: query.namespace, for: index.composites)
             }
+            return result
         }
-        // Build a composite index once queries have wasted enough work for lack of it.
-        if let key: IndexKey = result.indexUse.flatMap(index.composites.note) {
-            follower.build(key, in: query.namespace, for: index.composites)
-        }
-        return result
     }
 }

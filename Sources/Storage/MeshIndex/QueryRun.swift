@@ -47,6 +47,8 @@ struct QueryRun {
     private static let joinedMax = 50
     /// A page ends once its values exceed this.
     private static let bytesMax = 4 << 20
+    /// A facet sorts its values in memory, so with more matches it walks an index if it can.
+    private static let sortedMatchesMax: Int = 100_000
 
     private let sql: QuerySQL
     private let warnings: [FieldWarning]
@@ -78,10 +80,13 @@ struct QueryRun {
         let search = try PageSearch(sql, db: db, meter: meter)
         let rows: [IndexRow]
         if query.wantsTotal || !query.facets.isEmpty || query.join != nil {
-            result.total = try storeMatches()
-            result.facets = try query.facets.map { ($0, try facetCounts(of: $0)) }
+            let total: Int = try storeMatches()
+            result.total = total
+            result.facets = try query.facets.map { ($0, try facetCounts(of: $0, matches: total)) }
             rows = try search.rows(
                 from: "FROM temp.hit x CROSS JOIN \(tables.rows) d WHERE d.id = x.id")
+            // Unlike deleting the matches, this frees their memory.
+            try db.run("ROLLBACK TO matches")
         } else {
             (rows, result.indexUse) = try search.run()
         }
@@ -112,10 +117,11 @@ struct QueryRun {
                 sql: """
                     CREATE TEMP TABLE hit(id INTEGER PRIMARY KEY, rank);
                     INSERT INTO temp.hit VALUES(0, 0);
-                    ANALYZE temp.hit
+                    ANALYZE temp.hit;
+                    DELETE FROM temp.hit
                     """)
         }
-        try db.run("DELETE FROM temp.hit")
+        try db.run("SAVEPOINT matches")
         var bind = Bindings()
         let (fromClause, rank) = (sql.matches(bind: &bind), sql.isRanked ? "x.rank" : "0")
         try db.run(
@@ -123,9 +129,40 @@ struct QueryRun {
         return db.changesCount
     }
 
-    /// Counts a facet's values. `CROSS JOIN` keeps SQLite from reading the field's whole index.
-    private func facetCounts(of path: FieldPath) throws -> [(value: Scalar, count: Int)] {
+    private func facetCounts(of path: FieldPath, matches: Int) throws -> [(
+        value: Scalar, count: Int
+    )] {
         guard let column = tables.column(of: path, in: "v") else { return [] }
+        // A walk also saves the sorting if every row matches.
+        let lastID: Int = try db.integer("SELECT coalesce(max(id), 0) FROM \(tables.rows)")
+        let walk: String? =
+            matches >= min(lastID, Self.sortedMatchesMax) ? groupsByIndex(of: path) : nil
+        let groups: String = walk ?? groupsBySorting(of: path, column)
+        return try db.rows("\(groups) ORDER BY 2 DESC, 1 LIMIT \(Query.facetValuesMax)") {
+            (Scalar($0.value(0)), Int(clamping: $0.int(1)))
+        }
+    }
+
+    /// Counts a facet's values in constant memory; nil if they are not all in one index.
+    private func groupsByIndex(of path: FieldPath) -> String? {
+        let statistics: FieldStatistics = sql.primary.statistics
+        guard statistics[path, .list] == 0, let column: String = tables.columnName(of: path),
+            let index: String = tables.baseIndex(on: column)
+        else { return nil }
+        // Booleans equal 0 and 1, so they need a pass of their own.
+        let types: [String] =
+            statistics[path, .boolean] > 0
+            ? ["NOT IN ('real', 'null')", "= 'real'"] : ["!= 'null'"]
+        return types.map { type in
+            """
+            SELECT v.\(column), count(*) FROM \(tables.rows) v INDEXED BY \(index)
+            WHERE typeof(v.\(column)) \(type) AND +v.id IN (SELECT id FROM temp.hit) GROUP BY 1
+            """
+        }.joined(separator: " UNION ALL ")
+    }
+
+    /// `CROSS JOIN` keeps SQLite from reading the field's whole index.
+    private func groupsBySorting(of path: FieldPath, _ column: IndexTables.Column) -> String {
         let elementJoin = tables.listIndex(path.list).map { "\(tables.elements($0)) v ON v.doc" }
         var values = """
             SELECT hit.id, \(column.value) AS value
@@ -142,11 +179,10 @@ struct QueryRun {
         }
         // Booleans equal 0 and 1, but have another storage class.
         let type = sql.primary.statistics[path, .boolean] > 0 ? ", typeof(value)" : ""
-        let statement = """
+        return """
             SELECT value, \(count) FROM (\(values)) WHERE value IS NOT NULL
-            GROUP BY value COLLATE BINARY\(type) ORDER BY 2 DESC, 1 LIMIT \(Query.facetValuesMax)
+            GROUP BY value COLLATE BINARY\(type)
             """
-        return try db.rows(statement) { (Scalar($0.value(0)), Int(clamping: $0.int(1))) }
     }
 
     /// Adds the verified records of the rows, except those that are gone.

@@ -30,43 +30,44 @@ extension FieldIndex {
     /// - Parameter admit: receives the namespaces that the statement reads, and may refuse them.
     /// - Returns: the warnings about the columns that it read.
     package func run(
-        _ call: SQLCall, over namespaces: [String], into sink: inout some RowSink,
-        admit: (Set<String>) throws -> Void
-    ) throws -> [FieldWarning] {
+        _ call: SQLCall, over namespaces: [String], isOperator: Bool,
+        into sink: inout some RowSink, admit: (Set<String>) throws -> Void
+    ) async throws -> [FieldWarning] {
         guard let path = follower.path else {
             throw SQLSandboxError(
                 reason:
                     "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server"
             )
         }
-        // Catch up before choosing tables, because a new feed epoch discards the indexes.
-        try catchUp()
         // Build indexes only for the namespaces that occur in the statement's text.
         let text = call.sql.lowercased()
-        var indexes: [String: IndexTables] = [:]
+        var specs: [String: IndexSpec] = [:]
         for name in namespaces where text.contains(name.lowercased()) {
             guard try definition(of: name) != nil else { continue }
             try store.repairs.requireComplete(namespace: name, site: nil)
-            indexes[name] = try follower.index(name).0.tables
+            specs[name] = try await updates.prepare(name)
         }
-        guard !indexes.isEmpty else {
-            // The index file may not exist yet.
-            try SQLSandbox(":memory:", [:], within: call.timeout).checkSyntax(of: call.sql)
-            throw SQLSandboxError(
-                reason:
-                    "the statement uses no indexed namespace that this server holds and you may read (see: meshctl index create)"
-            )
+        return try await sqlScheduler.withSlot(isOperator: isOperator) {
+            guard !specs.isEmpty else {
+                // The index file may not exist yet.
+                try SQLSandbox(":memory:", [:], within: call.timeout).checkSyntax(of: call.sql)
+                throw SQLSandboxError(
+                    reason:
+                        "the statement uses no indexed namespace that this server holds and you may read (see: meshctl index create)"
+                )
+            }
+            let tables = try specs.mapValues { try follower.completeIndex($0).index.tables }
+            let sandbox = try SQLSandbox(path, tables, within: call.timeout)
+            var warnings: [FieldWarning] = try sandbox.run(call, into: &sink, admit: admit)
+            warnings += call.arguments.compactMap { FieldWarning(aboutOperand: $0) }
+            for (namespace, spec) in specs.sorted(by: { $0.key < $1.key }) {
+                guard let columns = sandbox.columnsRead[namespace] else { continue }
+                warnings += try await statistics(of: spec).warnings(
+                    for: columns.map { .init($0.path, .any) })
+                warnings += columns.compactMap(\.ambiguity)
+            }
+            return warnings
         }
-        try catchUp()
-        let sandbox = try SQLSandbox(path, indexes, within: call.timeout)
-        var warnings = try sandbox.run(call, into: &sink, admit: admit)
-        warnings += call.arguments.compactMap { FieldWarning(aboutOperand: $0) }
-        for (namespace, columns) in sandbox.columnsRead.sorted(by: { $0.key < $1.key }) {
-            warnings += try statistics(of: namespace).warnings(
-                for: columns.map { .init($0.path, .any) })
-            warnings += columns.compactMap(\.ambiguity)
-        }
-        return warnings
     }
 }
 

@@ -80,7 +80,9 @@ package struct StandbyIndexer: Sendable {
                 || namespaces.contains(where: { index.tables(serving: $0) == nil })
             {
                 namespaces = try StoredDefinition.namespaces(in: view)
-                for namespace in namespaces { try index.require(namespace) }
+                for namespace in namespaces {
+                    try await index.require(IndexSpec(of: namespace, in: view))
+                }
                 applied = position
             }
             index.maintain()

@@ -12,8 +12,8 @@ package protocol IndexSource: Sendable {
     var epoch: [UInt8] { get }
     var lastPosition: FeedPosition { get }
 
-    /// No record of the namespace has changed after this position.
-    func lastChange(in namespace: String) -> FeedPosition
+    /// Moves a position past the entries that are known, without I/O, to be of other namespaces.
+    func skipUnchanged(_ namespace: String, after position: FeedPosition) -> FeedPosition
 
     func cached<Value: Sendable>(from scope: Scope, _ load: () throws -> Value) throws -> Value
 

@@ -62,7 +62,9 @@ package final class StandbyView: IndexSource {
     package var lastPosition: FeedPosition { end.withLock { $0 } }
 
     /// A standby does not learn which namespaces a commit touched.
-    package func lastChange(in namespace: String) -> FeedPosition { lastPosition }
+    package func skipUnchanged(_ namespace: String, after position: FeedPosition) -> FeedPosition {
+        position
+    }
 
     /// Caches nothing, because no commit would invalidate it.
     package func cached<Value: Sendable>(from scope: Scope, _ load: () throws -> Value) throws

@@ -129,8 +129,8 @@ package final class StoreReader: Sendable {
         set { lockedObservers.withLock { $0 = newValue } }
     }
 
-    package func lastChange(in namespace: String) -> FeedPosition {
-        feedEnd.withLock { $0.lastChange(in: namespace) }
+    package func skipUnchanged(_ namespace: String, after position: FeedPosition) -> FeedPosition {
+        feedEnd.withLock { $0.skipUnchanged(namespace, after: position) }
     }
 
     func advance(to position: FeedPosition, touching touched: TouchedKeys) -> FeedUpdate {

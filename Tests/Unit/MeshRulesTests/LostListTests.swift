@@ -300,17 +300,17 @@ import Testing
         )
     }
 
-    /// The index reads the change feed only when queried. The feed keeps the notice of a removal
+    /// This index reads the change feed only when queried. The feed keeps the notice of a removal
     /// for 30 days, so the notice is gone by the time of the second query.
     @Test func `a query index drops a purged record even if it missed the removal`() async throws {
         let index = FieldIndex(of: siteServer.reader, path: nil)
         var query = Query("carts", at: .all)
         query.wantsTotal = true
         _ = try await siteServer.put(carts, "k", "x")
-        #expect(try index.execute(query, timeout: .seconds(600)).total == 1)
+        #expect(try await index.execute(query, timeout: .seconds(600)).total == 1)
         try await purgeWhileStaleServerIsOffline()
         try await purgeAndSync(after: 31 * day, oldCentre, siteServer)
-        #expect(try index.execute(query, timeout: .seconds(600)).total == 0)
+        #expect(try await index.execute(query, timeout: .seconds(600)).total == 0)
     }
 
     @Test func `extending the retention period does not bring a purged order back`() async throws {

@@ -50,23 +50,26 @@ import Testing
             _ = try await store.writer.write(WriteRequest(scope: scope, writes: writes))
         }
         let index = FieldIndex(of: store.reader, path: nil)
-        return try queries.map { text in
+        var costs: [[Int]] = []
+        for text in queries {
             var query = Query(scope.namespace, at: .one("hq"))
             let parameters: [QueryParameters.Parameter] = text.split(separator: "&").map {
                 let parts = $0.split(separator: "=")
                 return (String(parts[0]), String(parts[1]))
             }
             try QueryParameters.apply(parameters, to: &query, definition)
-            _ = try index.execute(query, timeout: .seconds(600))
+            _ = try await index.execute(query, timeout: .seconds(600))
             index.follower.drain()
             var steps: [Int] = []
             while true {
-                let answer: ResultPage = try index.execute(query)
+                let answer: ResultPage = try await index.execute(query)
                 steps.append(answer.steps)
-                guard let next = answer.next else { return [steps[0], steps.reduce(0, max)] }
+                guard let next = answer.next else { break }
                 query.page = next
             }
+            costs.append([steps[0], steps.reduce(0, max)])
         }
+        return costs
     }
 
     @Test(arguments: ["menu@all", "prices@site/hq"])

@@ -3,6 +3,7 @@
 internal import Logging
 internal import MeshCore
 internal import MeshEngine
+internal import MeshIndex
 internal import MeshReplication
 internal import MeshRuntime
 internal import MeshStore
@@ -190,6 +191,7 @@ struct NodeRunner: Sendable {
         let readers: ReaderPool = store.reader.readers
         tasks.addTask(executorPreference: readers) { await collector.run(on: parts.scheduler) }
         tasks.addTask(executorPreference: readers) { await parts.queryEngine.live.update(index) }
+        tasks.addTask { await index.updates.run() }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
         tasks.addTask(executorPreference: readers) { await parts.clients.run() }
         tasks.addTask(executorPreference: readers) { await removal.runRetention() }

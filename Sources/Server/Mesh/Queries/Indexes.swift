@@ -28,14 +28,14 @@ package struct Indexes: Sendable {
     }
 
     /// One index, with warnings about the stored values. Builds the index if necessary.
-    package func inspect(_ namespace: String, as access: Access) throws -> IndexView {
+    package func inspect(_ namespace: String, as access: Access) async throws -> IndexView {
         try access.requireReading(namespace)
         _ = try ScopeResolver(store: store).scope(of: namespace, site: nil)
         guard let index = try definition(of: namespace) else {
             throw MeshError(.notFound, "no index is defined for '\(namespace)'")
         }
         let statistics: FieldStatistics
-        do { statistics = try queryEngine.index.statistics(of: namespace) } catch {
+        do { statistics = try await queryEngine.index.statistics(of: namespace) } catch {
             throw QueryErrors(store: store, index: queryEngine.index).explain(error)
         }
         var view = Self.view(of: index, namespace)

@@ -31,18 +31,16 @@ final class LiveQueries: IndexObserver {
         deinit { owner.editRegistry { $0.remove(subscription.id, from: entry) } }
 
         /// Waits for the disk, but not for an index that is being built.
-        func result(from index: FieldIndex) throws -> LiveResult {
-            try shared.value {
+        func result(from index: FieldIndex) async throws -> LiveResult {
+            try await shared.value {
                 owner.runs.add(1, ordering: .relaxed)
-                return try index.execute(shared.footprint.query, timeout: .zero)
+                return try await index.execute(shared.footprint.query, timeout: .zero)
             }
         }
     }
 
     /// The pause after an index update that affected no result, so that further writes are batched.
     private static let pause: Duration = .milliseconds(25)
-    /// The index catches up this often even on unobserved writes, so that no backlog builds up.
-    private static let backlogMax: Duration = .seconds(2)
     /// A write to these can change what a query means.
     private static let definitions: Set<String> = [
         NamespacePolicy.meshNamespace, NamespacePolicy.indexNamespace, Revocation.namespace,
@@ -53,10 +51,11 @@ final class LiveQueries: IndexObserver {
     private let registry: Mutex<LiveRegistry> = Mutex(LiveRegistry())
     /// A copy of the registry's namespaces, so that writes never wait for the registry's lock.
     private let observed: Mutex<Set<String>> = Mutex([])
-    private let updates = AsyncStream.makeStream(
-        of: Void.self, bufferingPolicy: .bufferingNewest(1))
-    private let lastRequest: Mutex<FeedPosition> = Mutex(.beginning)
-    private let hasWoken: Atomic<Bool> = Atomic(false)
+    /// For each namespace that has an updating task, whether a write awaits that task.
+    private let pending: Mutex<[String: Bool]> = Mutex([:])
+    /// The namespaces that need such a task. Each is here at most once.
+    private let updates = AsyncStream.makeStream(of: String.self)
+    private let wakeCount: Atomic<Int> = Atomic(0)
     private let runs: Atomic<Int> = Atomic(0)
 
     init(hub: ChangeHub) { self.hub = hub }
@@ -91,21 +90,39 @@ final class LiveQueries: IndexObserver {
         {
             return invalidate { Array($0.entries.keys) }
         }
-        let isOverdue: Bool =
-            change.through.earlier(by: Self.backlogMax) > lastRequest.withLock { $0 }
-        guard isOverdue || scopes.contains(where: { observes($0.namespace) }) else { return }
-        lastRequest.withLock { $0 = change.through }
-        updates.continuation.yield()
+        for namespace in scopes.lazy.map(\.namespace) where observes(namespace) {
+            if pending.withLock({ $0.updateValue(true, forKey: namespace) }) == nil {
+                updates.continuation.yield(namespace)
+            }
+        }
     }
 
-    /// Keeps the index current until the task is cancelled. It runs on a reader thread.
+    /// Keeps the observed namespaces current, each at its own pace, until the task is cancelled.
     func update(_ index: FieldIndex) async {
-        for await _ in updates.stream {
+        await withDiscardingTaskGroup { tasks in
+            for await namespace in updates.stream {
+                tasks.addTask { await self.update(namespace, with: index.updates) }
+            }
+        }
+    }
+
+    private func update(_ namespace: String, with index: IndexUpdates) async {
+        while !Task.isCancelled, takeWrite(in: namespace) {
+            let wakesBefore: Int = wakeCount.load(ordering: .relaxed)
             // A persistent error recurs in each subscriber's own query, and ends its stream.
-            do { try index.catchUp() } catch { invalidate { Array($0.entries.keys) } }
-            if !hasWoken.exchange(false, ordering: .relaxed) {
+            do { try await index.catchUp(namespace) } catch { indexReplaced(namespace) }
+            if wakeCount.load(ordering: .relaxed) == wakesBefore {
                 try? await Task.sleep(for: Self.pause)
             }
+        }
+    }
+
+    /// After this returns false, the next write starts a new task.
+    private func takeWrite(in namespace: String) -> Bool {
+        pending.withLock { pending in
+            let hasWrite: Bool = pending[namespace] == true
+            pending[namespace] = hasWrite ? false : nil
+            return hasWrite
         }
     }
 
@@ -145,7 +162,7 @@ final class LiveQueries: IndexObserver {
     /// Rereads the registry, because a client may have subscribed since the caller copied it.
     private func wakeSubscribers(of ids: [Int]) {
         if ids.isEmpty { return }
-        hasWoken.store(true, ordering: .relaxed)
+        wakeCount.add(1, ordering: .relaxed)
         let known: LiveRegistry = registry.withLock { $0 }
         hub.wake(ids.compactMap { known.entries[$0]?.subscribers }.joined())
     }

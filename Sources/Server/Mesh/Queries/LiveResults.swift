@@ -103,7 +103,9 @@ package struct LiveQuery: Sendable {
     }
 
     /// The current result; nil while its index is being rebuilt. Reads the database.
-    package func current() throws -> LiveResult? {
-        do { return try subscriber.result(from: index) } catch is IndexIncomplete { return nil }
+    package func current() async throws -> LiveResult? {
+        do { return try await subscriber.result(from: index) } catch is IndexIncomplete {
+            return nil
+        }
     }
 }

@@ -27,7 +27,7 @@ public struct QueryService: Sendable {
         _ query: RecordQuery, as type: Value.Type
     ) async throws(MeshError) -> QueryResult<Value> {
         let json = try await store.readers.perform {
-            try result(of: try parse(try query.json(), in: query.namespace), as: .local).json
+            try await result(of: try parse(try query.json(), in: query.namespace), as: .local).json
         }
         do { return try QueryResult(json: json) } catch {
             throw MeshError(.badJSON, "a value cannot be decoded as \(type): \(error)")
@@ -41,10 +41,12 @@ public struct QueryService: Sendable {
     }
 
     /// The result as JSON, and a tag that identifies it. Blocks.
-    package func result(of query: Query, as access: Access) throws -> (json: [UInt8], tag: String) {
+    package func result(of query: Query, as access: Access) async throws -> (
+        json: [UInt8], tag: String
+    ) {
         try authorize(query, access)
         do {
-            let json = QueryWriter.json(try queryEngine.index.execute(query), query)
+            let json = QueryWriter.json(try await queryEngine.index.execute(query), query)
             return (json, QueryWriter.tag(of: json))
         } catch { throw explain(error) }
     }
@@ -64,7 +66,7 @@ public struct QueryService: Sendable {
     }
 
     /// Starts a live query. Blocks.
-    package func follow(_ query: Query, as access: Access) throws -> LiveQuery {
+    package func follow(_ query: Query, as access: Access) async throws -> LiveQuery {
         guard query.scan == nil else {
             throw MeshError(
                 .badSelector, "a live query needs an index, and cannot be combined with scan")
@@ -72,12 +74,12 @@ public struct QueryService: Sendable {
         try authorize(query, access)
         let index: FieldIndex = queryEngine.index
         do {
-            try index.prepare(for: query)
             // Subscribers share results, so first index the writes acknowledged before this call.
-            try index.catchUp()
+            try await index.prepare(for: query)
             let subscriber = try LiveQueries.Subscriber(to: query, in: queryEngine.live)
             return LiveQuery(
-                first: try subscriber.result(from: index), subscriber: subscriber, store: store,
+                first: try await subscriber.result(from: index), subscriber: subscriber,
+                store: store,
                 index: index, access: access)
         } catch { throw explain(error) }
     }

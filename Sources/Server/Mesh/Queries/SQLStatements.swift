@@ -125,17 +125,16 @@ package struct SQLStatements: Sendable {
         let namespaces = try Indexes(writer: writer, queryEngine: queryEngine).all(as: job.reader)
             .map(\.namespace)
             .filter { try ScopeResolver(store: store).holds($0) }
-        let index = queryEngine.index
         do {
-            return try await index.sqlScheduler.withSlot(isOperator: job.client.isAdmin) {
-                var sink = empty
-                var read: Set<String> = []
-                let warnings = try index.run(job.call, over: namespaces, into: &sink) {
-                    try job.admit($0)
-                    read = $0
-                }
-                return Outcome(rows: sink, warnings: warnings, namespaces: read.sorted())
+            var sink: Sink = empty
+            var read: Set<String> = []
+            let warnings: [FieldWarning] = try await queryEngine.index.run(
+                job.call, over: namespaces, isOperator: job.client.isAdmin, into: &sink
+            ) {
+                try job.admit($0)
+                read = $0
             }
+            return Outcome(rows: sink, warnings: warnings, namespaces: read.sorted())
         } catch { throw QueryErrors(store: store, index: queryEngine.index).explain(error) }
     }
 

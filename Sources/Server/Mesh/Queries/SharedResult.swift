@@ -16,7 +16,8 @@ final class SharedResult: Sendable {
 
     let footprint: QueryFootprint
     private let validity: Mutex<Validity> = Mutex(.stale)
-    /// This is locked during a run, so that the other subscribers wait for its result.
+    /// This is held during a run, so that the other subscribers wait for its result.
+    private let turn: AsyncSemaphore = AsyncSemaphore(permits: 1)
     private let last: Mutex<LiveResult> = Mutex(LiveResult())
 
     init(_ footprint: QueryFootprint) { self.footprint = footprint }
@@ -35,18 +36,19 @@ final class SharedResult: Sendable {
     }
 
     /// After a failed run, the next caller tries again.
-    func value(orRun run: () throws -> ResultPage) throws -> LiveResult {
-        try last.withLock { last in
-            if case .current = validity.withLock({ $0 }) { return last }
+    func value(orRun run: () async throws -> ResultPage) async throws -> LiveResult {
+        try await turn.withPermit {
+            if case .current = validity.withLock({ $0 }) { return last.withLock { $0 } }
             validity.withLock { $0 = .running }
-            let result: ResultPage = try run()
-            last = try LiveResult(result, to: footprint.query)
+            let result: ResultPage = try await run()
+            let next = try LiveResult(result, to: footprint.query)
+            last.withLock { $0 = next }
             // The cursor marks the page's end only if it has no offset; otherwise it is the start.
             let page = QueryFootprint.Page(
                 end: result.next?.offset == 0 ? result.next?.cursor : nil,
                 joinedKeys: result.joinedKeys)
             validity.withLock { if case .running = $0 { $0 = .current(page) } }
-            return last
+            return next
         }
     }
 }

@@ -118,5 +118,7 @@ struct RemovalJobs: Sendable {
     }
 
     /// Call this before removals are dropped from the change feed, or the index must be rebuilt.
-    private func updateIndex() { store.attempt("update the query index") { try index.catchUp() } }
+    private func updateIndex() {
+        store.attempt("update the query index") { try index.follower.catchUp() }
+    }
 }

@@ -14,8 +14,8 @@ struct IndexResource: Sendable {
         try .json(IndexesView(indexes: try indexes.all(as: call.access)))
     }
 
-    func get(_ call: Call) throws -> Response {
-        try .json(try indexes.inspect(call.name, as: call.access))
+    func get(_ call: Call) async throws -> Response {
+        try .json(try await indexes.inspect(call.name, as: call.access))
     }
 
     func put(_ call: Call) async throws -> Response {
@@ -42,7 +42,7 @@ extension IndexResource {
             summary: "Get an index, with warnings about stored values.",
             permission: .authenticated,
             responses: [.ok()],
-            handler: .task { try $0.indexes.get($1) }),
+            handler: .task { try await $0.indexes.get($1) }),
         Route(
             .PUT, "/v1/indexes/\(.namespace)",
             summary: "Create or replace the index of a namespace.",

@@ -38,12 +38,12 @@ struct QueryResource: Sendable {
             }
             if isListing { return try list() }
             let query = try query(parameters, in: call.name, definition: definition)
-            return try run(query, call)
+            return .later { try await run(query, call) }
         }
     }
 
     func post(_ call: Call) async throws -> Response {
-        try await run(try queries.parse(call.request.body, in: call.name), call).response()
+        try await run(try queries.parse(call.request.body, in: call.name), call)
     }
 
     func namespaces(inBodyOf call: Call) throws -> [String] {
@@ -51,19 +51,12 @@ struct QueryResource: Sendable {
     }
 
     /// Runs a query. A result across all sites also names those whose data may be outdated.
-    private func run(_ query: Query, _ call: Call) throws -> HandlerResult {
-        let isScan: Bool = query.scan != nil && !call.accepts("text/event-stream")
-        if query.sites != .all, !isScan { return .now(try respond(to: query, call)) }
-        return .later {
-            var response: Response =
-                try await isScan
-                ? respond(with: queries.scan(query, as: call.access), call)
-                : respond(to: query, call)
-            guard query.sites == .all else { return response }
-            try response.markStale(
-                try await freshness.staleSites(of: query.namespaces, as: call.access))
-            return response
-        }
+    private func run(_ query: Query, _ call: Call) async throws -> Response {
+        var response: Response = try await respond(to: query, call)
+        guard query.sites == .all else { return response }
+        try response.markStale(
+            try await freshness.staleSites(of: query.namespaces, as: call.access))
+        return response
     }
 
     private func query(
@@ -90,9 +83,12 @@ struct QueryResource: Sendable {
         return query
     }
 
-    private func respond(to query: Query, _ call: Call) throws -> Response {
-        if call.accepts("text/event-stream") { return try follow(query, call) }
-        return try respond(with: try queries.result(of: query, as: call.access), call)
+    private func respond(to query: Query, _ call: Call) async throws -> Response {
+        if call.accepts("text/event-stream") { return try await follow(query, call) }
+        if query.scan != nil {
+            return try respond(with: await queries.scan(query, as: call.access), call)
+        }
+        return try respond(with: try await queries.result(of: query, as: call.access), call)
     }
 
     private func respond(with result: (json: [UInt8], tag: String), _ call: Call) throws -> Response
@@ -106,8 +102,8 @@ struct QueryResource: Sendable {
     }
 
     /// Sends the result, then its changes for as long as the client stays.
-    private func follow(_ query: Query, _ call: Call) throws -> Response {
-        let live = try queries.follow(query, as: call.access)
+    private func follow(_ query: Query, _ call: Call) async throws -> Response {
+        let live = try await queries.follow(query, as: call.access)
         let slot = try feedQuota.claimFeed(for: call.access)
         let clientTag = call.request.headers[.lastEventID]
         return .feed("text/event-stream", follows: true, claim: slot, warning: nil) { writer in
@@ -115,7 +111,7 @@ struct QueryResource: Sendable {
             if clientTag != sent.tag { try await writer.write(Self.fullResultEvent(sent)) }
             for await _ in live.wakeups {
                 guard try live.isAuthorized() else { return }
-                guard let next = try live.current() else { continue }
+                guard let next = try await live.current() else { continue }
                 try await writer.write(Self.events(from: sent, to: next))
                 sent = next
             }

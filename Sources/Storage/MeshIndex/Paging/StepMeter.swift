@@ -2,11 +2,14 @@
 
 internal import CSQLite
 internal import Dispatch
+internal import Glibc
 internal import MeshSQL
 
 /// Counts the instructions that SQLite runs for a query, and enforces the query's time limit.
 final class StepMeter {
     private static let timeLimitNanoseconds: UInt64 = 5_000_000_000
+    /// A query is long after this much CPU time. Elapsed time would also count a busy machine's.
+    private static let shortNanoseconds: UInt64 = 20_000_000
     private static let resolution = 10
     /// A regular expression can make one step slow, so the clock is read often.
     private static let stepsPerClockRead = 200
@@ -14,12 +17,24 @@ final class StepMeter {
     private(set) var steps = 0
     private var limit: Int?
     private var hasTimedOut = false
-    private let deadline: UInt64 =
-        DispatchTime.now().uptimeNanoseconds + StepMeter.timeLimitNanoseconds
+    private let start: UInt64 = DispatchTime.now().uptimeNanoseconds
+    private let cpuStart: UInt64 = StepMeter.cpuNanoseconds
+    private var promote: QuerySlots.Promotion?
 
-    /// After the time limit, statements in `body` fail with `SQLITE_INTERRUPT`.
-    static func measure<T>(_ db: Database, _ body: (StepMeter) throws -> T) rethrows -> T {
-        let meter = Unmanaged.passRetained(StepMeter())
+    private init(promote: QuerySlots.Promotion?) { self.promote = promote }
+
+    private static var cpuNanoseconds: UInt64 {
+        var time = timespec()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+        return UInt64(clamping: time.tv_sec) * 1_000_000_000 + UInt64(clamping: time.tv_nsec)
+    }
+
+    /// After the time limit or a refused promotion, statements in `body` fail with
+    /// `SQLITE_INTERRUPT`.
+    static func measure<T>(
+        _ db: Database, promote: QuerySlots.Promotion? = nil, _ body: (StepMeter) throws -> T
+    ) rethrows -> T {
+        let meter = Unmanaged.passRetained(StepMeter(promote: promote))
         sqlite3_progress_handler(
             db.handle, Int32(resolution),
             { pointer in
@@ -53,9 +68,19 @@ final class StepMeter {
     /// - Returns: whether the statement may continue.
     private func tick() -> Bool {
         steps += Self.resolution
-        if steps.isMultiple(of: Self.stepsPerClockRead) {
-            hasTimedOut = DispatchTime.now().uptimeNanoseconds > deadline
-        }
+        if !hasTimedOut, steps.isMultiple(of: Self.stepsPerClockRead) { hasTimedOut = !claimTime() }
         return !hasTimedOut && !isOverBudget
+    }
+
+    private func claimTime() -> Bool {
+        let elapsed: UInt64 = DispatchTime.now().uptimeNanoseconds - start
+        // Reading the CPU clock is a system call, so it is the last condition.
+        if elapsed > Self.shortNanoseconds, let promote,
+            Self.cpuNanoseconds > cpuStart + Self.shortNanoseconds
+        {
+            self.promote = nil
+            return promote()
+        }
+        return elapsed <= Self.timeLimitNanoseconds
     }
 }

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import MeshQuery
+internal import MeshRules
+internal import MeshSQL
+internal import MeshStore
+
+/// The index database as it was found on opening.
+struct IndexFile {
+    /// The file has another format, or the store cannot continue from its position.
+    struct Outdated: Error {}
+
+    /// The layout of the tables and the version of ICU. A file with another value is rebuilt.
+    private static var format: Int32 { 2 << 24 | Collation.libraryVersion }
+
+    /// The catalogue of indexed namespaces. `whole` is 1 once the backfill is complete.
+    private static let schema: String = """
+        CREATE TABLE IF NOT EXISTS namespace(number INTEGER PRIMARY KEY AUTOINCREMENT,
+            name TEXT NOT NULL UNIQUE, definition BLOB NOT NULL, audience TEXT NOT NULL,
+            whole INTEGER NOT NULL);
+        """
+
+    let database: DatabasePool
+    let position: FeedPosition
+    let indexes: [(namespace: String, tables: IndexTables)]
+
+    /// Opens the database, and replaces it with an empty one if it is corrupt or outdated.
+    static func open(at path: String?, of store: any IndexSource) throws -> IndexFile {
+        do { return try load(path, store) } catch {
+            guard let path, !isOutage(error) else { throw error }
+            delete(at: path)
+            return try load(path, store)
+        }
+    }
+
+    static func delete(at path: String) {
+        for suffix in ["", "-wal", "-shm"] { unlink(path + suffix) }
+    }
+
+    static func drop(_ whereClause: String, _ db: Database) throws {
+        for (_, tables) in try catalogue(whereClause, db) { try tables.drop(db) }
+        try db.execute(sql: "DELETE FROM namespace \(whereClause)")
+    }
+
+    private static func load(_ path: String?, _ store: any IndexSource) throws -> IndexFile {
+        let options = Database.Options { db in
+            Collation.install(in: db.handle)
+            try IndexVacuum.enable(db)
+            // The feed repeats the commits that a power failure loses.
+            try db.execute(sql: "PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON")
+            try db.execute(sql: "PRAGMA cache_size = -8192; PRAGMA temp_store = MEMORY")
+            try SQLFunctions.install(in: db)
+        }
+        let database = try DatabasePool(
+            path: path ?? Database.inMemory, readerCount: path == nil ? 0 : QuerySlots.count,
+            options: options)
+        return try database.write { db in
+            if try db.integer("PRAGMA user_version") != format {
+                guard try !db.tableExists("namespace") else { throw Outdated() }
+                try db.execute(sql: schema + "PRAGMA user_version = \(format)")
+                // A new file contains no erased records, so mark all erasures as applied.
+                try IndexScrub.save(try store.erasureMarks(), in: db)
+            }
+            guard let position = try IndexCheckpoint.resume(in: db, from: store) else {
+                throw Outdated()
+            }
+            // Drop the tables that were still being filled when the process ended.
+            try drop("WHERE whole = 0", db)
+            return IndexFile(
+                database: database, position: position,
+                indexes: try catalogue("WHERE whole = 1", db))
+        }
+    }
+
+    private static func catalogue(_ whereClause: String, _ db: Database) throws
+        -> [(namespace: String, tables: IndexTables)]
+    {
+        try db.rows("SELECT name, number, definition, audience FROM namespace \(whereClause)") {
+            row in
+            let definition = try IndexDefinition(decoding: row.bytes(2))
+            return (row.text(0), IndexTables(number: row.int(1), definition, audience: row.text(3)))
+        }
+    }
+}
