@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Writes the vectors of wire version 2 from the article LinkProtocol. It shares no code with the servers."""
+"""Writes the vectors of multiplexed links from the article LinkProtocol. It shares no code with the servers."""
 
 from collections.abc import Iterator
 from hashlib import blake2b, shake_128
@@ -184,6 +184,46 @@ def write_resumption() -> None:
     refusal("retained-too-many", "2,048 blocks, then one more.", "bad_length", announcement, "49 01 00*8")
 
 
+def report(author: int, rest: str) -> str:
+    return f"42 00000000 01 {author:02x}*32 {rest}"
+
+
+def write_report_deltas() -> None:
+    def both_ways(name: str, comment: str, *messages: str | tuple[str, str]) -> None:
+        steps: list[str] = []
+        for message in messages:
+            whole, sent = (message, message) if isinstance(message, str) else message
+            steps += [f"send: {whole}", f"out: {sent}", f"in: {sent}", f"deliver: {whole}"]
+        transcript(name, comment, *steps)
+
+    both_ways(
+        "report-delta",
+        "A report refers to its author's previous one, if that has the same length.",
+        report(1, "aa*5"),
+        report(2, "aa*5"),
+        (report(2, "bb aa aa cc cc"), "71 01 26 01 bb 02 02 cccc"),
+        (report(2, "bb aa aa cc dd"), "71 01 2a 01 dd"),
+        report(1, "aa*6"),
+        (report(1, "aa*6"), "71 00"),
+    )
+    both_ways(
+        "report-delta-limits",
+        "A report of 37 or 4,097 bytes gets no slot, and neither does the 33rd author.",
+        "42 00*36",
+        report(99, "00*4059"),
+        *(report(author, "aa") for author in range(33)),
+        (report(31, "bb"), "71 1f 26 01 bb"),
+        report(32, "bb"),
+    )
+    for name, comment, delta in (
+        ("slot", "A delta for an empty slot.", "71 01"),
+        ("overrun", "A delta that ends beyond the report.", "71 00 26 02 bbbb"),
+        ("type", "A delta that makes a message of another type.", "71 00 00 01 0f"),
+    ):
+        steps = f"in: {report(1, 'aa')}", f"deliver: {report(1, 'aa')}", f"in: {delta}", "close: bad_message"
+        transcript(f"report-delta-{name}", comment, *steps)
+
+
 def write_malformed() -> None:
     for name, comment, message in (
         ("fragment-slot", "There is no slot 8.", fragment(8, 0, 0, CONTENT)),
@@ -220,5 +260,6 @@ if __name__ == "__main__":
     write_receiving()
     write_sending()
     write_resumption()
+    write_report_deltas()
     write_malformed()
     write_link_messages()

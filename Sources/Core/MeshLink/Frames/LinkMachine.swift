@@ -116,7 +116,8 @@ package struct LinkMachine: ~Copyable {
     /// The multiplexer that an established link must use; nil if it sends messages in order.
     package func multiplexer(for peer: Peer) -> Multiplexer? {
         guard peer.isMultiplexed(from: identity.certificate.ticket.site) else { return nil }
-        return Multiplexer(salt: peer.salt, codec: compressor == nil ? nil : codec)
+        return Multiplexer(
+            salt: peer.salt, codec: compressor == nil ? nil : codec, wireVersion: peer.wireVersion)
     }
 
     private var offeredEpoch: UInt32 {

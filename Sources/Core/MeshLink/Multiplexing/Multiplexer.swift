@@ -19,14 +19,23 @@ package struct Multiplexer {
     private var window = SendWindow()
     private var fragmenter: Fragmenter
     private var reassembler: Reassembler
+    /// Both are nil if the link's wire version has no deltas.
+    private var sentReports: ReportDeltas?
+    private var receivedReports: ReportDeltas?
     private var bytesReceived = 0
     private var bytesAckedToPeer = 0
 
     /// - Parameter codec: nil unless both ends agreed on compression.
-    package init(salt: Salt, codec: Zstd?) {
+    package init(
+        salt: Salt, codec: Zstd?, wireVersion: UInt8 = LinkSpecification.versions.upperBound
+    ) {
         self.salt = salt
         fragmenter = Fragmenter(codec: codec, salt: salt)
         reassembler = Reassembler(codec: codec)
+        if wireVersion >= LinkSpecification.idleVersion {
+            sentReports = ReportDeltas()
+            receivedReports = ReportDeltas()
+        }
     }
 
     /// The size of the messages that have not been sent completely.
@@ -60,7 +69,7 @@ package struct Multiplexer {
             bytesAckedToPeer = bytesReceived
             return MultiplexMessage.received(bytesReceived).encoded
         }
-        if let message = queue.takeControl() { return message }
+        if let message = queue.takeControl() { return sentReports?.encode(message) ?? message }
         window.restartIfIdle(now: now)
         guard window.hasRoomInReserve, let bytes = nextBulk(isFull: isSocketFull || !window.hasRoom)
         else {
@@ -103,7 +112,9 @@ package struct Multiplexer {
         switch message {
         case nil:
             if TrafficClass(of: bytes).isBulk { bytesReceived += bytes.count }
-            return bytes
+            do throws(WireError) { return try receivedReports?.decode(bytes) ?? bytes } catch {
+                throw .badMessage(error)
+            }
         case .fragment(let slot, let isLast, let payload):
             bytesReceived += bytes.count
             try reassembler.add(payload, to: Int(slot))
