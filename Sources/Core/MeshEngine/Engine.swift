@@ -93,10 +93,10 @@ package struct Engine {
     package mutating func step(_ input: Input, at now: Instant) -> [Effect] {
         route(input, now)
         for effect in membership.takeEffects() { perform(effect, now) }
-        let effects: [Effect] = out.takeEffects()
+        let effects: [Effect] = reportGossip.addingHeldReports(to: out.takeEffects(), now: now)
         // Show each sent message to `keepAlive`, and each request to store commits to `gateway`.
         for effect in effects {
-            keepAlive.observe(effect, sender: replicator.sender)
+            keepAlive.observe(effect, sender: replicator.sender, now: now)
             if case .ingest = effect { gateway.ingestSubmitted() }
         }
         return effects
@@ -175,7 +175,6 @@ package struct Engine {
 
     private mutating func receive(_ bytes: [UInt8], on id: LinkID, _ now: Instant) {
         guard let link = links[id] else { return enrolment.receive(bytes, on: id, &out) }
-        keepAlive.receivedMessage(on: id, now: now)
         membership.recordTraffic(link.node, now: now)
         do throws(PeerFault) {
             try route(LinkMessage(fromPeer: bytes), on: link, now)
@@ -188,6 +187,7 @@ package struct Engine {
         _ message: LinkMessage, on link: Link, _ now: Instant
     ) throws(PeerFault) {
         let id: LinkID = link.id
+        keepAlive.received(message, on: id, now: now)
         switch message {
         case .commits, .credit, .window, .backfill, .have, .prune, .graft, .syncPlease, .syncTurn,
             .syncAnswer, .syncEnd:
@@ -242,7 +242,7 @@ package struct Engine {
         case .report(let age, let bytes), .meteredReport(let age, let bytes):
             let isMetered: Bool = if case .meteredReport = message { true } else { false }
             try reportGossip.receive(
-                bytes, age: age, isMetered: isMetered, on: link, links: links,
+                bytes, age: age, isMetered: isMetered, on: link, links: links, keepAlive: keepAlive,
                 membership: membership, now: now, &out)
 
         case .certificate, .wantCertificate, .revocation, .secret:
@@ -628,7 +628,7 @@ package struct Engine {
             unsent: unsent(now: now), centre: centreReach(now: now), clock: clock.host,
             plan: dialler.plan, links: links, membership: membership, now: now)
         selfCheck.isReportDue = !reportGossip.publish(
-            content, links: links, membership: membership, now: now, &out)
+            content, links: links, keepAlive: keepAlive, membership: membership, now: now, &out)
     }
 
     /// The request that stores new reports and confirmations for the next start, if any are due.

@@ -77,10 +77,13 @@ package struct EngineTuning: Sendable {
     package var pongTimeout = Duration.seconds(2)
     /// Silence after which a link is considered dead.
     package var silenceMax = Duration.seconds(20)
-    /// `pingInterval`, `silenceMax` and `syncInterval` on a metered link.
+    /// How often the end that dialled pings an idle link. The pong has the rest of `silenceMax`.
+    package var idlePingInterval: Duration = .seconds(15)
+    /// How often the other end pings it, to measure the round trip and the clock offset.
+    package var idleRoundTripInterval: Duration = .seconds(600)
+    /// `pingInterval` and `silenceMax` on a metered link.
     package var meteredPingInterval = Duration.seconds(90)
     package var meteredSilenceMax = Duration.seconds(180)
-    package var meteredSyncInterval = Duration.seconds(600)
     /// Multiplies `pingInterval` and `silenceMax` within a site, where datagrams probe the peers.
     package var sameSiteFactor = 4
     /// A link within the site closes if a pong takes longer.

@@ -24,6 +24,8 @@ package struct ServerFacts: Sendable {
     package var path = Path.absent
     /// Time since an anti-entropy round last found it in sync with the local server.
     package var syncAge: Duration?
+    /// Time since records for it ended an idle period of its link, during which rounds are rare.
+    package var resumedFor: Duration?
     /// How far its clock is ahead of this host's.
     package var clockOffset: Duration?
     /// Whether it was heard recently although another server has taken its place.

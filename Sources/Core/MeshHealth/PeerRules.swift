@@ -150,7 +150,8 @@ struct PeerRules: Sendable {
 
     private func lagOrSilenceIssue(of server: ServerFacts) -> HealthIssue? {
         let status = server.status
-        let unsyncedFor: Duration = server.syncAge ?? status.inStateFor ?? .zero
+        let syncAge: Duration = server.syncAge ?? status.inStateFor ?? .zero
+        let unsyncedFor: Duration = min(syncAge, server.resumedFor ?? syncAge)
         if let lag = status.lag, lag.count > Self.lagTolerance,
             !status.healthCodes.contains(.behind), unsyncedFor >= PendingRecords.stallThreshold
         {

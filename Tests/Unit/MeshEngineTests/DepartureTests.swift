@@ -147,7 +147,7 @@ import Testing
     }
 }
 
-private struct EmptyIndex: RecordIndex {
+struct EmptyIndex: RecordIndex {
     func scopes() -> [Scope] { [] }
     func trie(of scope: Scope) -> AuthorTrie { AuthorTrie() }
     func children(of author: Author, in scope: Scope, level: Int, index: UInt64) -> [Digest] { [] }

@@ -274,6 +274,10 @@ private let localCases: [Case] = [
         // A large lag is acceptable while the server's last sync is recent.
         #expect(verdict(lagging) == .well)
         lagging.syncAge = .seconds(20)
+        // It is also acceptable just after an idle period, in which rounds are rare.
+        lagging.resumedFor = .seconds(5)
+        #expect(verdict(lagging) == .well)
+        lagging.resumedFor = .seconds(15)
         #expect(verdict(server("a"), server("b", lacks: 20)) == .well)
         #expect(verdict(server("a"), server("b", lacks: nil)) == .unknown)
         #expect(verdict(lagging, server("b", lacks: nil)) == .behind)

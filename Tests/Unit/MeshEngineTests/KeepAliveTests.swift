@@ -136,8 +136,8 @@ import Testing
         // nothing. Sending a report refreshes the NAT's entry, so the link has not been idle then.
         var liveness = Liveness(now: Instant(nanoseconds: 0))
         liveness.natInterval = KeepAliveInterval(longest: .seconds(90))
-        if hasSent { liveness.sent(.report(age: 0, [])) }
-        liveness.sent(.ping(1))
+        if hasSent { liveness.sent(.report(age: 0, []), now: Instant(nanoseconds: 0)) }
+        liveness.sent(.ping(1), now: Instant(nanoseconds: 0))
         liveness.receivedMessage(now: Instant(nanoseconds: 0).advanced(by: .seconds(91)))
         liveness.natInterval?.lost(idle: .seconds(90))
         #expect(liveness.natInterval?.current == .seconds(hasSent ? 45 : 90))

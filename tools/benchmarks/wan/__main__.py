@@ -28,6 +28,8 @@ HOLDFAST: dict[str, Callable[[Holdfast, float], cases.Figures]] = {
     "dns-dead": partial(cases.resolver, delays=[None, 0]),
     "dns-slow": partial(cases.resolver, delays=[4]),
     "idle": cases.idle,
+    "idle-2": partial(cases.idle, servers=2),
+    "idle-3": partial(cases.idle, servers=3),
     "metered": partial(cases.idle, flags=["--mesh-metered=true"]),
     "metered-27s": partial(cases.idle, flags=["--mesh-metered=true", "--mesh-keepalive=27"]),
     "metered-nat-60": partial(cases.idle_behind_nat, timeout=60),

@@ -121,9 +121,12 @@ def resolver(system: Holdfast, seconds: float, delays: Sequence[float | None]) -
     return commit(system, seconds, 20_000, seed="centre.test")
 
 
-def idle(system: Holdfast, seconds: float, flags: Sequence[str] = (), settling: float = 60) -> Figures:
+def idle(
+    system: Holdfast, seconds: float, flags: Sequence[str] = (), settling: float = 90, servers: int = 1
+) -> Figures:
     """IP bytes in both directions after some seconds of settling, extrapolated to 30 days."""
     system.connect(*flags)
+    system.add_neighbours(servers - 1)
     time.sleep(settling)
     before = system.line.ip_bytes
     time.sleep(seconds)

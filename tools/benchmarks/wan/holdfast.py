@@ -39,6 +39,15 @@ class Holdfast:
         self.site.stop()
         self._start(SITE, 7374, f"--mesh-seeds={seed}:7374", *flags)
 
+    def add_neighbours(self, count: int) -> None:
+        """Starts further servers at the site, whose traffic with each other does not cross the line."""
+        for number in range(1, count + 1):
+            server = self.mesh.join(f"shop-{number}", "s1")
+            server.address = f"{SITE}:{7374 + number}"
+            with self.line.at(SITE):
+                server.start(f"--mesh-seeds={SITE}:7374")
+            self.servers[server.address] = server
+
     def links(self) -> int:
         """How many links the site has established since `connect`."""
         return self.site.log.read_text().count("Link up")

@@ -13,13 +13,34 @@ struct ReportGossip {
     private let ownNode: NodeID
     private var routing: ReportRouting = ReportRouting()
     private var throttles: [LinkID: ReportThrottle] = [:]
+    /// The servers whose latest report waits for the next message on a link.
+    private var held: [LinkID: Set<NodeID>] = [:]
 
     init(own: NodeID, now: Instant) {
         ownNode = own
         table = ReportTable(now: now)
     }
 
-    mutating func remove(_ id: LinkID) { throttles[id] = nil }
+    mutating func remove(_ id: LinkID) {
+        throttles[id] = nil
+        held[id] = nil
+    }
+
+    /// Inserts each link's held reports before the first message that `effects` send on it.
+    mutating func addingHeldReports(to effects: [Effect], now: Instant) -> [Effect] {
+        guard !held.isEmpty else { return effects }
+        var result: [Effect] = []
+        for effect in effects {
+            if case .send(let id, _) = effect, let authors = held.removeValue(forKey: id) {
+                for (report, issuedAt) in authors.sorted().compactMap({ latestReport(of: $0) }) {
+                    let age: UInt32 = Self.age(since: issuedAt, now: now)
+                    result.append(.send(id, .report(age: age, report.encoded)))
+                }
+            }
+            result.append(effect)
+        }
+        return result
+    }
 
     /// Asks the store for its counts if they are due, and returns whether it did.
     mutating func requestCounts(now: Instant, _ out: inout Output) -> Bool {
@@ -74,8 +95,8 @@ struct ReportGossip {
     ///
     /// - Returns: whether the latest signed report has the health issues of `content`.
     mutating func publish(
-        _ content: ServerReport.Content, links: LinkTable, membership: Membership, now: Instant,
-        _ out: inout Output
+        _ content: ServerReport.Content, links: LinkTable, keepAlive: KeepAlive,
+        membership: Membership, now: Instant, _ out: inout Output
     ) -> Bool {
         var content: ServerReport.Content = content
         content.declinesRelay = ReportRouting.canDeclineRelay(membership)
@@ -83,7 +104,9 @@ struct ReportGossip {
             content, as: membership.identity, incarnation: membership.presence.version.incarnation,
             isLargeSite: membership.isLargeSite, now: now)
         {
-            flood(report, from: nil, links: links, membership: membership, now: now, &out)
+            flood(
+                report, from: nil, links: links, keepAlive: keepAlive, membership: membership,
+                now: now, &out)
         }
         return table.own?.report.content.hasSameHealth(as: content) == true
     }
@@ -103,7 +126,8 @@ struct ReportGossip {
     /// paid traffic. Reports are rarer on such links, so the report counts as fresh for longer.
     mutating func receive(
         _ bytes: [UInt8], age milliseconds: UInt32, isMetered: Bool, on link: Link,
-        links: LinkTable, membership: Membership, now: Instant, _ out: inout Output
+        links: LinkTable, keepAlive: KeepAlive, membership: Membership, now: Instant,
+        _ out: inout Output
     ) throws(PeerFault) {
         guard let report = try? ServerReport(decoding: bytes) else {
             return out.count(.reportMalformed)
@@ -135,7 +159,9 @@ struct ReportGossip {
             }
             table.insert(report, ofSite: member.site, age: age, isMetered: isMetered, now: now)
             routing.updateRelayRequesters(report, ofSite: member.site)
-            flood(report, from: link.id, links: links, membership: membership, now: now, &out)
+            flood(
+                report, from: link.id, links: links, keepAlive: keepAlive, membership: membership,
+                now: now, &out)
         }
         if membership.isCentreSharded, !wantedRelay,
             routing.wantsRelay(member.site, table: table, now: now)
@@ -165,10 +191,13 @@ struct ReportGossip {
     }
 
     private mutating func flood(
-        _ report: ServerReport, from source: LinkID?, links: LinkTable, membership: Membership,
-        now: Instant, _ out: inout Output
+        _ report: ServerReport, from source: LinkID?, links: LinkTable, keepAlive: KeepAlive,
+        membership: Membership, now: Instant, _ out: inout Output
     ) {
         let bytes: [UInt8] = report.encoded
+        let issuedAt: Instant = latestReport(of: report.node)?.at ?? now
+        let isOfOwnSite: Bool =
+            report.node == ownNode || membership.member(report.node)?.site == links.own.ticket.site
         // Another edge server's report is needed only on the links that carry its site's data.
         let candidates: [LinkID] =
             if report.node != ownNode, let member = membership.member(report.node),
@@ -180,13 +209,34 @@ struct ReportGossip {
             }
         for id in candidates where id != source {
             guard let link = links[id],
-                needs(link, reportOf: report.node, membership: membership, now: now),
-                !link.isMetered
-                    || throttles[id, default: ReportThrottle()].admits(
-                        report, isToSite: !link.isCentral, now: now)
+                needs(link, reportOf: report.node, membership: membership, now: now)
             else { continue }
-            send(bytes, of: report.node, age: 0, to: link, &out)
+            // Only the first idle link on its way delays a report, or it could go stale.
+            let isThrottled: Bool = link.isMetered || (isOfOwnSite && !link.isSameSite)
+            let decision: ReportThrottle.Decision =
+                isThrottled
+                ? throttles[id, default: ReportThrottle()].decide(
+                    report, issuedAt: issuedAt, pace: keepAlive.pace(of: id, now: now),
+                    isToSite: !link.isCentral) : .send
+            switch decision {
+            case .send:
+                held[id]?.remove(report.node)
+                send(
+                    bytes, of: report.node, age: Self.age(since: issuedAt, now: now), to: link, &out
+                )
+            case .hold: held[id, default: []].insert(report.node)
+            case .skip: break
+            }
         }
+    }
+
+    private func latestReport(of node: NodeID) -> (report: ServerReport, at: Instant)? {
+        node == ownNode ? table.own : table.all[node].map { ($0.report, $0.issuedAt) }
+    }
+
+    /// Returns milliseconds.
+    private static func age(since issuedAt: Instant, now: Instant) -> UInt32 {
+        UInt32(clamping: now.since(issuedAt).nanoseconds / 1_000_000)
     }
 
     private func resendFresh(
@@ -199,9 +249,8 @@ struct ReportGossip {
     }
 
     private func resend(_ report: ServerReport, to link: Link, now: Instant, _ out: inout Output) {
-        let signedAt = report.node == ownNode ? table.own?.at : table.all[report.node]?.issuedAt
-        let age = signedAt.map { now.since($0).nanoseconds / 1_000_000 } ?? 0
-        send(report.encoded, of: report.node, age: UInt32(clamping: age), to: link, &out)
+        let age: UInt32 = Self.age(since: latestReport(of: report.node)?.at ?? now, now: now)
+        send(report.encoded, of: report.node, age: age, to: link, &out)
     }
 
     private func send(

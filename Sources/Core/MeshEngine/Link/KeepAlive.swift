@@ -19,9 +19,16 @@ struct KeepAlive {
 
     subscript(id: LinkID) -> Liveness? { states[id]?.liveness }
 
+    func pace(of id: LinkID, now: Instant) -> LinkPace {
+        states[id]?.liveness.pace(now: now) ?? .active
+    }
+
     mutating func add(_ link: Link, now: Instant) {
         var liveness = Liveness(estimatedRoundTrip: link.origin.roundTrip, now: now)
         liveness.isMetered = link.isMetered
+        liveness.mayIdle =
+            !link.isSameSite && link.peer.wireVersion >= LinkSpecification.idleVersion
+        liveness.isDialler = link.origin.dialled != nil
         // Only the end that pays for traffic adapts the ping interval.
         if link.isMetered {
             liveness.natInterval =
@@ -55,17 +62,19 @@ struct KeepAlive {
         states[link.id]?.liveness.isMetered = link.isMultiplexed
     }
 
-    mutating func receivedMessage(on id: LinkID, now: Instant) {
+    mutating func received(_ message: LinkMessage, on id: LinkID, now: Instant) {
+        if !message.isRoutine { states[id]?.liveness.markActive(now: now) }
         states[id]?.liveness.receivedMessage(now: now)
     }
 
     mutating func receivedBytes(on id: LinkID, now: Instant) {
+        states[id]?.liveness.markActive(now: now)
         states[id]?.liveness.receivedBytes(now: now)
     }
 
-    mutating func observe(_ effect: Effect, sender: CommitSender) {
+    mutating func observe(_ effect: Effect, sender: CommitSender, now: Instant) {
         guard case .send(let id, let message) = effect else { return }
-        states[id]?.liveness.sent(message)
+        states[id]?.liveness.sent(message, now: now)
         if case .commits = message { states[id]?.liveness.recordsSent = sender.recordsSent(id) }
     }
 

@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshLink
 
 /// The keep-alive state of one link: when to ping, when to time out, and the measured round trip
-/// and clock offset. On a *metered* link, one end pays for traffic, so pings are rare.
+/// and clock offset. It also decides the `LinkPace`.
 struct Liveness {
     /// If a metered peer has been silent for this long, sending it records also triggers a ping.
     private static let silenceBeforeConfirmation: Duration = .seconds(10)
@@ -20,6 +20,11 @@ struct Liveness {
     private var roundTrips: [Duration] = []
     private let estimatedRoundTrip: Duration
     var isMetered = false
+    var mayIdle: Bool = false
+    var isDialler: Bool = false
+    private var lastActive: Instant
+    /// When this end last sent records into an idle link.
+    private(set) var resumedAt: Instant?
     /// The ping interval that keeps a NAT mapping open. Only the end that pays for traffic has one.
     var natInterval: KeepAliveInterval?
     private var askedForMetering: Bool { natInterval != nil }
@@ -45,7 +50,19 @@ struct Liveness {
         self.estimatedRoundTrip = estimatedRoundTrip
         lastMessage = now
         lastHeard = now
+        lastActive = now
         nextPing = now
+    }
+
+    func pace(now: Instant) -> LinkPace {
+        if isMetered { return .metered }
+        return mayIdle && now.since(lastActive) >= LinkPace.idleDelay ? .idle : .active
+    }
+
+    /// Ends or postpones the idle pace. A peer that has been silent is then pinged at once.
+    mutating func markActive(now: Instant) {
+        if pace(now: now) == .idle { nextPing = now }
+        lastActive = now
     }
 
     mutating func receivedMessage(now: Instant) {
@@ -61,8 +78,9 @@ struct Liveness {
         recordsSentWhenHeard = recordsSent
     }
 
-    /// Notes that the link is not idle, unless the message is itself part of a keep-alive exchange.
-    mutating func sent(_ message: LinkMessage) {
+    mutating func sent(_ message: LinkMessage, now: Instant) {
+        if case .commits = message, pace(now: now) == .idle { resumedAt = now }
+        if !message.isRoutine { markActive(now: now) }
         switch message {
         case .ping, .pong, .clock: break
         default: hasSentSinceHeard = true
@@ -89,8 +107,10 @@ struct Liveness {
     /// therefore be silent for longer, but must respond to a ping sooner.
     func closeReason(isSameSite: Bool, _ tuning: EngineTuning, now: Instant) -> CloseReason? {
         let silence = isMetered ? tuning.meteredSilenceMax : tuning.silenceMax
-        let silenceLimit = timeout(atLeast: silence * (isSameSite ? tuning.sameSiteFactor : 1))
-        if now.since(lastHeard) > silenceLimit { return .timedOut }
+        let minimum: Duration = isSameSite ? silence * tuning.sameSiteFactor : silence
+        let silentFor: Duration = now.since(lastHeard)
+        // Every scan of the links gets here, so the cheap comparison goes first.
+        if silentFor > minimum, silentFor > timeout(atLeast: minimum) { return .timedOut }
         guard let awaitingReplySince else { return nil }
         let wait = now.since(awaitingReplySince)
         if isSameSite, wait > tuning.sameSiteTimeout { return .halfOpen }
@@ -106,9 +126,10 @@ struct Liveness {
         return now.since(awaitingReplySince) > allowed
     }
 
-    /// Whether it is time to ping or to close the link.
+    /// Whether it is time to ping, to doubt an idle link or to close the link.
     func isDue(isSameSite: Bool, _ tuning: EngineTuning, now: Instant) -> Bool {
         nextPing <= now || needsConfirmation(now: now)
+            || (pace(now: now) == .idle && isOverdue(tuning, now: now))
             || closeReason(isSameSite: isSameSite, tuning, now: now) != nil
     }
 
@@ -126,17 +147,16 @@ struct Liveness {
     mutating func takeDuePing(
         isSameSite: Bool, _ tuning: EngineTuning, _ random: inout SeededGenerator, now: Instant
     ) -> UInt64? {
+        if isOverdue(tuning, now: now) { markActive(now: now) }
         guard nextPing <= now || needsConfirmation(now: now) else { return nil }
         // The link is reliable, so a second ping would only restart the timeout.
         if awaitingReplySince != nil { return nil }
         if needsConfirmation(now: now) { expedite(now: now) }
-        let interval = pingInterval(isSameSite: isSameSite, tuning, &random)
+        let (interval, longest) = pingIntervals(isSameSite: isSameSite, tuning, &random, now: now)
         // Catch-up traffic after an outage can inflate the first round trip, so measure it again.
         let needsSecondSample: Bool = !isSameSite && roundTrips.count == 1
         let isPeerActive: Bool = now.since(lastMessage) < interval
-        if isPeerActive, !needsSecondSample, let lastPing,
-            now.since(lastPing) < interval * tuning.roundTripFactor
-        {
+        if isPeerActive, !needsSecondSample, let lastPing, now.since(lastPing) < longest {
             nextPing = lastMessage.advanced(by: interval)
             return nil
         }
@@ -147,14 +167,25 @@ struct Liveness {
         return number
     }
 
-    private func pingInterval(
-        isSameSite: Bool, _ tuning: EngineTuning, _ random: inout SeededGenerator
-    ) -> Duration {
+    /// Returns the silence after which the peer is pinged, and the time since the last ping after
+    /// which its messages no longer postpone the next one.
+    private func pingIntervals(
+        isSameSite: Bool, _ tuning: EngineTuning, _ random: inout SeededGenerator, now: Instant
+    ) -> (silence: Duration, longest: Duration) {
+        let silence: Duration
+        switch roundTrips.isEmpty ? .active : pace(now: now) {
+        // One exchange serves both ends, so the other end waits until the dialler's ping is late.
+        case .idle where isDialler: return (tuning.idlePingInterval, .zero)
+        case .idle:
+            return (tuning.idlePingInterval + tuning.pongTimeout, tuning.idleRoundTripInterval)
         // Jitter would make a NAT timeout near the interval look like occasional outages.
-        if let natInterval, !roundTrips.isEmpty { return natInterval.current }
-        let interval =
-            isMetered && !roundTrips.isEmpty ? tuning.meteredPingInterval : tuning.pingInterval
-        return random.jittered(interval * (isSameSite ? tuning.sameSiteFactor : 1), by: 0.2)
+        case .metered:
+            silence = natInterval?.current ?? random.jittered(tuning.meteredPingInterval, by: 0.2)
+        case .active:
+            let factor: Int = isSameSite ? tuning.sameSiteFactor : 1
+            silence = random.jittered(tuning.pingInterval * factor, by: 0.2)
+        }
+        return (silence, silence * tuning.roundTripFactor)
     }
 
     /// - Returns: false if the pong matches no outstanding ping.

@@ -17,6 +17,8 @@ package struct PeerStatus: Sendable {
     package let clockOffset: Duration?
     /// The results of anti-entropy on this link and earlier ones.
     package let syncState: PeerSyncState
+    /// When this server last sent records into the link while it was idle.
+    package let resumedAt: Instant?
     package let transferRate: TransferRate
     /// The user records sent to the peer since this server last heard from the peer.
     package let recordsSinceHeard: UInt64
@@ -30,7 +32,7 @@ extension PeerStatus {
             wireVersion: link.peer.wireVersion, origin: link.origin, since: link.since,
             roundTrip: liveness?.roundTrip, clockOffset: liveness?.clockOffset,
             syncState: replicator.progress[link.node] ?? PeerSyncState(link.peer),
-            transferRate: replicator.sender.transferRate(link.id),
+            resumedAt: liveness?.resumedAt, transferRate: replicator.sender.transferRate(link.id),
             recordsSinceHeard: liveness?.recordsSinceHeard ?? 0,
             recordsInFlight: replicator.sender.recordsInFlight(link.id))
     }

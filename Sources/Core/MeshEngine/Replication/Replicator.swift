@@ -190,7 +190,10 @@ struct Replicator {
         now: Instant, _ out: inout Output
     ) {
         counterSync.received(message, outcome: outcome, on: id)
-        if outcome.madeProgress { antiEntropy.receivedNewRecords(on: id) }
+        if outcome.madeProgress {
+            antiEntropy.receivedNewRecords(on: id)
+            antiEntropy.stored(in: message.scope, from: id, links: links)
+        }
         // An older peer keeps purged records, so every tree comparison would fetch them again.
         if outcome.hasPurged, links[id]?.peer.canPurge == false {
             antiEntropy.pauseDescent(into: message.scope, on: id, now: now)

@@ -18,7 +18,7 @@ package enum ReportTuning {
     package static let saveInterval = Duration.seconds(600)
     /// How soon a report is saved when its counts or health issues have changed.
     package static let saveChangedInterval = Duration.seconds(60)
-    /// The age up to which a report is current. It allows for two lost reports.
+    /// The age up to which a report is current. An idle link uses up most of it.
     package static let freshness = Duration.seconds(90)
     /// `busyInterval`, `quietInterval` and `freshness` across a metered link.
     package static let meteredBusyInterval = Duration.seconds(60)

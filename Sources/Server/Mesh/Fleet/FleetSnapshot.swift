@@ -126,6 +126,7 @@ struct FleetSnapshot {
         facts.isOfOtherShard = ticket.isCentral && !ticket.serves(site: store.site)
         facts.incompatibility = engineState.discovery.outdated.reason(for: ticket.fullName, at: now)
         facts.syncAge = exchange?.lastInSync.map { now.since($0) }
+        facts.resumedFor = link?.resumedAt.map { now.since($0) }
         (facts.clockOffset, facts.linkPort) = (link?.clockOffset, member?.presence?.port)
         facts.keyRequests = engineState.locked.filter { $0.certificate.node == id }
             .map { ($0.host, now.since($0.lastHeard)) }

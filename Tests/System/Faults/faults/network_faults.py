@@ -46,6 +46,18 @@ def wan_cut(it: Scene) -> Iterator[Proof]:
         yield is_cut
 
 
+@contextmanager
+def idle_wan_cut(it: Scene) -> Iterator[Proof]:
+    """As `wan_cut`, once the link has backed off. Only a price waits, so no order makes the shop look."""
+    it.bed.idle(90)
+    with wan_cut(it) as is_cut:
+        prices = it.checker.send_price().deliveries
+        it.bed.wait(lambda: all(price.arrived for price in prices), 31)
+        for late in (price for price in prices if price.seconds > 30):
+            it.bed.failures.append(f"behind an idle link, the price of {late.server.full_name} took over 30 s")
+        yield is_cut
+
+
 def add_second_site(bed: Bed) -> None:
     bed.hosts.append(bed.new_host("s2", "c"))
 

@@ -52,6 +52,7 @@ def failover_rows(seed: str, prepare: Callable[[Bed], None]) -> list[Row]:
 
 ROWS: list[Row] = [
     *Row("forgetful-nat", Harm.MASKED, network.forgetful_nat, prepare=network.meter_behind_nat).at(SITE),
+    *Row("idle-wan-cut", Harm.MASKED, network.idle_wan_cut).at(GATEWAY),
     *Row("crash-loop", Harm.BROKEN, host.crash_loop, "restart", headline="^restarting", silences=True)
     .shown_as("restarting")
     .at(NEIGHBOUR),

@@ -97,6 +97,7 @@ import Testing
                 key: key, mesh: mesh, version: .init(incarnation: 1, counter: 1), .init())
             try gossip.receive(
                 report.encoded, age: 0, isMetered: false, on: author, links: f.links,
+                keepAlive: KeepAlive(limits: EngineLimits(), tuning: f.tuning),
                 membership: f.membership, now: f.now, &f.out)
             return f.effects().sent.map(\.id)
         }

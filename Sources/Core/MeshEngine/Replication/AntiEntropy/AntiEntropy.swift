@@ -47,6 +47,10 @@ struct AntiEntropy {
         /// Set by `invalidateRound`: the current round cannot prove that both ends are in sync.
         var isRoundStale: Bool = false
         var hasBegunRound: Bool = false
+        /// When the initiator's last round ended; nil unless it found both ends in sync.
+        var inSyncAt: Instant?
+        /// Whether a shared scope has received records from elsewhere since the last round began.
+        var hasStoreChanged: Bool = false
 
         var isInRound: Bool { initiator?.isIdle == false || responder?.isIdle == false }
     }
@@ -82,6 +86,15 @@ struct AntiEntropy {
         for id in Array(states.keys) { requestRound(id) }
     }
 
+    /// Makes sure that the links which share a scope compare it soon, even if they are idle.
+    /// Broadcast does not pass on all that is stored, such as records that their author has lost.
+    mutating func stored(in scope: Scope, from source: LinkID, links: LinkTable) {
+        for id in Broadcast.candidates(for: scope, in: links)
+        where id != source && states[id]?.hasStoreChanged == false {
+            states[id]?.hasStoreChanged = links[id]?.peer.replicates(scope) == true
+        }
+    }
+
     /// Whether `tick` may have something to do.
     func isDue(_ id: LinkID, now: Instant) -> Bool {
         guard let state = states[id] else { return false }
@@ -103,11 +116,15 @@ struct AntiEntropy {
             states[id]?.equalRounds.restart()
             return .idle
         }
+        let pace: LinkPace = liveness.pace(now: now)
+        if pace == .idle, states[id]?.hasStoreChanged == true { requestRound(id) }
         let isRequested: Bool =
             states[id]?.roundRequest.isDue(pause: tuning.syncPause, now: now) == true
         if let initiator = states[id]?.initiator {
-            return initiator.isIdle && (isRequested || initiator.isDue(now: now))
-                ? .initiate : nil
+            guard initiator.isIdle, isRequested || initiator.isDue(now: now) else { return nil }
+            let isResting: Bool =
+                states[id]?.inSyncAt.map { now.since($0) < pace.syncRest } ?? false
+            return isResting && !isRequested ? .idle : .initiate
         }
         if isRequested {
             states[id]?.roundRequest.markServed(now: now)
@@ -116,12 +133,11 @@ struct AntiEntropy {
         return nil
     }
 
-    /// Sets the time of the next periodic round. A metered link that is in sync waits longer.
+    /// Sets the time of the next periodic round. A slow `LinkPace` may skip it.
     mutating func schedule(
         on link: Link, isInSync: Bool, random: inout SeededGenerator, now: Instant
     ) {
-        var tuning: EngineTuning = tuning
-        if link.isMetered, isInSync { tuning.syncInterval = tuning.meteredSyncInterval }
+        if isInSync { states[link.id]?.inSyncAt = now }
         states[link.id]?.initiator?.scheduleNext(tuning, &random, now: now)
     }
 
@@ -138,6 +154,8 @@ struct AntiEntropy {
         guard var state = states[link.id] else { return }
         (state.pushed, state.isRoundStale) = (PushedRanges(), false)
         state.hasBegunRound = true
+        state.inSyncAt = nil
+        state.hasStoreChanged = false
         let role: SyncSession.Role = message == nil ? .initiator : .responder
         if role == .initiator {
             state.initiator?.begin(now: now)

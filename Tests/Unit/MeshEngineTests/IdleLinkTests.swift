@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshIdentity
+import MeshLink
+import MeshMembership
+import MeshReplication
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshEngine
+
+/// One end of a link between two engines in virtual time. Its store is empty.
+private final class End {
+    let certificate: Certificate
+    var harness: EngineHarness
+    /// The messages of each step that sent any. They would share a packet.
+    var packets: [[LinkMessage]] = []
+    var hasClosed: Bool = false
+    /// Nil while the line drops everything.
+    weak var peer: End?
+
+    init(site: String, key: SigningKey, in mesh: TestMesh) {
+        certificate = mesh.identity("a", site: site, central: site == "hq", key: key).certificate
+        harness = EngineHarness(certificate, key: key)
+    }
+
+    var pings: Int { packets.joined().count { if case .ping = $0 { true } else { false } } }
+    var rounds: Int { packets.joined().count { if case .syncTurn = $0 { true } else { false } } }
+    var peerReport: ReportTable.Entry? { harness.engine.reports.all.values.first }
+
+    func step(_ input: Input) { perform(harness.step(input)) }
+
+    func perform(_ effects: [Effect]) {
+        let id: LinkID = LinkID(1)
+        let messages: [LinkMessage] = effects.sent.filter { $0.id == id }.map(\.message)
+        if !messages.isEmpty { packets.append(messages) }
+        if effects.closed.contains(id) { hasClosed = true }
+        for message in messages { peer?.step(.message(id, message.encoded)) }
+        for case .store(.countRecords) in effects { step(.storeCounted(StoreCounts())) }
+        for case .store(.computeSync(id, var session, let message)) in effects {
+            var outcome: SyncSession.Outcome = SyncSession.Outcome()
+            do {
+                if let message {
+                    outcome = try session.receive(message, EmptyIndex())
+                } else {
+                    outcome.reply = try session.begin(EmptyIndex())
+                }
+            } catch { Issue.record(error) }
+            step(.syncComputed(id, session, .outcome(outcome)))
+        }
+    }
+}
+
+@Suite struct `An idle link between sites` {
+    private let mesh: TestMesh
+    private let shop: End
+    private let centre: End
+
+    init() throws {
+        mesh = try TestMesh()
+        shop = End(site: "s1", key: TestMesh.key(1, 2), in: mesh)
+        centre = End(site: "hq", key: TestMesh.key(3, 4), in: mesh)
+    }
+
+    /// Links the ends, and waits until the link has been idle for a while and was just pinged.
+    private func settle(wireVersion: UInt8 = LinkSpecification.idleVersion) {
+        shop.peer = centre
+        centre.peer = shop
+        let dialled = shop.harness.link(centre.certificate, dialled: true, wireVersion: wireVersion)
+        let taken = centre.harness.link(shop.certificate, dialled: false, wireVersion: wireVersion)
+        shop.perform(dialled.1)
+        centre.perform(taken.1)
+        wait(100)
+        shop.packets = []
+        for _ in 0..<20 where shop.pings == 0 { wait(1) }
+        shop.packets = []
+        centre.packets = []
+    }
+
+    private func wait(_ seconds: Int) {
+        for _ in 0..<seconds * 2 {
+            let now: Instant = shop.harness.now.advanced(by: .milliseconds(500))
+            let wall: UInt64 = 1_700_000_000_000 + UInt64(now.nanoseconds / 1_000_000)
+            for end in [shop, centre] { end.harness.now = now }
+            for end in [shop, centre] { end.step(.tick(wall: wall)) }
+        }
+    }
+
+    private func cutLine() {
+        shop.peer = nil
+        centre.peer = nil
+    }
+
+    @Test func `keeps reports fresh and purging possible with a packet every 15 seconds`() {
+        settle()
+        for _ in 0..<900 {
+            wait(1)
+            let now: Instant = shop.harness.now
+            #expect([shop, centre].allSatisfy { $0.peerReport?.isFresh(now: now) == true })
+            let purging = centre.harness.engine.purgeConditions(now: now)
+            #expect(purging.isClockConfirmed && purging.syncedOrDeparted.count == 2)
+        }
+        #expect(shop.pings == 60 && centre.pings == 1 && (2...3).contains(shop.rounds))
+        // No report takes a packet of its own.
+        #expect(shop.packets.count == 61 + shop.rounds)
+        #expect(centre.packets.count == shop.packets.count)
+        #expect(!shop.hasClosed && !centre.hasClosed)
+    }
+
+    @Test func `does not back off with an older peer`() {
+        settle(wireVersion: LinkSpecification.idleVersion - 1)
+        wait(60)
+        #expect(shop.pings + centre.pings >= 12 && shop.rounds >= 3)
+    }
+
+    @Test func `is closed at both ends after 20 seconds of silence`() {
+        settle()
+        cutLine()
+        wait(19)
+        #expect(!shop.hasClosed && !centre.hasClosed)
+        // The shop's neighbours learn of the unanswered ping from this.
+        let member: Member? = shop.harness.engine.membership.member(centre.certificate.node)
+        #expect(member?.areAllPathsSilent == true)
+        wait(2)
+        #expect(shop.hasClosed && centre.hasClosed)
+    }
+
+    @Test(arguments: [false, true])
+    func `is probed at once when a record waits`(isAtCentre: Bool) throws {
+        let end: End = isAtCentre ? centre : shop
+        settle()
+        cutLine()
+        wait(5)
+        #expect(end.pings == 0)
+        end.step(.committed([try mesh.message(end.certificate)]))
+        wait(3)
+        #expect(end.pings == 1 && end.harness.engine.overdue(at: end.harness.now).count == 1)
+    }
+
+    @Test func `carries a change of health without waiting for a ping`() {
+        settle()
+        shop.step(.maintenance(.expiryFailing(true)))
+        wait(7)
+        #expect(centre.peerReport?.report.content.healthCodes == [.expiryFailed])
+    }
+
+    @Test func `compares soon after records were stored that broadcast does not pass on`() throws {
+        settle()
+        wait(20)
+        #expect(shop.rounds == 0)
+        let message: CommitsMessage = try mesh.message(shop.certificate)
+        let other: Certificate = mesh.identity("b", site: "dc", central: true).certificate
+        let (id, _) = centre.harness.link(other, dialled: false)
+        var outcome: IngestOutcome = IngestOutcome()
+        outcome.stored = 1
+        centre.perform(centre.harness.ingest(id, message, outcome))
+        wait(18)
+        #expect(shop.rounds > 0)
+    }
+}
