@@ -126,7 +126,7 @@ targets += [
     core.library("MeshMembership", crypto),
     core.library("MeshQuery", ["CRE2", "MeshCore"]),
     core.library("MeshLink", list(trust, ["CZstd"])),
-    core.library("MeshContent", trust),
+    core.library("MeshContent", list(trust, ["CZstd"])),
     core.library("MeshReplication", trust),
     core.library("MeshRules", list(records, ["MeshContent"])),
     core.library("MeshEngine", list(records, protocols)),

@@ -134,7 +134,12 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     "manifest": { bytes in
         if let manifest = try? Manifest(decoding: bytes) {
             checkRoundTrip(manifest.encoded, bytes)
-            _ = Layout(manifest).bases(in: Layout(manifest))
+            let halves: [Manifest.File] = manifest.files.map {
+                let chunks: [Manifest.Chunk] = Array($0.chunks.suffix($0.chunks.count / 2))
+                return Manifest.File(path: $0.path + ".1", isExecutable: false, chunks: chunks)
+            }
+            let old = Layout(Manifest(channel: manifest.channel, files: halves))
+            _ = DeltaPlanner.plan(from: old, to: Layout(manifest))
         }
     },
     "release": { bytes in
@@ -144,8 +149,8 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     "content": { bytes in
         if let message = try? ContentMessage(decoding: bytes) {
             checkRoundTrip(message.encoded, bytes)
-            if case .give(_, .patch(let patch)) = message {
-                _ = patch.apply(to: [UInt8](repeating: 1, count: 999))
+            if case .give(_, .patch(let patch, _)) = message {
+                _ = DeltaCodec.apply(patch, to: [UInt8](repeating: 1, count: 999), byteCount: 999)
             }
         }
         _ = try? ChannelProgress.decode(bytes)
@@ -154,7 +159,11 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         let (base, new) = (
             Array(bytes.prefix(bytes.count / 2)), Array(bytes.suffix(bytes.count / 2))
         )
-        checkRoundTrip(Patch(from: base, to: new).apply(to: base) ?? [], new)
+        var patch: [UInt8] = DeltaCodec.patch(from: base, to: new, limit: new.count + 512) ?? []
+        checkRoundTrip(DeltaCodec.apply(patch, to: base, byteCount: new.count) ?? [], new)
+        guard let position = bytes.first, let value = bytes.last, !patch.isEmpty else { return }
+        patch[Int(position) % patch.count] = value
+        _ = DeltaCodec.apply(patch, to: base, byteCount: new.count)
     },
     "session": { bytes in
         var session = SyncSession(role: .responder, salt: Salt([1])) { _ in true }

@@ -61,6 +61,8 @@ package struct ContentTuning: Sendable {
     package var corruptResponsesMax = 3
     /// How long to wait before asking a peer again for data that it did not have.
     package var retryDelay = Duration.seconds(10)
+    /// The memory in which computed patches are kept for other sites.
+    package var patchCacheBytes: Int = 32 << 20
 
     package init() {}
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import Glibc
 package import MeshContent
 package import MeshCore
@@ -119,10 +118,7 @@ package final class DiskContentStore: ContentStore {
     /// Returns nil if the manifest is missing or does not match its hash.
     package func manifestBytes(_ manifest: Digest) -> [UInt8]? {
         if let lastManifest, lastManifest.id == manifest { return lastManifest.bytes }
-        guard let data = FileManager.default.contents(atPath: "\(root)/.manifests/\(manifest)")
-        else { return nil }
-        let bytes = Array(data)
-        guard Manifest.id(ofManifest: bytes) == manifest else { return nil }
+        guard let bytes = TreeReader.readManifest(manifest, root: root) else { return nil }
         if bytes.count <= 16 << 20 { lastManifest = (manifest, bytes) }
         return bytes
     }

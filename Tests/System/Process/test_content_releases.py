@@ -2,10 +2,12 @@
 """Publishing, serving, rolling back and staging content."""
 
 import gzip
+import random
 import shutil
 import time
 
-from harness import eventually
+import pytest
+from harness import Server, eventually, old_programs
 
 from .node import refusal
 
@@ -255,3 +257,38 @@ def test_a_rollout_waits_for_a_full_pilot_and_halts_at_a_failed_probe(sandbox, c
     publish_page(centre, b"bad", *stages)
     centre.wait_for_output("content status", "is halted")
     assert pilot.get(HOME).body == other.get(HOME).body == b"good"
+
+
+def test_a_rebuilt_file_with_a_new_hash_reaches_all_shops_as_one_patch(centre):
+    bundle = bytearray(random.Random(1).randbytes(1_000_000))
+    centre.publish({"main.3f9a1c7e.js": bundle, **{f"page{n}": b"%d" % n for n in range(200)}})
+    shops = [centre.add(f"shop{n}", f"s{n}") for n in (1, 2)]
+    for shop in shops:
+        shop.wait_for_body(HOME + "page0", b"0")
+    before = [shop.events("content_bytes_far") for shop in shops]
+    bundle[::10_000] = bytes(100)
+    (centre.sandbox.path / "web/main.3f9a1c7e.js").unlink()
+    centre.publish({"main.90be44d1.js": bundle})
+    for shop, first in zip(shops, before, strict=True):
+        shop.wait_for_body(HOME + "main.90be44d1.js", bundle)
+        assert shop.events("content_bytes_far") - first < 3000
+    assert centre.events("content_delta_computed") == 2, "one for the manifest, and one for the file"
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("older", ["hq", "s1"])
+def test_an_edit_travels_between_this_version_and_one_without_deltas(mesh, older):
+    centre, shop = (Server(mesh.sandbox, site) for site in ("hq", "s1"))
+    for server in (centre, shop):
+        if server.name == older:
+            server.programs = old_programs("2662e05")
+        server.ctl("join", mesh.ticket(server.name, server.name), f"--data={server.data}")
+    centre.start()
+    shop.start(f"--mesh-seeds={centre.address}")
+    page = mesh.sandbox.path / "web/index.html"
+    page.parent.mkdir()
+    for body in (DIGITS, DIGITS + b"edited"):
+        page.write_bytes(body)
+        centre.ctl("content", "publish", "web", "web", f"--keys={mesh.keys}")
+        eventually(lambda: shop.http("GET", HOME).body == page.read_bytes(), "the release")
+    assert "content_link_closed" not in centre.log.read_text() + shop.log.read_text()

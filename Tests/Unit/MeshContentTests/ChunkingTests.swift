@@ -58,38 +58,3 @@ func randomBytes(_ count: Int, seed: UInt64) -> [UInt8] {
             ])
     }
 }
-
-@Suite struct `A patch` {
-    @Test func `reproduces its target and contains only the changed bytes`() {
-        var random = SeededGenerator(seed: 4)
-        for _ in 0..<300 {
-            let base = randomBytes(Int(random.next() % 200), seed: random.next())
-            var new = base
-            for _ in 0..<(random.next() % 3) where !new.isEmpty {
-                new[Int(random.next() % UInt64(new.count))] ^= 1
-            }
-            if random.next() % 2 == 0 { new.insert(7, at: new.count / 2) }
-            let patch = Patch(from: base, to: new)
-            #expect(patch.apply(to: base) == new)
-            var writer = WireWriter()
-            patch.encode(to: &writer)
-            var reader = WireReader(writer.bytes)
-            #expect((try? Patch(from: &reader, limit: 1000)) == patch)
-        }
-        var edited = randomBytes(30_000, seed: 5)
-        let base = edited
-        edited.replaceSubrange(9_000..<13_096, with: randomBytes(4096, seed: 6))
-        #expect(Patch(from: base, to: edited).newByteCount <= 4096)
-        // With several edits, the unchanged bytes between them are still copied from the base.
-        edited.replaceSubrange(20_000..<20_100, with: randomBytes(100, seed: 7))
-        edited.insert(contentsOf: [1, 2, 3], at: 500)
-        let patch = Patch(from: base, to: edited)
-        #expect(patch.newByteCount <= 4096 + 100 + 3 && patch.steps.count <= 5)
-        #expect(patch.apply(to: base) == edited)
-    }
-
-    @Test func `fails to apply to a base that is too short`() {
-        let patch = Patch(from: [1, 2, 3, 4], to: [1, 2, 9, 3, 4])
-        #expect(patch.apply(to: [1]) == nil && patch.newByteCount == 1)
-    }
-}

@@ -77,6 +77,11 @@ final class ContentWorld {
     var closedLinks = 0
     /// The total size of the messages sent between sites.
     var wanBytes = 0
+    /// Replaces a message on its delivery, or drops it by returning nil.
+    var intercept: (ContentMessage) -> ContentMessage? = { $0 }
+    /// Whether the computations of patches never finish.
+    var isComputationHung: Bool = false
+    private var lastLink: UInt64 = 0
     private var links: [UInt64: [Int]] = [:]
     private var queue: [(link: UInt64, to: Int, message: ContentMessage)] = []
     private let mesh: TestMesh
@@ -94,7 +99,8 @@ final class ContentWorld {
 
     @discardableResult
     func link(_ one: Int, _ other: Int) -> UInt64 {
-        let id = UInt64(links.count + 1)
+        lastLink += 1
+        let id: UInt64 = lastLink
         links[id] = [one, other]
         let isLAN = site(one) == site(other)
         servers[one].exchange.linkUp(id, servers[other].certificate, isLAN: isLAN)
@@ -139,6 +145,10 @@ final class ContentWorld {
                         (link, other, servers[server].sendsCorruptData ? corrupt(message) : message)
                     )
                 case .unwritable: break
+                case .compute(let delta):
+                    if isComputationHung { continue }
+                    let outcome: Delta.Outcome = delta.compute(from: servers[server].store)
+                    servers[server].exchange.computed(delta, outcome, now: now)
                 case .close(let link, _):
                     closedLinks += 1
                     disconnect(link)
@@ -175,8 +185,8 @@ final class ContentWorld {
                 continue
             }
             idle = 0
-            let (link, to, message) = queue.removeFirst()
-            guard let ends = links[link] else { continue }
+            let (link, to, sent) = queue.removeFirst()
+            guard let ends = links[link], let message = intercept(sent) else { continue }
             if site(ends[0]) != site(ends[1]) { wanBytes += message.encoded.count }
             var store = servers[to].store
             servers[to].exchange.receive(message.encoded, from: link, &store, now: now)
@@ -352,7 +362,9 @@ final class ContentWorld {
             ContentMessage.offer(id, .complete), .offer(id, .parts([0..<3, 5..<6, 900..<4000])),
             .get(7, id, .manifest(offset: 12)), .get(8, id, .chunks([1..<2], base: nil)),
             .get(9, id, .chunks([1..<2, 4..<8], base: base)), .give(7, .bytes([1, 2, 3])),
-            .give(8, .patch(Patch(from: [1, 2, 3], to: [1, 9, 3]))), .give(9, .lack),
+            .give(8, .patch([1, 9, 3], total: 3)), .give(9, .lack), .servesDeltas,
+            .getPatch(1, Delta(.manifest(offset: 0), of: id, base: base.manifest), part: 0),
+            .getPatch(2, Delta(.chunks([1..<900], base: [0..<3]), of: id, base: id), part: 127),
         ] {
             #expect(try ContentMessage(decoding: message.encoded) == message)
             for count in 0..<message.encoded.count {
@@ -362,23 +374,4 @@ final class ContentWorld {
             }
         }
     }
-}
-
-/// A patch encodes a chunk as a difference from an older release, the base. Only the site s1 may
-/// read this base, so s2 gets the plain bytes.
-@Test(arguments: ["s1", "s2"])
-func `a patch refers only to a base that the peer may read`(site: String) throws {
-    var store = MemoryContentStore()
-    let old = try store.publish(["a": Array(0...254)])
-    let new = try store.publish(["a": Array(0...255)])
-    var seeder = ContentSeeder()
-    seeder.add(old, audience: .site("s1"), isComplete: true)
-    seeder.add(new, audience: .all, isComplete: true)
-    var counters = Counters<ContentEvent>()
-    let peer = try TestMesh().identity("n", site: site).certificate
-    let response = seeder.response(
-        to: .chunks([0..<1], base: .init(manifest: old, chunks: [0..<1])), of: new, from: peer,
-        store: &store, counters: &counters)
-    let isPlain: Bool = response == .bytes(Array(0...255))
-    #expect(isPlain == (site == "s2"))
 }

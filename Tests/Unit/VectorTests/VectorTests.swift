@@ -194,7 +194,29 @@ extension Vector {
             "release", signed.encoded, "A delegation, a two-stage release and its rollback.")
         let base = ContentMessage.Base(manifest: release.manifest, chunks: [4..<5])
         let message = ContentMessage.get(7, release.manifest, .chunks([0..<2, 5..<6], base: base))
-        try writeValid("content-message", message.encoded, "A delta request for three chunks.")
+        try writeValid(
+            "content-message", message.encoded, "A request for three chunks with a base.")
+        try writeDeltas()
+    }
+
+    private func writeDeltas() throws {
+        let new: Digest = try #require(Digest([UInt8](repeating: 1, count: 32)))
+        let old: Digest = try #require(Digest([UInt8](repeating: 2, count: 32)))
+        let manifest = Delta(.manifest(offset: 0), of: new, base: old)
+        let chunks = Delta(.chunks([0..<2, 5..<6], base: [4..<5]), of: new, base: old)
+        let frame: [UInt8] = [0x28, 0xb5, 0x2f, 0xfd, 0x20, 1, 9, 0, 0, 0x78]
+        let vectors: [(String, ContentMessage, String)] = [
+            ("deltas", .servesDeltas, "The sender serves deltas."),
+            (
+                "manifest-delta", .getPatch(7, manifest, part: 0),
+                "A request for a manifest's patch."
+            ),
+            ("chunk-delta", .getPatch(7, chunks, part: 3), "A request for a patch's fourth part."),
+            ("patch", .give(7, .patch(frame, total: 10)), "A whole patch that yields 'x'."),
+        ]
+        for (name, message, comment) in vectors {
+            try writeValid("content-message", named: name, message.encoded, comment)
+        }
     }
 
     func writeValid(

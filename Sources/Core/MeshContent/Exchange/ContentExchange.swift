@@ -7,9 +7,9 @@ package import MeshTrust
 /// is a published set of files, identified here by the hash of its manifest.
 ///
 /// This state machine takes links, messages and the time, and emits effects. `ContentSeeder`
-/// answers requests and `RequestScheduler` makes them. Every chunk is checked against its hash
-/// before it is stored. Peers of the same site (LAN) are preferred to others (WAN), so only one
-/// copy crosses the WAN, through the site's gateway.
+/// and `DeltaSeeder` answer requests, and `RequestScheduler` makes them. Every chunk is checked
+/// against its hash before it is stored. Peers of the same site (LAN) are preferred to others
+/// (WAN), so only one copy crosses the WAN, through the site's gateway.
 package struct ContentExchange: Sendable {
     /// An action for the host. The numbers identify links.
     package enum Effect: Sendable {
@@ -22,6 +22,8 @@ package struct ContentExchange: Sendable {
         case unwritable(Digest)
         /// The peer broke the protocol, for the given reason.
         case close(UInt64, String)
+        /// The host calls `Delta.compute` in the background, and then `computed`.
+        case compute(Delta)
     }
 
     struct Peer {
@@ -31,6 +33,13 @@ package struct ContentExchange: Sendable {
         var window: RequestWindow
         /// Whether a request has timed out since its last response with chunks.
         var isSlow: Bool = false
+        var hasAnnouncedDeltas: Bool = false
+        /// Whether this server has yet to send it `servesDeltas`.
+        var needsAnnouncement: Bool = true
+
+        func servesDeltas(of manifest: Digest) -> Bool {
+            hasAnnouncedDeltas && !isLAN && inventory.offers[manifest]?.isComplete == true
+        }
     }
 
     package var wanBytesPerSecond: Int?
@@ -44,12 +53,14 @@ package struct ContentExchange: Sendable {
     private(set) var peers: [UInt64: Peer] = [:]
     private var inProgress: [Digest: ReleaseDownload] = [:]
     private var seeder: ContentSeeder = ContentSeeder()
+    private var deltaSeeder: DeltaSeeder
     private var scheduler: RequestScheduler
     private var nextAnnouncement: Instant
     private var effects: [Effect] = []
 
     package init(tuning: ContentTuning = ContentTuning(), now: Instant) {
         self.tuning = tuning
+        deltaSeeder = DeltaSeeder(cacheBytes: tuning.patchCacheBytes)
         scheduler = RequestScheduler(tuning: tuning, now: now)
         nextAnnouncement = now
     }
@@ -60,12 +71,12 @@ package struct ContentExchange: Sendable {
 
     /// Until the manifest has supplied the `layout` (list of chunks), `chunksMissing` is `Int.max`.
     package func progress(_ manifest: Digest) -> (bytes: UInt64, chunksMissing: Int)? {
-        inProgress[manifest].map { ($0.storedBytes, $0.layout == nil ? .max : $0.missing) }
+        inProgress[manifest].map { ($0.progressBytes, $0.layout == nil ? .max : $0.missing) }
     }
 
     /// The bytes that have arrived of each wanted release; empty outside the download hours.
     package var downloads: [Digest: UInt64] {
-        isWANOpen ? inProgress.mapValues { $0.storedBytes &+ UInt64($0.manifestBytes.count) } : [:]
+        isWANOpen ? inProgress.mapValues(\.arrivedBytes) : [:]
     }
 
     /// The indices of the chunks that a download still needs, in order.
@@ -108,6 +119,7 @@ package struct ContentExchange: Sendable {
 
     package mutating func linkDown(_ link: UInt64, now: Instant) {
         guard let peer = peers.removeValue(forKey: link) else { return }
+        deltaSeeder.linkDown(link)
         for request in peer.window.outstanding { requeue(request) }
         sendRequests(now)
     }
@@ -122,7 +134,7 @@ package struct ContentExchange: Sendable {
             for request in peers[link]?.window.removeTimedOut(at: now) ?? [] {
                 counters.add(.answerLate)
                 peers[link]?.isSlow = true
-                requeue(request)
+                inProgress[request.manifest]?.timeOut(request.subject)
             }
             peers[link]?.inventory.expireUnavailable(at: now)
         }
@@ -193,6 +205,10 @@ package struct ContentExchange: Sendable {
 
     // MARK: Sending
 
+    package mutating func computed(_ delta: Delta, _ outcome: Delta.Outcome, now: Instant) {
+        effects += deltaSeeder.computed(delta, outcome, counters: &counters, now: now)
+    }
+
     private func links(where isIncluded: (Peer) -> Bool) -> [UInt64] {
         peers.compactMap { isIncluded($0.value) ? $0.key : nil }.sorted()
     }
@@ -204,8 +220,12 @@ package struct ContentExchange: Sendable {
         let chunks: [Range<Int>] = (unannounced ?? states.indices.filter { states[$0] == .stored })
             .ranges
         for link in links {
-            guard let certificate = peers[link]?.certificate else { continue }
-            let messages = seeder.offers(of: manifest, chunks: chunks, to: certificate)
+            guard let peer = peers[link] else { continue }
+            let messages = seeder.offers(of: manifest, chunks: chunks, to: peer.certificate)
+            if !messages.isEmpty, !peer.isLAN, peer.needsAnnouncement {
+                peers[link]?.needsAnnouncement = false
+                effects.append(.send(link, .servesDeltas))
+            }
             effects += messages.map { .send(link, $0) }
         }
     }
@@ -235,8 +255,7 @@ package struct ContentExchange: Sendable {
     }
 
     private mutating func requeue(_ request: RequestWindow.Request) {
-        if request.isForManifest { inProgress[request.manifest]?.isManifestRequested = false }
-        inProgress[request.manifest]?.requeue(request.chunks)
+        inProgress[request.manifest]?.requeue(request.subject)
     }
 
     // MARK: Receiving
@@ -257,18 +276,49 @@ package struct ContentExchange: Sendable {
             if isAccepted == false { counters.add(.offerOverLimit) }
         case .get(let id, let manifest, let wanted):
             let response = seeder.response(
-                to: wanted, of: manifest, from: certificate, store: &store, counters: &counters)
+                to: wanted, of: manifest, from: certificate, store: store, counters: &counters)
             effects.append(.send(link, .give(id, response)))
         case .give(let id, let response):
             guard let request = peers[link]?.window.complete(id, at: now) else {
                 return counters.add(.answerUnasked)
             }
-            if request.isForManifest {
-                receiveManifest(response, of: request.manifest, from: link, now: now)
-            } else {
-                receiveChunks(response, to: request, from: link, store: &store, now: now)
+            count(response, from: link)
+            switch request.subject {
+            case .manifest: receiveManifest(response, of: request.manifest, from: link, now: now)
+            case .chunks(let indices):
+                receiveChunks(response, indices, to: request, from: link, store: &store, now: now)
+            case .patch(let delta, let part):
+                receivePatch(response, part: part, of: delta, from: link, store: &store, now: now)
             }
+        case .servesDeltas: peers[link]?.hasAnnouncedDeltas = true
+        case .getPatch(let id, let delta, let part):
+            guard seeder.mayRead(delta, certificate) else {
+                counters.add(.requestRefused)
+                return effects.append(.send(link, .give(id, .lack)))
+            }
+            let request = DeltaSeeder.Request(id: id, delta: delta, part: part)
+            effects += deltaSeeder.receive(request, from: link, counters: &counters, now: now)
         }
+    }
+
+    /// A wrong patch is not held against the peer, because its parts may come from two servers that
+    /// compress differently.
+    private mutating func receivePatch(
+        _ response: ContentMessage.Response, part: Int, of delta: Delta, from link: UInt64,
+        store: inout some ContentStore, now: Instant
+    ) {
+        let manifest: Digest = delta.manifest
+        guard inProgress[manifest] != nil else { return counters.add(.answerLate) }
+        let target: [UInt8]? = inProgress[manifest]?.receivePatch(
+            response, part: part, of: delta, store: store, counters: &counters)
+        guard let target else { return }
+        if case .manifest = delta.subject {
+            inProgress[manifest]?.isManifestPatched = true
+            return receiveManifest(.bytes(target), of: manifest, from: link, now: now)
+        }
+        let result = storeChunks(target, as: delta.chunks, of: manifest, store: &store)
+        if result == .corrupt { counters.add(.deltaWrong) }
+        report(result, of: manifest)
     }
 
     private mutating func receiveManifest(
@@ -284,13 +334,16 @@ package struct ContentExchange: Sendable {
         else {
             return markUnavailable([PeerInventory.manifestIndex], of: manifest, on: link, now: now)
         }
-        count(bytes: part.count, from: link)
         download.manifestBytes += part
         guard download.manifestBytes.count == download.manifestByteCount else { return }
         if Manifest.id(ofManifest: download.manifestBytes) == manifest {
             // Nothing more is requested until the host calls `startChunks`.
             download.isManifestRequested = true
             effects.append(.manifest(manifest, download.manifestBytes))
+        } else if download.isManifestPatched {
+            counters.add(.deltaWrong)
+            download.manifestBytes = []
+            download.isManifestPatched = false
         } else {
             counters.add(.manifestWrong)
             download.manifestBytes = []
@@ -299,45 +352,33 @@ package struct ContentExchange: Sendable {
     }
 
     private mutating func receiveChunks(
-        _ response: ContentMessage.Response, to request: RequestWindow.Request, from link: UInt64,
-        store: inout some ContentStore, now: Instant
+        _ response: ContentMessage.Response, _ indices: [Int], to request: RequestWindow.Request,
+        from link: UInt64, store: inout some ContentStore, now: Instant
     ) {
         let manifest: Digest = request.manifest
         guard inProgress[manifest] != nil else { return counters.add(.answerLate) }
         peers[link]?.isSlow = false
-        let bytes: [UInt8]
-        switch response {
-        case .bytes(let payload):
-            bytes = payload
-            count(bytes: payload.count, from: link)
-        case .patch(let patch):
-            guard let old = inProgress[manifest]?.old,
-                let base = store.concatenate(request.base, of: old),
-                let patched = patch.apply(to: base)
-            else {
-                // The local base of the patch is damaged or gone, so request whole chunks next.
-                counters.add(.baseLacking)
-                for index in request.chunks { inProgress[manifest]?.bases[index] = nil }
-                return requeue(request)
-            }
-            bytes = patched
-            count(bytes: patch.newByteCount, from: link)
-        case .lack:
-            markUnavailable(request.chunks, of: manifest, on: link, now: now)
+        guard case .bytes(let bytes) = response else {
+            markUnavailable(indices, of: manifest, on: link, now: now)
             return requeue(request)
         }
-        switch storeChunks(bytes, as: request.chunks, of: manifest, store: &store) {
-        case .stored: break
-        case .corrupt:
+        let result = storeChunks(bytes, as: indices, of: manifest, store: &store)
+        if result == .corrupt {
             counters.add(.chunkWrong)
             peers[link]?.inventory.recordCorruption(of: manifest)
-            requeue(request)
-        case .unwritable:
-            counters.add(.chunkUnwritable)
-            requeue(request)
-            return effects.append(.unwritable(manifest))
         }
-        if inProgress[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
+        if result != .stored { requeue(request) }
+        report(result, of: manifest)
+    }
+
+    /// Tells the host if storing a response has ended the download.
+    private mutating func report(_ result: StoreResult, of manifest: Digest) {
+        if result == .unwritable {
+            counters.add(.chunkUnwritable)
+            effects.append(.unwritable(manifest))
+        } else if inProgress[manifest]?.isComplete == true {
+            effects.append(.complete(manifest))
+        }
     }
 
     private enum StoreResult { case stored, corrupt, unwritable }
@@ -354,6 +395,8 @@ package struct ContentExchange: Sendable {
             let chunk = Array(rest.prefix(Int(chunks[index].byteCount)))
             rest = rest.dropFirst(chunk.count)
             guard Manifest.id(of: chunk) == chunks[index].id else { return .corrupt }
+            // A patch may include stored chunks, whose files can be hard links into other releases.
+            if inProgress[manifest]?.chunks[index] == .stored { continue }
             guard store.write(manifest, index, bytes: chunk) else { return .unwritable }
             inProgress[manifest]?.markStored(index)
         }
@@ -368,7 +411,12 @@ package struct ContentExchange: Sendable {
         peers[link]?.inventory.markUnavailable(indices, of: manifest, until: retryAt)
     }
 
-    private mutating func count(bytes: Int, from link: UInt64) {
+    private mutating func count(_ response: ContentMessage.Response, from link: UInt64) {
+        let bytes: Int =
+            switch response {
+            case .bytes(let payload), .patch(let payload, _): payload.count
+            case .lack: 0
+            }
         if peers[link]?.isLAN == true {
             lanBytes += UInt64(bytes)
         } else {

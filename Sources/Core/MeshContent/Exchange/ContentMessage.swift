@@ -7,8 +7,8 @@ package import MeshCore
 /// A `Digest` is the hash of a release's manifest, and chunks are identified by their index in
 /// `Layout.chunks`. The type bytes are even, so that versions without this protocol skip them.
 package enum ContentMessage: Hashable, Sendable {
-    /// The range of type bytes that the link routes to this protocol.
-    package static let tags: ClosedRange<UInt8> = 34...38
+    /// Whether the link routes messages with this type byte to this protocol.
+    package static func hasTag(_ byte: UInt8) -> Bool { Tag(rawValue: byte) != nil }
 
     /// Announces that the sender has a release, or chunks of it in addition to earlier offers.
     case offer(Digest, Offer)
@@ -16,6 +16,10 @@ package enum ContentMessage: Hashable, Sendable {
     case get(UInt32, Digest, Request)
     /// Responds to the request with that number.
     case give(UInt32, Response)
+    /// Announces that the sender answers `getPatch`. It precedes the first offer to another site.
+    case servesDeltas
+    /// Requests a part of a delta's patch, and is numbered like `get`.
+    case getPatch(UInt32, Delta, part: Int)
 
     package enum Offer: Hashable, Sendable {
         case complete
@@ -25,7 +29,7 @@ package enum ContentMessage: Hashable, Sendable {
 
     package enum Request: Hashable, Sendable {
         case manifest(offset: Int)
-        /// Ranges of chunk indices. With a base, the response may be a patch against it.
+        /// Ranges of chunk indices. Only older versions send a base, and it is ignored.
         case chunks([Range<Int>], base: Base?)
     }
 
@@ -43,8 +47,8 @@ package enum ContentMessage: Hashable, Sendable {
     package enum Response: Hashable, Sendable {
         /// The requested part of the manifest, or the concatenated chunks.
         case bytes([UInt8])
-        /// A delta from the request's base to the concatenated chunks.
-        case patch(Patch)
+        /// The requested part of a patch of `total` bytes.
+        case patch([UInt8], total: Int)
         /// The sender does not have the data, or the requester may not read it.
         case lack
     }
@@ -53,6 +57,8 @@ package enum ContentMessage: Hashable, Sendable {
         case offer = 34
         case get = 36
         case give = 38
+        case servesDeltas = 110
+        case getPatch = 112
     }
 
     static let rangesMax = 4096
@@ -83,11 +89,18 @@ package enum ContentMessage: Hashable, Sendable {
             case .bytes(let bytes):
                 writer.u8(0)
                 writer.long(bytes)
-            case .patch(let patch):
-                writer.u8(1)
-                patch.encode(to: &writer)
             case .lack: writer.u8(2)
+            case .patch(let bytes, let total):
+                writer.u8(3)
+                writer.count(total)
+                writer.long(bytes)
             }
+        case .servesDeltas: writer.u8(Tag.servesDeltas.rawValue)
+        case .getPatch(let id, let delta, let part):
+            writer.u8(Tag.getPatch.rawValue)
+            writer.u32(id)
+            Self.encode(delta, to: &writer)
+            writer.count(part)
         }
         return writer.bytes
     }
@@ -104,6 +117,20 @@ package enum ContentMessage: Hashable, Sendable {
                 writer.append(base.manifest)
                 encode(base.chunks, to: &writer)
             }
+        }
+    }
+
+    private static func encode(_ delta: Delta, to writer: inout WireWriter) {
+        writer.append(delta.manifest)
+        writer.append(delta.base)
+        switch delta.subject {
+        case .manifest(let offset):
+            writer.u8(0)
+            writer.count(offset)
+        case .chunks(let target, let base):
+            writer.u8(1)
+            encode(target, to: &writer)
+            encode(base, to: &writer)
         }
     }
 
@@ -134,14 +161,28 @@ package enum ContentMessage: Hashable, Sendable {
         return ranges
     }
 
-    private static func requestRanges(_ reader: inout WireReader) throws(WireError) -> [Range<Int>]
-    {
+    private static func requestRanges(
+        _ reader: inout WireReader, limit: Int = requestChunksMax
+    ) throws(WireError) -> [Range<Int>] {
         let ranges = try ranges(&reader)
         let count = ranges.reduce(0) { $0 + $1.count }
-        guard count <= requestChunksMax else {
-            throw .tooLong("places", count, limit: requestChunksMax)
-        }
+        guard count <= limit else { throw .tooLong("places", count, limit: limit) }
         return ranges
+    }
+
+    private static func delta(_ reader: inout WireReader) throws(WireError) -> Delta {
+        let manifest: Digest = try reader.bytes32()
+        let base: Digest = try reader.bytes32()
+        switch try reader.u8() {
+        case 0:
+            let offset = try reader.count("offset", limit: ContentSpecification.manifestBytesMax)
+            return Delta(.manifest(offset: offset), of: manifest, base: base)
+        case 1:
+            let target = try requestRanges(&reader, limit: Delta.chunksMax)
+            let baseChunks = try requestRanges(&reader, limit: Delta.chunksMax)
+            return Delta(.chunks(target, base: baseChunks), of: manifest, base: base)
+        default: throw .invalid("delta")
+        }
     }
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
@@ -176,11 +217,19 @@ package enum ContentMessage: Hashable, Sendable {
             switch try reader.u8() {
             case 0:
                 self = .give(id, .bytes(try reader.long("bytes", limit: Self.responseBytesMax)))
-            case 1:
-                self = .give(id, .patch(try Patch(from: &reader, limit: Self.responseBytesMax)))
             case 2: self = .give(id, .lack)
+            case 3:
+                let total = try reader.count("patch", limit: Delta.targetBytesMax)
+                let part = try reader.long("part", limit: Delta.partBytes)
+                self = .give(id, .patch(part, total: total))
             default: throw .invalid("answer")
             }
+        case .servesDeltas: self = .servesDeltas
+        case .getPatch:
+            let id = try reader.u32()
+            let delta = try Self.delta(&reader)
+            let part = try reader.count("part", limit: Delta.targetBytesMax / Delta.partBytes - 1)
+            self = .getPatch(id, delta, part: part)
         }
         try reader.finish()
     }

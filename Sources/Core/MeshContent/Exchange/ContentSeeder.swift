@@ -30,51 +30,33 @@ struct ContentSeeder {
 
     func response(
         to request: ContentMessage.Request, of manifest: Digest, from peer: Certificate,
-        store: inout some ContentStore, counters: inout Counters<ContentEvent>
+        store: some ContentSource, counters: inout Counters<ContentEvent>
     ) -> ContentMessage.Response {
         guard mayRead(manifest, peer) else {
             counters.add(.requestRefused)
             return .lack
         }
+        let limit: Int = ContentMessage.responseBytesMax
         switch request {
         case .manifest(let offset):
-            let bytes: [UInt8] = store.manifestBytes(manifest) ?? []
-            let part = bytes.dropFirst(offset).prefix(ContentMessage.responseBytesMax)
-            return part.isEmpty ? .lack : .bytes(Array(part))
-        case .chunks(let ranges, let base):
-            guard let bytes = store.concatenate(ranges.joined(), of: manifest) else {
+            let part: [UInt8] = store.manifestPart(of: manifest, from: offset, limit: limit) ?? []
+            return part.isEmpty ? .lack : .bytes(part)
+        case .chunks(let ranges, _):
+            guard let bytes = store.concatenate(ranges, of: manifest, limit: limit) else {
                 counters.add(.chunkLacking)
                 return .lack
             }
-            guard let base, mayRead(base.manifest, peer),
-                let old = store.concatenate(base.chunks.joined(), of: base.manifest)
-            else { return .bytes(bytes) }
-            let patch = Patch(from: old, to: bytes)
-            // Allow 16 bytes for the encoding of each step.
-            let isSmaller: Bool = patch.newByteCount + 16 * patch.steps.count < bytes.count
-            return isSmaller ? .patch(patch) : .bytes(bytes)
+            return .bytes(bytes)
         }
+    }
+
+    /// Even the size of a patch reveals something about its base, so both releases are checked.
+    func mayRead(_ delta: Delta, _ peer: Certificate) -> Bool {
+        mayRead(delta.manifest, peer) && mayRead(delta.base, peer)
     }
 
     private func mayRead(_ manifest: Digest, _ peer: Certificate) -> Bool {
         guard let release = releases[manifest] else { return false }
         return peer.allows(.read, SignedRelease.scope(for: release.audience))
-    }
-}
-
-extension ContentStore {
-    /// Reads chunks; returns nil if one is missing, or if they do not fit into one response.
-    mutating func concatenate(_ chunks: some Sequence<Int>, of manifest: Digest) -> [UInt8]? {
-        guard let layout = layout(manifest) else { return nil }
-        var bytes: [UInt8] = []
-        for index in chunks {
-            guard layout.chunks.indices.contains(index),
-                bytes.count + Int(layout.chunks[index].byteCount)
-                    <= ContentMessage.responseBytesMax,
-                let chunk = read(manifest, index)
-            else { return nil }
-            bytes += chunk
-        }
-        return bytes
     }
 }

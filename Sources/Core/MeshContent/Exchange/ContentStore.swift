@@ -2,17 +2,44 @@
 
 package import MeshCore
 
-/// The storage from which `ContentExchange` serves releases, and into which it downloads them.
+/// Read access to stored releases.
 ///
 /// A chunk is identified by the hash of its release's manifest and its index in `Layout.chunks`.
-package protocol ContentStore {
+package protocol ContentSource {
     /// Returns nil if the manifest is not stored.
     func manifestBytes(_ manifest: Digest) -> [UInt8]?
     /// Returns nil if the manifest is not stored.
     func layout(_ manifest: Digest) -> Layout?
-    func hasChunk(_ manifest: Digest, _ index: Int) -> Bool
     /// Reads a chunk and verifies its hash. Returns nil if it is missing or corrupt.
-    mutating func read(_ manifest: Digest, _ index: Int) -> [UInt8]?
+    func read(_ manifest: Digest, _ index: Int) -> [UInt8]?
+}
+
+/// The storage from which `ContentExchange` serves releases, and into which it downloads them.
+package protocol ContentStore: ContentSource {
+    func hasChunk(_ manifest: Digest, _ index: Int) -> Bool
     /// Stores a chunk that the caller has verified, and returns whether that succeeded.
     mutating func write(_ manifest: Digest, _ index: Int, bytes: [UInt8]) -> Bool
+}
+
+extension ContentSource {
+    /// Returns at most `limit` bytes, or nil if the manifest is not stored.
+    func manifestPart(of manifest: Digest, from offset: Int, limit: Int) -> [UInt8]? {
+        manifestBytes(manifest).map { Array($0.dropFirst(offset).prefix(limit)) }
+    }
+
+    /// Reads chunks; returns nil if one is missing, or if they have more than `limit` bytes.
+    func concatenate(_ ranges: [Range<Int>], of manifest: Digest, limit: Int) -> [UInt8]? {
+        guard let layout = layout(manifest),
+            ranges.allSatisfy({ $0.upperBound <= layout.chunks.count })
+        else { return nil }
+        let byteCount: Int = layout.byteCount(of: ranges.joined())
+        guard byteCount <= limit else { return nil }
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(byteCount)
+        for index in ranges.joined() {
+            guard let chunk = read(manifest, index) else { return nil }
+            bytes += chunk
+        }
+        return bytes
+    }
 }

@@ -57,59 +57,7 @@ package final class Layout: Sendable {
         self.chunkIndices = chunkIndices
     }
 
-    /// Finds the chunks of an older release against which the changed chunks can be patched.
-    ///
-    /// The result maps the index of each new chunk to its `run` of consecutive new chunks and to
-    /// their `base`: the chunks between the same unchanged neighbours in the old file.
-    package func bases(in old: Layout) -> [Int: (run: [Int], base: [Int])] {
-        let oldFiles = Dictionary(
-            old.manifest.files.enumerated().map { ($0.element.path, $0.offset) },
-            uniquingKeysWith: { first, _ in first })
-        let oldIDs = Set(old.chunks.map(\.id))
-        var found: [Int: (run: [Int], base: [Int])] = [:]
-        for (index, file) in manifest.files.enumerated() {
-            guard let oldFile = oldFiles[file.path] else { continue }
-            let oldChunks = old.manifest.files[oldFile].chunks.map(\.id)
-            var cursor = 0
-            var start = 0
-            while start < file.chunks.count {
-                if oldIDs.contains(file.chunks[start].id) {
-                    if let at = oldChunks[cursor...].firstIndex(of: file.chunks[start].id) {
-                        cursor = at + 1
-                    }
-                    start += 1
-                    continue
-                }
-                var end = start
-                while end < file.chunks.count, !oldIDs.contains(file.chunks[end].id) { end += 1 }
-                // The base ends at the next chunk that both versions share, or with the file.
-                let stop =
-                    end < file.chunks.count
-                    ? oldChunks[cursor...].firstIndex(of: file.chunks[end].id) ?? cursor
-                    : oldChunks.count
-                let run = Self.distinct(chunkIndices[index][start..<end])
-                let base = old.chunkIndices[oldFile][cursor..<max(cursor, stop)].map(Int.init)
-                // A run that does not fit into one response is requested without a base.
-                if !base.isEmpty, base.count <= 32, run.count <= 32,
-                    size(of: run) <= ContentMessage.responseBytesMax,
-                    old.size(of: base) <= ContentMessage.responseBytesMax
-                {
-                    for chunkIndex in run where found[chunkIndex] == nil {
-                        found[chunkIndex] = (run, base)
-                    }
-                }
-                start = end
-            }
-        }
-        return found
-    }
-
-    private func size(of chunkIndices: [Int]) -> Int {
-        chunkIndices.reduce(0) { $0 + Int(chunks[$1].byteCount) }
-    }
-
-    private static func distinct(_ chunkIndices: ArraySlice<Int32>) -> [Int] {
-        var seen: Set<Int32> = []
-        return chunkIndices.filter { seen.insert($0).inserted }.map(Int.init)
+    func byteCount(of indices: some Sequence<Int>) -> Int {
+        indices.reduce(0) { $0 + Int(chunks[$1].byteCount) }
     }
 }

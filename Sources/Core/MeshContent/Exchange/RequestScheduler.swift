@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshTrust
 
 /// Chooses what to request from a peer in a content download: the manifest, then the rarest chunks.
 /// WAN peers are asked only for chunks that no responsive LAN peer offers, within the rate limit.
+/// They are asked for patches where the download has a delta.
 struct RequestScheduler {
     private let tuning: ContentTuning
     private var lastID: UInt32 = 0
@@ -28,13 +30,21 @@ struct RequestScheduler {
             peer.inventory.unavailable[fetch.manifest]?.contains(PeerInventory.manifestIndex)
                 != true
         else { return [] }
+        if peer.servesDeltas(of: fetch.manifest) {
+            fetch.advanceManifestDeltas()
+            if fetch.deltas.current != nil {
+                return requestPatch(for: &fetch, from: &peer, isRateLimited: false, now: now)
+            }
+        }
+        if fetch.deltas.current?.isAwaitingResponse == true { return [] }
+        fetch.deltas = DeltaQueue()
         fetch.isManifestRequested = true
-        lastID &+= 1
-        peer.window.add(.init(manifest: fetch.manifest, sentAt: now), id: lastID)
-        return [.get(lastID, fetch.manifest, .manifest(offset: fetch.manifestBytes.count))]
+        let id: UInt32 = register(
+            .init(manifest: fetch.manifest, subject: .manifest, byteCount: 0, sentAt: now), &peer)
+        return [.get(id, fetch.manifest, .manifest(offset: fetch.manifestBytes.count))]
     }
 
-    /// Requests chunks until the peer's window is full or the budget is spent.
+    /// Requests patches and chunks until the peer's window is full or the budget is spent.
     mutating func requestChunks(
         for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer,
         others: [ContentExchange.Peer], isRateLimited: Bool, now: Instant
@@ -48,29 +58,61 @@ struct RequestScheduler {
         let nearerOffers = others.filter {
             !peer.isLAN && $0.isLAN && !$0.isSlow && $0.inventory.unavailable[manifest] == nil
         }.compactMap { $0.inventory.trustedOffer(of: manifest, tuning) }
+        let hasNearerSource: (Int) -> Bool = { index in
+            nearerOffers.contains { $0.contains(index) }
+        }
         var messages: [ContentMessage] = []
-        while peer.window.isOpen, peer.isLAN || !isRateLimited || budget > 0 {
-            let next = fetch.next(
-                tuning, bytes: peer.isLAN ? tuning.lanRequestBytes : tuning.wanRequestBytes,
-                has: { offer.contains($0) && !unavailable.contains($0) },
-                hasNearerSource: { index in nearerOffers.contains { $0.contains(index) } },
-                holders: { index in otherOffers.count { $0.contains(index) } })
-            guard let (chunks, base) = next, !chunks.isEmpty else { break }
-            var request = RequestWindow.Request(
-                manifest: manifest, chunks: chunks.sorted(), sentAt: now)
-            request.byteCount = chunks.reduce(0) { $0 + Int(layout.chunks[$1].byteCount) }
-            var patchBase: ContentMessage.Base?
-            // Ask for a patch against `base`, which lists chunks of the old release. The request
-            // encodes both lists as ranges, so both must be in ascending order.
-            if let base, let old = fetch.old, chunks == request.chunks, base == Set(base).sorted() {
-                request.base = base
-                patchBase = ContentMessage.Base(manifest: old, chunks: base.ranges)
+        var reserved: Set<Int> = []
+        if peer.servesDeltas(of: manifest) {
+            fetch.deltas.advance { [states = fetch.chunks] delta in
+                layout.byteCount(
+                    of: delta.chunks.filter { states[$0] == .missing && !hasNearerSource($0) })
             }
+            reserved = fetch.deltas.reserved
+            messages = requestPatch(
+                for: &fetch, from: &peer, isRateLimited: isRateLimited, now: now)
+        }
+        while peer.window.isOpen, peer.isLAN || !isRateLimited || budget > 0 {
+            let next: [Int]? = fetch.next(
+                tuning, bytes: peer.isLAN ? tuning.lanRequestBytes : tuning.wanRequestBytes,
+                has: { offer.contains($0) && !unavailable.contains($0) && !reserved.contains($0) },
+                hasNearerSource: hasNearerSource,
+                holders: { index in otherOffers.count { $0.contains(index) } })
+            guard let chunks = next, !chunks.isEmpty else { break }
+            let request = RequestWindow.Request(
+                manifest: manifest, subject: .chunks(chunks),
+                byteCount: layout.byteCount(of: chunks), sentAt: now)
             if !peer.isLAN { budget -= request.byteCount }
-            lastID &+= 1
-            peer.window.add(request, id: lastID)
-            messages.append(.get(lastID, manifest, .chunks(chunks.ranges, base: patchBase)))
+            let id: UInt32 = register(request, &peer)
+            messages.append(.get(id, manifest, .chunks(chunks.ranges, base: nil)))
         }
         return messages
+    }
+
+    private mutating func requestPatch(
+        for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer,
+        isRateLimited: Bool, now: Instant
+    ) -> [ContentMessage] {
+        guard let delta = fetch.deltas.current?.delta else { return [] }
+        var messages: [ContentMessage] = []
+        while peer.window.isOpen, !isRateLimited || budget > 0,
+            let part = fetch.deltas.current?.nextPart(from: peer.certificate.node)
+        {
+            let request = RequestWindow.Request(
+                manifest: fetch.manifest, subject: .patch(delta, part: part.index),
+                byteCount: part.byteCount, sentAt: now)
+            if isRateLimited { budget -= request.byteCount }
+            messages.append(.getPatch(register(request, &peer), delta, part: part.index))
+        }
+        return messages
+    }
+
+    /// Adds a request to the peer's window, and returns its number.
+    private mutating func register(
+        _ request: RequestWindow.Request, _ peer: inout ContentExchange.Peer
+    ) -> UInt32 {
+        lastID &+= 1
+        peer.window.add(request, id: lastID)
+        return lastID
     }
 }

@@ -8,14 +8,16 @@ internal import MeshCore
 /// and shrinks when responses begin to queue, as in LEDBAT (RFC 6817).
 struct RequestWindow {
     struct Request {
+        enum Subject {
+            case manifest
+            case chunks([Int])
+            case patch(Delta, part: Int)
+        }
+
         let manifest: Digest
-        /// The indices of the chunks; empty in a request for a part of the manifest.
-        var chunks: [Int] = []
-        /// The chunks of the previous release to which the response may be a patch.
-        var base: [Int] = []
-        var byteCount: Int = 0
+        let subject: Subject
+        let byteCount: Int
         let sentAt: Instant
-        var isForManifest: Bool { chunks.isEmpty }
     }
 
     private static let stepBytes: Int = 8 << 10

@@ -3,6 +3,7 @@
 internal import Dispatch
 internal import Logging
 internal import MeshContent
+internal import MeshContentStore
 internal import MeshCore
 internal import MeshEngine
 internal import MeshIdentity
@@ -17,8 +18,8 @@ internal import Synchronization
 /// hashing and file I/O from delaying network connections and record writes.
 ///
 /// The queue passes the node's events to `ContentWorker`, whose `exchange` transfers files between
-/// peers. The queue then carries out the worker's output: sending messages, writing records and
-/// running the probe, which is a command that checks a release's health.
+/// peers. The queue then carries out the worker's output: sending messages, writing records,
+/// computing patches and running the probe, a command that checks a release's health.
 final class ContentQueue: Sendable {
     /// The worker's state as of its last step, for other threads.
     private struct Snapshot {
@@ -161,6 +162,11 @@ final class ContentQueue: Sendable {
                     probeCommand,
                     environment: ["MESH_CHANNEL": channel, "MESH_RELEASE": "\(number)"])
                 self.perform { $0.submit(.probed(channel: channel, run: run, outcome)) }
+            }
+        case .compute(let delta, let reader):
+            DispatchQueue.global().async {
+                let outcome: Delta.Outcome = delta.compute(from: reader)
+                self.perform { $0.exchange.computed(delta, outcome, now: self.clock.now) }
             }
         case .report(let statuses): report(statuses)
         // The key alone encodes the decision to open a rollout's next stage or to halt it.

@@ -16,6 +16,7 @@ struct ContentWorker {
         case probe(channel: String, ReleaseNumber, run: UInt64)
         case report([ChannelProgress])
         case decide(StageDecision)
+        case compute(Delta, TreeReader)
     }
 
     /// What `ContentQueue` does after each piece of work.
@@ -201,6 +202,9 @@ struct ContentWorker {
                 .contentLinkClosed, "Closed a link because the peer sent an invalid message",
                 metadata: ["reason": "\(reason)"])
             output.linksToClose.append(link)
+        case .compute(let delta):
+            let reader = TreeReader([delta.manifest, delta.base], in: contentStore)
+            output.background.append(.compute(delta, reader))
         case .manifest(let manifest, let bytes): allocate(manifest, bytes)
         case .complete(let manifest): complete(manifest)
         case .unwritable(let manifest):

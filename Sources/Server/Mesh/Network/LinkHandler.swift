@@ -130,8 +130,8 @@ final class LinkHandler: Sendable {
 
     private func received(_ bytes: [UInt8], on connection: LinkConnection) {
         let link = LinkID(connection.number)
-        // Content messages, whose tags are even, bypass the engine for a queue of their own.
-        if let tag = bytes.first, ContentMessage.tags.contains(tag), tag.isMultiple(of: 2) {
+        // Content messages bypass the engine for a queue of their own.
+        if let tag = bytes.first, ContentMessage.hasTag(tag) {
             return content.receive(bytes, from: link.number)
         }
         if bytes.first == LinkMessage.relayTag {
