@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Content measured in the lab; 'tools/bench content' calls it.
 
-Three sites of three servers, each site's WAN 20 Mbit/s with 40 ms to the centre: 200 MB in 2,000 files, then 1 % of the bytes
-overwritten (512 times 4 KiB in 320 files). Then on loopback and one LAN: chunking against BLAKE2b alone, a transfer between two
+Three sites of three servers, each site's WAN 20 Mbit/s with 40 ms to the centre: 200 MB in 2,000 files.
+Then on loopback and one LAN: chunking against BLAKE2b alone, a transfer between two
 servers, and a file of 1 GB served to curl and the load generator beside Debian's nginx. The last line is one JSON object. As root.
 """
 import json
@@ -36,17 +36,6 @@ def make_files(folder):
         path = folder / f"d{index % 40}" / f"f{index}.bin"
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(chance.randbytes(int(size * scale)))
-
-
-def overwrite(folder):
-    chance = random.Random(8)
-    files = sorted(folder.rglob("*.bin"))
-    touched = chance.sample(files, 320)
-    for number in range(512):
-        path = touched[number % 320]
-        with open(path, "r+b") as file:
-            file.seek(chance.randrange(max(1, path.stat().st_size - 4096)))
-            file.write(chance.randbytes(4096))
 
 
 def wan_bytes():
@@ -102,15 +91,11 @@ def rollout(scratch):
     first = publish(folder)
     equal(folder)
     peak = max(hwm(node) for node in ("centre", "s1-1", "s1-2", "s1-3"))
-    overwrite(folder)
-    second = publish(folder)
-    equal(folder)
     lab.down()
     wire = 200 * MB * 1500 / 1448 * 8 / (20 * MB)
     return {
         "first_s": first[0], "first_ratio_to_wire": round(first[0] / wire, 2), "first_wan_to_sites_mb": first[1],
-        "first_wan_from_sites_mb": first[2], "edit_s": second[0], "edit_wan_to_sites_mb": second[1],
-        "edit_wan_from_sites_mb": second[2], "rss_mib_peak": peak,
+        "first_wan_from_sites_mb": first[2], "rss_mib_peak": peak,
     }
 
 

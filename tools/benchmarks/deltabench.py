@@ -1,0 +1,160 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""What an update costs on the link between the centre and a shop; 'tools/bench deltas' calls it.
+
+The updates are a minified bundle and a C program, each rebuilt with one more function, one changed file of 5,000,
+and the repeated import of 10,000 rows. 'deltas OLD NEW' measures two versions of your own file instead.
+Bytes are the link's TCP payload in both directions, including the signed release, status reports and keep-alives.
+The last line is one JSON object.
+"""
+
+import json
+import random
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from benchbed import Bed, product_rows, say
+from flatbench import bytes_per_link, link_bytes
+from harness import Server, eventually
+
+FILES = 5000
+ROWS = 10_000
+# The shop's last status report and acknowledgements follow within this time.
+SETTLE_SECONDS = 1
+
+BUNDLE = """
+import * as three from "/usr/share/javascript/three/three.module.js";
+import lodash from "/usr/share/javascript/lodash/lodash.js";
+import jquery from "/usr/share/javascript/jquery/jquery.js";
+window.shop = {three, lodash, jquery};
+"""
+BUNDLE_CHANGE = """
+function discount(price, percent) { return Math.round(price * (100 - percent)) / 100; }
+window.offers = [discount(450, 10), discount(990, 20), discount(120, 5), discount];
+"""
+PROGRAM = """
+#include <sqlite3.h>
+#include <stdio.h>
+#include <time.h>
+#include <zstd.h>
+int main(int count, char **words) {
+    sqlite3 *database;
+    char frame[256];
+    printf("%zu", ZSTD_compress(frame, sizeof frame, words[0], 1, 3));
+    return sqlite3_open(":memory:", &database) || sqlite3_exec(database, words[count - 1], 0, 0, 0);
+}
+"""
+PROGRAM_CHANGE = """
+__attribute__((constructor)) static void greet(void) { time_t now = time(0); printf("Opened %s", ctime(&now)); }
+"""
+
+Figures = dict[str, float]
+
+
+class Link:
+    """A centre and one shop."""
+
+    def __init__(self, bed: Bed) -> None:
+        self.bed: Bed = bed
+        self.centre: Server = bed.mesh.join("centre")
+        self.shop: Server = bed.mesh.join("shop", "shop")
+        self.centre.start("--store-volatile")
+        self.shop.start("--store-volatile", "--mesh-seeds", self.centre.address)
+        self.shop.wait_until_caught_up()
+
+    def cost(self, update: Callable[[], None]) -> int:
+        before = link_bytes(self.shop)
+        update()
+        time.sleep(SETTLE_SECONDS)
+        return round(bytes_per_link(self.shop, before))
+
+    def publish(self, channel: str, folder: Path) -> None:
+        release = self.centre.ctl("content", "publish", channel, folder, "--keys=keys").stdout.split()[-1]
+        active = self.shop.data / "content" / channel / "active"
+        eventually(lambda: active.is_symlink() and active.readlink().name == release, "the release", 600)
+        subprocess.run(["diff", "-rq", folder, active], check=True)
+
+    def import_rows(self, table: Path) -> None:
+        self.centre.ctl("import", "products", table, "--key=sku")
+        # A log replicates in order, so this record arrives after the rows.
+        marker = f"/v1/records/products/end-{time.monotonic_ns()}"
+        self.centre.admin("PUT", marker, {})
+        eventually(lambda: self.shop.admin("GET", marker).status == 200, "the rows", 600)
+
+
+def build_bundle(folder: Path, source: str) -> Path:
+    options = ["--bundle", "--minify", "--entry-names=main-[hash]", f"--outdir={folder}", "--log-level=error"]
+    subprocess.run(["esbuild", *options], input=source, text=True, check=True)
+    return next(folder.iterdir())
+
+
+def build_program(folder: Path, source: str) -> Path:
+    folder.mkdir()
+    options = ["-O2", "-s", "-o", str(folder / "till"), "-xc", "-", "-l:libsqlite3.a", "-l:libzstd.a", "-lm"]
+    subprocess.run(["gcc", *options], input=source, text=True, check=True)
+    return folder / "till"
+
+
+def copy_file(folder: Path, source: str) -> Path:
+    folder.mkdir()
+    return shutil.copyfile(source, folder / "file")
+
+
+def rebuilt(link: Link, name: str, build: Callable[[Path, str], Path], before: str, after: str) -> Figures:
+    old = build(link.bed.folder / f"{name}-old", before)
+    new = build(link.bed.folder / f"{name}-new", after)
+    patch = subprocess.run(["zstd", "-9", "-c", f"--patch-from={old}", new], capture_output=True, check=True).stdout
+    return {
+        "file_bytes": new.stat().st_size,
+        "first_bytes": link.cost(lambda: link.publish(name, old.parent)),
+        "update_bytes": link.cost(lambda: link.publish(name, new.parent)),
+        "zstd_bytes": len(patch),
+    }
+
+
+def one_of_many(link: Link) -> Figures:
+    folder = link.bed.folder / "pages"
+    folder.mkdir()
+    generator = random.Random(1)
+    for number in range(FILES):
+        (folder / f"page{number}.txt").write_text(generator.randbytes(100).hex())
+    first = link.cost(lambda: link.publish("pages", folder))
+    (folder / f"page{FILES // 2}.txt").write_text(generator.randbytes(100).hex())
+    return {"first_bytes": first, "update_bytes": link.cost(lambda: link.publish("pages", folder))}
+
+
+def unchanged_import(link: Link) -> Figures:
+    link.bed.mesh.namespace(link.centre, "products", "register")
+    eventually(lambda: link.shop.admin("GET", "/v1/records/products").status == 200, "the namespace")
+    table = product_rows(link.bed.folder, ROWS)
+    first = link.cost(lambda: link.import_rows(table))
+    again = link.cost(lambda: link.import_rows(table))
+    return {"first_bytes": first, "update_bytes": again, "ratio_to_first": round(again / first, 3)}
+
+
+def main() -> None:
+    cases: dict[str, Callable[[Link], Figures]] = {
+        "bundle": lambda link: rebuilt(link, "bundle", build_bundle, BUNDLE, BUNDLE + BUNDLE_CHANGE),
+        "binary": lambda link: rebuilt(link, "binary", build_program, PROGRAM, PROGRAM + PROGRAM_CHANGE),
+        "one_of_5000": one_of_many,
+        "unchanged_import": unchanged_import,
+    }
+    match sys.argv[1:]:
+        case [old, new]:
+            cases = {"file": lambda link: rebuilt(link, "file", copy_file, old, new)}
+        case [_, *_]:
+            sys.exit("usage: tools/bench deltas [OLD NEW]")
+    figures: dict[str, Figures] = {}
+    for name, measure in cases.items():
+        with Bed() as bed:
+            figures[name] = measure(Link(bed))
+        say(f"{name}: {figures[name]}")
+    print(json.dumps(figures))
+
+
+if __name__ == "__main__":
+    main()
