@@ -31,9 +31,4 @@ package struct FairQueue<Owner: Hashable & Sendable, Item: Sendable>: Sendable {
         }
         return taken
     }
-
-    package mutating func removeAll() {
-        queues.removeAll()
-        rotation.removeAll()
-    }
 }

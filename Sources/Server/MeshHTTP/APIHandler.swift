@@ -21,6 +21,9 @@ final class APIHandler: RequestHandler {
         var observer: ClientObserver
     }
 
+    /// A larger body is parsed on a reader thread, as it would delay the loop's other connections.
+    private static let inlineBodyBytesMax: Int = 16 << 10
+
     let disk: DiskAccess
     let content: ContentService
     let activity: ActivityService
@@ -209,12 +212,18 @@ final class APIHandler: RequestHandler {
                 let call = Call(request: request, pathValues: match.pathValues, access: access)
                 let answer =
                     try ShardRequestRouter(resources: resources).dispatch(call, to: match.route)
-                    ?? disk.withoutBlocking { try match.route.handler.run(resources, call) }
+                    ?? runInline(call, on: match.route)
                     ?? .blocking { try match.route.handler.run(self.resources, call) }
                 let audited =
                     Audit(call, to: match.route, in: activity)?.observing(answer) ?? answer
                 return try DiskGate(disk: disk).guarding(audited, to: match.route)
             })
+    }
+
+    /// - Returns: nil if the handler has to run on a reader thread.
+    private func runInline(_ call: Call, on route: Route) throws -> HandlerResult? {
+        guard call.request.body.count <= Self.inlineBodyBytesMax else { return nil }
+        return try disk.withoutBlocking { try route.handler.run(resources, call) }
     }
 
     /// Failed attempts count towards the rate of the host's anonymous client.

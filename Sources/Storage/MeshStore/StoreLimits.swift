@@ -5,6 +5,8 @@ internal import MeshReplication
 /// The store's upper limits. Exceeding one is counted or causes an error. See also `RuleLimits`.
 package enum StoreLimits {
     static let jobsPerTransaction = 512
+    /// A request or a peer's message beyond this size is *bulk*, which smaller ones may overtake.
+    static let smallWrite: WriteSize = WriteSize(rows: 128, bytes: 64 << 10)
     /// Jobs that wait for the writer. Further jobs are refused.
     static let jobsWaiting = 8192
     /// Entries in each in-memory cache of certificates, names or log metadata.
@@ -50,4 +52,10 @@ package enum StoreLimits {
     package static let localRowsPerPrefix = 64
     /// Servers whose planned revocations are held in memory until they are signed.
     static let revocationPlans = 64
+
+    /// A transaction cannot be interrupted, so beside small writes its work should take about as
+    /// long as a sync. Otherwise the pages that it changes should fit into the database's cache.
+    package static func bulkPerTransaction(isContended: Bool) -> WriteSize {
+        isContended ? WriteSize(rows: 512, bytes: 1 << 20) : WriteSize(rows: 8192, bytes: 2 << 20)
+    }
 }

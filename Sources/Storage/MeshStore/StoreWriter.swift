@@ -102,6 +102,12 @@ package final class StoreWriter: Sendable {
     /// The disk error that stopped the writer, if any.
     package var failure: StoreError? { queue.failure }
 
+    /// Whether applications have made small writes lately, so that transactions should be short.
+    package var isContended: Bool { queue.isContended }
+
+    /// Counts a small write at a neighbour like a local one, as its client may wait for this disk.
+    package func noteNeighbourWrite() { queue.noteSmallWrite() }
+
     /// Fails every job with `error` from now on, including the waiting ones; nil ends that.
     ///
     /// The jobs of the current transaction are failed too, although it may yet commit.
@@ -142,6 +148,7 @@ package final class StoreWriter: Sendable {
         reader.rights.blockIfVMRestored()
         var input = reader.process.beginTransaction(
             after: reader.lastPosition, rights: reader.rights)
+        queue.advance(toWallMilliseconds: input.wallMilliseconds)
         input.missingRecords = reader.accessScopes.missingRecords
         input.isNewOrRestored = reader.accessScopes.isNewOrRestored
         var context = RuleContext(

@@ -22,7 +22,7 @@ final class WriterQueue: Sendable {
         var failure: StoreError?
         /// The error with which every job is refused for now.
         var suspension: StoreError?
-        var waiting: [StoreJob] = []
+        var waiting: WriterBacklog = WriterBacklog()
         /// The jobs of the current transaction, unless a suspension has answered them.
         var running: [StoreJob] = []
         var isBusy: Bool = false
@@ -50,6 +50,14 @@ final class WriterQueue: Sendable {
         state.withLock { $0.refusal(isLocalWrite: true) } ?? leasedStore?.availability.error
     }
 
+    var isContended: Bool { state.withLock { $0.waiting.isContended } }
+
+    func noteSmallWrite() { state.withLock { $0.waiting.noteSmallWrite() } }
+
+    func advance(toWallMilliseconds now: UInt64) {
+        state.withLock { $0.waiting.advance(toWallMilliseconds: now) }
+    }
+
     /// `start` runs when a job reaches an idle queue, and calls `next` until it returns `.idle`.
     func onFirstJob(_ start: @escaping @Sendable () -> Void) {
         state.withLock { $0.startWriter = start }
@@ -57,11 +65,12 @@ final class WriterQueue: Sendable {
 
     func submit(_ job: StoreJob) {
         if let error = leasedStore?.availability.error { return job.fail(error) }
+        let entry = WriterBacklog.Entry(job)
         var start: (@Sendable () -> Void)?
         let refusal: StoreError? = state.withLock { state in
             if let error = state.refusal(isLocalWrite: job.isLocalWrite) { return error }
             guard state.waiting.count < StoreLimits.jobsWaiting else { return .busy }
-            state.waiting.append(job)
+            state.waiting.add(entry)
             if !state.isBusy { start = state.startWriter }
             state.isBusy = true
             return nil
@@ -75,13 +84,12 @@ final class WriterQueue: Sendable {
 
     func next() -> Step {
         state.withLock { state in
-            if state.waiting.isEmpty {
+            if state.waiting.count == 0 {
                 state.isBusy = false
                 return .idle(exchange(&state.idleCallbacks, with: []))
             }
-            if state.failure != nil { return .fail(exchange(&state.waiting, with: [])) }
-            state.running = Array(state.waiting.prefix(StoreLimits.jobsPerTransaction))
-            state.waiting.removeFirst(state.running.count)
+            if state.failure != nil { return .fail(state.waiting.takeAll()) }
+            state.running = state.waiting.takeTransaction()
             return .perform(state.running)
         }
     }
@@ -92,7 +100,7 @@ final class WriterQueue: Sendable {
         let abandoned: [StoreJob] = state.withLock { state in
             state.suspension = error
             if error == nil { return [] }
-            return exchange(&state.running, with: []) + exchange(&state.waiting, with: [])
+            return exchange(&state.running, with: []) + state.waiting.takeAll()
         }
         if let error { for job in abandoned { job.fail(error) } }
     }

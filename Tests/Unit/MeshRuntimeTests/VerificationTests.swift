@@ -70,6 +70,15 @@ import Testing
         #expect(results.allSatisfy { $0.ticket.received.verifiedCount == 1 })
     }
 
+    @Test func `covers a small message that overtakes bulk`() throws {
+        let prices = Scope(namespace: "prices", audience: .site("s1"))
+        let bulk: Commit = peer.commit(prices, try (0..<200).map { try peer.record("\($0)") })
+        let results: [Result] = ingest([[bulk], try chain(of: 1)])
+        #expect(results.map { $0.ticket.message.scope } == [orders, prices])
+        #expect(results.map { $0.ticket.received.verifiedCount } == [1, 1])
+        #expect(try store.reader.liveCount(in: orders) == 1)
+    }
+
     @Test func `finds a forgery in the middle of a chain`() throws {
         let results: [Result] = ingest([try chain(of: 3, forging: 2)])
         #expect(results.first?.outcome.refusal == .badSignature)

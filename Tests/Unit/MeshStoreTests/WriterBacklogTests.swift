@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import MeshRules
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshStore
+
+/// A job is identified by its number of records, and maintenance by 0.
+@Suite struct `The writer's backlog` {
+    private static let prices: Scope = Scope(namespace: "prices", audience: .site("s1"))
+    private var backlog: WriterBacklog = WriterBacklog()
+
+    private mutating func write(_ counts: Int..., bytes: Int = 1, in scope: Scope = prices) throws {
+        let put = Write(.put, try RecordKey("k"), body: [UInt8](repeating: 0, count: bytes))
+        for count in counts {
+            let request = WriteRequest(scope: scope, writes: Array(repeating: put, count: count))
+            backlog.add(WriterBacklog.Entry(.write(request) { _ in }))
+        }
+    }
+
+    private mutating func ingest(_ counts: Int...) throws {
+        let peer = PeerWriter(try TestMesh().identity("peer"))
+        for count in counts {
+            let message = peer.message(Self.prices, Array(repeating: try peer.record("k"), count: count))
+            backlog.add(WriterBacklog.Entry(.ingest([ReceivedCommits(message)]) { _ in }))
+        }
+    }
+
+    private mutating func expect(_ transactions: [Int]..., at location: SourceLocation = #_sourceLocation) {
+        for expected in transactions {
+            let taken: [Int] = backlog.takeTransaction().map { job in
+                switch job {
+                case .write(let request, _): request.count
+                case .ingest(let messages, _): Int(messages[0].message.recordCount)
+                default: 0
+                }
+            }
+            #expect(taken == expected, sourceLocation: location)
+        }
+    }
+
+    @Test mutating func `puts small writes first without starving the batches`() throws {
+        try write(500, 1000, 502, 1, 2)
+        expect([1, 2])
+        try write(3)
+        expect([500, 3])
+        try write(4)
+        expect([4], [1000], [502], [])
+    }
+
+    @Test(arguments: [60_000, 1000] as [UInt64])
+    mutating func `groups batches again once small writes have ceased`(now: UInt64) throws {
+        try write(1, 500, 501, 502)
+        backlog.advance(toWallMilliseconds: 50_000)
+        backlog.advance(toWallMilliseconds: 59_999)
+        expect([1], [500])
+        backlog.advance(toWallMilliseconds: now)
+        expect([501, 502])
+    }
+
+    @Test mutating func `limits a transaction by rows and by bytes`() throws {
+        for _ in 0..<9 { try write(1000) }
+        expect(Array(repeating: 1000, count: 8), [1000])
+        try write(1, 2, 3, bytes: 500_000)
+        expect([1, 2], [3])
+    }
+
+    @Test mutating func `runs a barrier after every earlier write`() throws {
+        try write(500, 501)
+        backlog.add(WriterBacklog.Entry(.rebalanceRights([]) { _ in }))
+        try write(1)
+        expect([1], [500], [501, 0])
+    }
+
+    @Test mutating func `keeps commits behind earlier commits and revocations`() throws {
+        try write(500)
+        try ingest(1, 200, 2)
+        expect([1], [500, 200, 2])
+        try write(500)
+        try write(3, in: Revocation.scope)
+        try ingest(4)
+        expect([500, 3, 4])
+    }
+}
