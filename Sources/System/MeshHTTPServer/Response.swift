@@ -38,9 +38,16 @@ package struct Response: Sendable {
 package struct ResponseWriter: Sendable {
     private let sink: @Sendable (ByteBuffer) async throws -> Void
 
-    package init(_ sink: @escaping @Sendable (ByteBuffer) async throws -> Void) { self.sink = sink }
+    /// This is nil if the body is compressed or relayed instead of going straight to a socket.
+    package let connection: BodyChannel?
+
+    package init(_ sink: @escaping @Sendable (ByteBuffer) async throws -> Void) {
+        self.sink = sink
+        connection = nil
+    }
 
     init(channel: any Channel, isChunked: Bool) {
+        connection = BodyChannel(channel: channel, isChunked: isChunked)
         sink = { piece in
             try await channel.eventLoop.flatSubmit { () -> EventLoopFuture<Void> in
                 // An empty chunk would end the body.

@@ -9,6 +9,7 @@ import json
 import os
 import random
 import re
+import socket
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -235,6 +236,40 @@ class Runs(Fixture):
         decomposed.expect("two")
 
 
+class Subscribers(Fixture):
+    def test_a_stalled_client_delays_nobody_and_skips_results(self):
+        stalled, *others = (self.live("items?n=eq.1") for _ in range(3))
+        stalled.connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
+        # Together, these results exceed the kernel's buffers.
+        for number in range(16):
+            self.write("PUT", "items/a", {"n": 1, "a": number, "padding": "x" * 500_000})
+            for live in others:
+                live.until(lambda live=live, number=number: self.numbers(live) == [number], number)
+        seen = []
+        while 15 not in seen:
+            self.assertTrue(stalled.step())
+            seen += self.numbers(stalled)
+        self.assertEqual(seen, sorted(seen))
+        self.assertLess(len(set(seen)), 16)
+        self.write("DELETE", "items/a")
+        stalled.expect()
+
+    def test_clients_that_join_during_writes_reach_the_same_result(self):
+        with ThreadPoolExecutor(2) as pool:
+            writes = [pool.submit(self.write, "PUT", f"items/{n % 7}", {"n": n}) for n in range(100)]
+            clients = [self.live("items?order=n") for _ in range(40)]
+            for leaving in clients[::2]:
+                leaving.connection.close()
+        for write in writes:
+            write.result()
+        for live in clients[1::2]:
+            live.compare()
+
+    @staticmethod
+    def numbers(live):
+        return [record["value"]["a"] for record in live.result["records"]]
+
+
 class Removals(Fixture):
     def test_expiry_erasure_and_a_drop(self):
         keys = f"--keys={self.mesh.keys}"
@@ -279,6 +314,11 @@ class Removals(Fixture):
         secret = self.server.admin("POST", "/v1/tokens", {"name": "till", "allow": ["items:r"]}).json()["secret"]
         till = Live(self, self.server, "/v1/records/items?n=eq.1", headers={"Authorization": f"Bearer {secret}"})
         other = self.live("items?n=eq.1")
+        # The server remembers that it has checked the token for these updates.
+        self.write("PUT", "items/b", {"n": 1})
+        till.expect("b")
+        self.write("DELETE", "items/b")
+        till.expect()
         self.server.ctl("token", "revoke", "till")
         self.write("PUT", "items/a", {"n": 1})
         other.expect("a")

@@ -47,10 +47,7 @@ package final class ChangeHub: Sendable {
         for continuation in woken { continuation.yield() }
     }
 
-    func wake(_ ids: some Sequence<Int>) {
-        let woken = state.withLock { state in ids.compactMap { state.waiters[$0]?.continuation } }
-        for continuation in woken { continuation.yield() }
-    }
+    fileprivate func wake(_ id: Int) { state.withLock { $0.waiters[id]?.continuation }?.yield() }
 
     /// Wakes a different group of consumers each second, so that their heartbeats are spread out.
     ///
@@ -117,6 +114,8 @@ package struct ChangeSubscription: Sendable {
     package let wakeups: AsyncStream<Void>
     let id: Int
     fileprivate let hub: ChangeHub
+
+    func wake() { hub.wake(id) }
 
     /// Returns the position up to which nothing new concerns the consumer.
     ///

@@ -18,6 +18,8 @@ final class LiveQueries: IndexObserver {
     final class Subscriber: Sendable {
         let subscription: ChangeSubscription
         let shared: SharedResult
+        /// While this is valid, the last check of the client's access still holds.
+        let authorization: Mutex<AccessValidity?> = Mutex(nil)
         private let entry: Int
         private let owner: LiveQueries
 
@@ -164,6 +166,6 @@ final class LiveQueries: IndexObserver {
         if ids.isEmpty { return }
         wakeCount.add(1, ordering: .relaxed)
         let known: LiveRegistry = registry.withLock { $0 }
-        hub.wake(ids.compactMap { known.entries[$0]?.subscribers }.joined())
+        for id in ids { known.entries[id]?.shared.delivery.withLock { $0 }?.resultMayHaveChanged() }
     }
 }

@@ -6,6 +6,7 @@ internal import MeshIndex
 internal import MeshQuery
 internal import MeshRules
 internal import MeshStore
+internal import Synchronization
 
 /// The result of a live query at one moment.
 package struct LiveResult: Sendable {
@@ -82,6 +83,15 @@ extension LiveResult {
     }
 }
 
+/// Sends the changes of one result to all of its subscribers.
+package protocol LiveDelivery: AnyObject, Sendable {
+    /// - Parameter executor: runs the tasks that read the database.
+    init(executor: any TaskExecutor)
+
+    /// This must not block, because the store's writer may call it.
+    func resultMayHaveChanged()
+}
+
 /// A query whose result a client follows.
 package struct LiveQuery: Sendable {
     package let first: LiveResult
@@ -90,12 +100,32 @@ package struct LiveQuery: Sendable {
     let index: FieldIndex
     let access: Access
 
-    /// Yields when the result or the client's access may have changed, and at each heartbeat.
+    /// Yields at each heartbeat and after `wake`, until the node stops.
     package var wakeups: AsyncStream<Void> { subscriber.subscription.wakeups }
+
+    package func wake() { subscriber.subscription.wake() }
+
+    /// Returns the delivery that equal queries share. It is notified of changes from now on.
+    package func delivery<Delivery: LiveDelivery>() -> Delivery {
+        subscriber.shared.delivery.withLock { shared in
+            let delivery: Delivery = shared as? Delivery ?? Delivery(executor: store.readers)
+            shared = delivery
+            return delivery
+        }
+    }
 
     /// False once the client's token has expired or was revoked, or the site has left the
     /// query's group. Reads the database.
     package func isAuthorized() throws -> Bool {
+        if subscriber.authorization.withLock({ $0?.isValid(for: access) }) == true { return true }
+        // The validity is taken first, so that a change during the check ends it.
+        let validity: AccessValidity? = AccessValidity(store)
+        guard try checkAccess() else { return false }
+        subscriber.authorization.withLock { $0 = validity }
+        return true
+    }
+
+    private func checkAccess() throws -> Bool {
         let namespaces: [String] = subscriber.shared.footprint.query.namespaces
         if try namespaces.contains(where: ScopeResolver(store: store).isWithdrawn) { return false }
         guard case .token(let token) = access else { return true }

@@ -15,6 +15,7 @@ final class SharedResult: Sendable {
     }
 
     let footprint: QueryFootprint
+    let delivery: Mutex<(any LiveDelivery)?> = Mutex(nil)
     private let validity: Mutex<Validity> = Mutex(.stale)
     /// This is held during a run, so that the other subscribers wait for its result.
     private let turn: AsyncSemaphore = AsyncSemaphore(permits: 1)

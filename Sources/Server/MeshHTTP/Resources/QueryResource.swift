@@ -9,8 +9,7 @@ internal import NIOHTTP1
 
 /// The API routes for queries, given as URL filters (`?price=lt.4000`) or as a JSON body.
 ///
-/// A client that accepts server-sent events gets a live result. The event `answer` carries a full
-/// result. `enter`, `change` and `leave` each edit one row, and `place` is the row's index.
+/// A client that accepts server-sent events gets a live result.
 struct QueryResource: Sendable {
     static let parameters = QueryParameters.queryNames
     static let listParameters = QueryParameters.listNames
@@ -107,51 +106,8 @@ struct QueryResource: Sendable {
         let slot = try feedQuota.claimFeed(for: call.access)
         let clientTag = call.request.headers[.lastEventID]
         return .feed("text/event-stream", follows: true, claim: slot, warning: nil) { writer in
-            var sent = live.first
-            if clientTag != sent.tag { try await writer.write(Self.fullResultEvent(sent)) }
-            for await _ in live.wakeups {
-                guard try live.isAuthorized() else { return }
-                guard let next = try await live.current() else { continue }
-                try await writer.write(Self.events(from: sent, to: next))
-                sent = next
-            }
+            try await LiveStream(live, to: writer).run(clientTag: clientTag)
         }
-    }
-
-    private static func fullResultEvent(_ result: LiveResult) -> ByteBuffer {
-        var buffer = ByteBuffer(string: "event: answer\nid: \(result.tag)\ndata: ")
-        buffer.writeBytes(oneLine(result.json))
-        buffer.writeString("\n\n")
-        return buffer
-    }
-
-    /// A line break would end the event's data. In JSON it can only be white space.
-    private static func oneLine(_ json: [UInt8]) -> [UInt8] {
-        json.map { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") ? UInt8(ascii: " ") : $0 }
-    }
-
-    /// The changes between two results, or a heartbeat if there are none.
-    private static func events(from old: LiveResult, to new: LiveResult) -> ByteBuffer {
-        guard old.tag != new.tag else { return ByteBuffer(string: ":\n\n") }
-        guard let edits = old.edits(to: new) else { return fullResultEvent(new) }
-        var buffer = ByteBuffer()
-        func append(_ name: String, _ row: LiveResult.Row, at index: Int?) {
-            buffer.writeString("event: \(name)\ndata: {")
-            if let index { buffer.writeString("\"place\":\(index),") }
-            buffer.writeString("\"record\":")
-            buffer.writeBytes(oneLine(row.json))
-            buffer.writeString("}\n\n")
-        }
-        for edit in edits {
-            switch edit {
-            case .leave(let row): append("leave", row, at: nil)
-            case .enter(let row, let index): append("enter", row, at: index)
-            case .change(let row, let index): append("change", row, at: index)
-            }
-        }
-        // The event `told` ends a group of edits, and carries the tag of the new result.
-        buffer.writeString("event: told\nid: \(new.tag)\ndata: {}\n\n")
-        return buffer
     }
 }
 
