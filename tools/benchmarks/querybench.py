@@ -8,7 +8,6 @@ hand-made SQLite database with the best indexes for them: what is left is the pr
 index that nobody made by hand. The last line is one JSON object; times are medians, in milliseconds.
 'tools/bench query browse' stops after the queries that browse and search.
 """
-import asyncio
 import http.client
 import json
 import os
@@ -20,13 +19,12 @@ import sys
 import threading
 import time
 
-from benchbed import Bed, cpu_seconds, median, memory_mib, say
+from benchbed import Bed, median, memory_mib, say
 
 PORT = 17673
 PRODUCTS = int(os.environ.get("BENCH_PRODUCTS", "20000"))
 ASKED = int(os.environ.get("BENCH_QUESTIONS", "200"))
 ORDERS = int(os.environ.get("BENCH_ORDERS", "1000000"))
-KIOSKS = int(os.environ.get("BENCH_KIOSKS", "1000"))
 SHOPS = [f"s{number}" for number in range(1, 11)]
 COLOURS = ["blue", "red", "green", "black", "white", "grey", "brown", "pink"]
 SIZES = ["XS", "S", "M", "L", "XL", "XXL"]
@@ -169,36 +167,6 @@ def live(server):
     return median(times, 1)
 
 
-async def kiosk(told):
-    question = json.dumps({"selector": {"brand": "crowd"}, "sort": ["price"]}).encode()
-    reader, writer = await asyncio.open_connection("127.0.0.1", PORT)
-    writer.write(b"POST /v1/query/products HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
-                 b"Accept: text/event-stream\r\nContent-Length: %d\r\n\r\n%s" % (len(question), question))
-    while line := await reader.readline():
-        if line.startswith(b"event: ") and line != b"event: told\n":
-            await told.put(time.monotonic())
-
-
-async def crowd(pid, server):
-    """How long until all of many kiosks are told of a write, and what they cost while nothing happens."""
-    told = asyncio.Queue()
-    tasks = [asyncio.create_task(kiosk(told)) for _ in range(KIOSKS)]
-    for _ in range(KIOSKS):
-        await asyncio.wait_for(told.get(), 60)
-    await asyncio.sleep(5)
-    took = cpu_seconds(pid)
-    await asyncio.sleep(30)
-    idle, times = (cpu_seconds(pid) - took) / 30, []
-    for number in range(5):
-        began = time.monotonic()
-        await asyncio.to_thread(server.ask, "PUT", f"/v1/records/products/crowd{number}", {"brand": "crowd", "price": number})
-        times.append(1000 * (max([await asyncio.wait_for(told.get(), 60) for _ in range(KIOSKS)]) - began))
-        await asyncio.sleep(1)
-    for task in tasks:
-        task.cancel()
-    return {"kiosks": KIOSKS, "all_told_ms": median(times, 1), "kiosks_idle_core_percent": round(100 * idle, 2)}
-
-
 SALES = "SELECT site, substr(at, 1, 13) AS hour, count(*), sum(cents) FROM orders GROUP BY site, hour ORDER BY site, hour"
 
 
@@ -294,8 +262,7 @@ def main():
             "text_ms": median(text), "elsewhere_ms": median(elsewhere), "first_answer_ms": round(building)}
         if sys.argv[1:] != ["browse"]:
             figures |= {
-                "write_ratio": round(writes(client) / plain, 2), "live_told_ms": live(client),
-                **asyncio.run(crowd(server.pid, client))}
+                "write_ratio": round(writes(client) / plain, 2), "live_told_ms": live(client)}
             # The SQL comes close to the server's memory limit. If it fails, the log still has the other figures.
             say(json.dumps(figures))
             figures |= insight(bed, client, local)

@@ -18,6 +18,7 @@ from .bulk import Fill, Import, SignatureChecks, SQLiteImport
 from .rounds import Comparison, Factory, Plan, Report
 from .spaced import spaced_orders
 from .subjects import Nats, Site, StaticFiles, Subject
+from .subscribers import subscribers
 
 COLD_KEYS = int(os.environ.get("BENCH_KEYS", "200000"))
 PRODUCTS = int(os.environ.get("BENCH_PRODUCTS", "50000"))
@@ -114,6 +115,7 @@ GROUPS: dict[str, dict[str, Callable[[Plan], Report]]] = {
         "increment-1": writes(INCREMENT, NATS_KEYED, 1),
         "get-many": cached_reads(records_with_token, KEYS),
         "get-cold": Comparison(partial(records, keys=COLD_KEYS, connections=1), {}),
+        "subscribers": partial(subscribers, LIVE_QUERIES),
     },
     "growth": {
         "live-other": grown(partial(growth.LiveQueries, written="rec"), 0, LIVE_QUERIES),
