@@ -69,7 +69,8 @@ final class StoreRequestQueue: Sendable {
     }
 
     func add(_ request: StoreRequest) {
-        let suspendedLimit: Int = request.isPeriodic ? StoreBacklog.batchSize : Self.suspendedBacklogLimit
+        let suspendedLimit: Int =
+            request.isPeriodic ? StoreBacklog.batchSize : Self.suspendedBacklogLimit
         let limit: Int = store.suspension == nil ? .max : suspendedLimit
         let wasIdle: Bool = enqueue(.request(request), for: request.link, limit: limit)
         if wasIdle { scheduler.runStoreWork(mayBlock: true) { self.run() } }
@@ -106,7 +107,9 @@ final class StoreRequestQueue: Sendable {
                 // Verify `following` while `current` is being written. `count` still includes
                 // `following`, so the queue stays busy. The next `run` is on the same serial
                 // dispatch queue, so that call cannot start before `following` is put back.
-                let following: [Ingest] = state.withLock { $0.backlog.takeIngests(isContended: isContended) }
+                let following: [Ingest] = state.withLock {
+                    $0.backlog.takeIngests(isContended: isContended)
+                }
                 submit(current)
                 if following.isEmpty { return }
                 let ready: [Ingest] = verified(following)
@@ -122,7 +125,8 @@ final class StoreRequestQueue: Sendable {
                 $0.verification.start(of: ingest.incoming.message)
             }
             var ingest: Ingest = ingest
-            ingest.incoming.received.verifyAhead(after: predictedEnd, in: store.identity.root.meshID)
+            ingest.incoming.received.verifyAhead(
+                after: predictedEnd, in: store.identity.root.meshID)
             ingest.isVerified = true
             return ingest
         }

@@ -28,7 +28,8 @@ package struct BodyChannel: Sendable {
     ///
     /// - Parameter done: runs once the kernel has the bytes. A failure closes the connection.
     package func write(_ part: Part, done: @escaping @Sendable () -> Void) {
-        channel.writeAndFlush(isChunked ? part.chunk : part.bytes).whenComplete { [channel] result in
+        channel.writeAndFlush(isChunked ? part.chunk : part.bytes).whenComplete {
+            [channel] result in
             if case .success = result { done() } else { channel.close(promise: nil) }
         }
     }

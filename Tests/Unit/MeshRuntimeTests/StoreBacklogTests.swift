@@ -16,18 +16,24 @@ import Testing
     init() throws { mesh = try TestMesh() }
 
     private mutating func receive(
-        _ counts: Int..., in namespace: String, by author: String = "peer", on link: LinkID = LinkID(1), times: Int = 1
+        _ counts: Int..., in namespace: String, by author: String = "peer",
+        on link: LinkID = LinkID(1), times: Int = 1
     ) throws {
         let peer = PeerWriter(mesh.identity(author))
         let scope = Scope(namespace: namespace, audience: .site("s1"))
         for count in counts {
             let message = peer.message(scope, Array(repeating: try peer.record("k"), count: count))
             let request = IngestRequest(received: ReceivedCommits(message), byteCount: 1)
-            for _ in 0..<times { backlog.add(.ingest(StoreBacklog.Ingest(request, from: link)), for: link) }
+            for _ in 0..<times {
+                backlog.add(.ingest(StoreBacklog.Ingest(request, from: link)), for: link)
+            }
         }
     }
 
-    private mutating func expect(_ steps: [UInt64]..., isContended: Bool = true, at location: SourceLocation = #_sourceLocation) {
+    private mutating func expect(
+        _ steps: [UInt64]..., isContended: Bool = true,
+        at location: SourceLocation = #_sourceLocation
+    ) {
         for expected in steps {
             let taken: [UInt64] =
                 switch backlog.takeStep(isContended: isContended) {
@@ -63,8 +69,11 @@ import Testing
         expect([1], [400], [401], [0], [])
     }
 
-    @Test(arguments: [StoreRequest.saveCertificate(LinkID(1), []), .verifyRevocation(LinkID(1), [])])
-    mutating func `keeps commits behind what decides their admission`(request: StoreRequest) throws {
+    @Test(arguments: [
+        StoreRequest.saveCertificate(LinkID(1), []), .verifyRevocation(LinkID(1), []),
+    ])
+    mutating func `keeps commits behind what decides their admission`(request: StoreRequest) throws
+    {
         try receive(400, in: "prices")
         backlog.add(.request(request), for: LinkID(1))
         try receive(1, in: "orders")

@@ -25,12 +25,15 @@ import Testing
     private mutating func ingest(_ counts: Int...) throws {
         let peer = PeerWriter(try TestMesh().identity("peer"))
         for count in counts {
-            let message = peer.message(Self.prices, Array(repeating: try peer.record("k"), count: count))
+            let message = peer.message(
+                Self.prices, Array(repeating: try peer.record("k"), count: count))
             backlog.add(WriterBacklog.Entry(.ingest([ReceivedCommits(message)]) { _ in }))
         }
     }
 
-    private mutating func expect(_ transactions: [Int]..., at location: SourceLocation = #_sourceLocation) {
+    private mutating func expect(
+        _ transactions: [Int]..., at location: SourceLocation = #_sourceLocation
+    ) {
         for expected in transactions {
             let taken: [Int] = backlog.takeTransaction().map { job in
                 switch job {

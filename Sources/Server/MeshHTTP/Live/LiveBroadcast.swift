@@ -23,9 +23,13 @@ final class LiveBroadcast: LiveDelivery {
 
     init(executor: any TaskExecutor) { self.executor = executor }
 
-    func add(_ stream: LiveStream) { state.withLock { $0.streams[ObjectIdentifier(stream)] = stream } }
+    func add(_ stream: LiveStream) {
+        state.withLock { $0.streams[ObjectIdentifier(stream)] = stream }
+    }
 
-    func remove(_ stream: LiveStream) { state.withLock { $0.streams[ObjectIdentifier(stream)] = nil } }
+    func remove(_ stream: LiveStream) {
+        state.withLock { $0.streams[ObjectIdentifier(stream)] = nil }
+    }
 
     func resultMayHaveChanged() {
         let wasRunning: Bool = state.withLock { state in
@@ -33,7 +37,7 @@ final class LiveBroadcast: LiveDelivery {
             return exchange(&state.isRunning, with: true)
         }
         if wasRunning { return }
-        Task(executorPreference: executor) {
+        Task(executorPreference: executor) { [self] in
             while let streams = takeDueStreams() { await update(streams) }
         }
     }
@@ -57,7 +61,8 @@ final class LiveBroadcast: LiveDelivery {
         var partsByTag: [String: BodyChannel.Part] = [:]
         var sendsByLoop: [ObjectIdentifier: [Send]] = [:]
         for (stream, sent) in claimed {
-            guard let connection = stream.writer.connection, (try? stream.query.isAuthorized()) == true
+            guard let connection = stream.writer.connection,
+                (try? stream.query.isAuthorized()) == true
             else {
                 stream.release(at: sent, isBehind: true)
                 continue
@@ -65,7 +70,8 @@ final class LiveBroadcast: LiveDelivery {
             let part: BodyChannel.Part =
                 partsByTag[sent.tag] ?? BodyChannel.Part(LiveEvents.changes(from: sent, to: next))
             partsByTag[sent.tag] = part
-            sendsByLoop[ObjectIdentifier(connection.eventLoop), default: []].append((stream, connection, part))
+            sendsByLoop[ObjectIdentifier(connection.eventLoop), default: []].append(
+                (stream, connection, part))
         }
         let tasks: [EventLoopFuture<Void>] = sendsByLoop.values.map { sends in
             sends[0].connection.eventLoop.submit {
