@@ -54,7 +54,7 @@ final class LiveBroadcast: LiveDelivery {
             stream.claim().map { (stream, $0) }
         }
         // A persistent error recurs in each stream's own task, and ends the stream.
-        guard let next = try? claimed.first?.stream.query.current() else {
+        guard let next = try? await claimed.first?.stream.query.current() else {
             for (stream, sent) in claimed { stream.release(at: sent, isBehind: true) }
             return
         }

@@ -58,11 +58,13 @@ final class LiveStream: Sendable {
         let first: LiveResult = query.first
         if clientTag != first.tag { try await writer.write(LiveEvents.fullResult(first)) }
         // The result may have changed before the stream joined the broadcast.
-        release(at: first, isBehind: try query.current()?.tag != first.tag)
+        release(at: first, isBehind: try await query.current()?.tag != first.tag)
         for await _ in query.wakeups {
             guard let sent = claim() else { continue }
             guard try query.isAuthorized() else { return }
-            let next: LiveResult? = try query.current()
+            let next: LiveResult? = try await query.current()
+            // The token may have ended while the query waited for its index.
+            guard try query.isAuthorized() else { return }
             if let next { try await writer.write(LiveEvents.changes(from: sent, to: next)) }
             release(at: next ?? sent)
         }
