@@ -72,6 +72,19 @@ private struct Fleet {
         }
     }
 
+    /// Sends the centre the first commit of server A in `carts`, as for an acknowledgement.
+    ///
+    /// - Returns: Whether the centre could then acknowledge it.
+    func resendFirstCommit() async throws -> Bool {
+        let log = LogName(scope: carts, author: serverA.reader.author)
+        let chunk: StreamChunk = try serverA.reader.streams.next(
+            .wholeCommit(carts, log.author, containing: 1))
+        #expect(chunk.messages.flatMap(\.commits).flatMap(\.records).count == 1)
+        for message in chunk.messages { _ = try await centre.receive(message) }
+        return if case .found = try centre.reader.logs.completeCommit(at: 1, of: log) { true } else
+        { false }
+    }
+
     /// Forges a purge list with the centre's key. Each dot (an author and a sequence number) names
     /// a record to remove. With a `writtenCount` of 0, servers obey without waiting for more
     /// records.
@@ -205,6 +218,36 @@ private struct Fleet {
         #expect(try fleet.serverB.root(of: carts) == fleet.centre.root(of: carts))
     }
 
+    @Test(arguments: [false, true])
+    func `a resent commit does not revive a deleted value`(isTombstonePurged: Bool) async throws {
+        let fleet = try await Fleet()
+        _ = try await fleet.serverA.put(carts, "k", "x")
+        try await fleet.serverA.delete(carts, "k")
+        try await fleet.sync(fleet.serverA)
+        fleet.pass(days: isTombstonePurged ? 101 : 1)
+        try fleet.purge(fleet.centre)
+        #expect(try await fleet.resendFirstCommit() == !isTombstonePurged)
+        #expect(try fleet.centre.reader.liveCount(in: carts) == (isTombstonePurged ? 0 : 1))
+        #expect(try fleet.centre.text(carts, "k") == nil)
+    }
+
+    @Test func `a resent value is current only until its successor arrives`() async throws {
+        let fleet = try await Fleet()
+        _ = try await fleet.serverA.put(carts, "k", "old")
+        _ = try await fleet.serverB.reconcile(with: fleet.serverA)
+        _ = try await fleet.serverB.put(carts, "k", "new")
+        _ = try await fleet.serverB.reconcile(with: fleet.serverA)
+        let tail: StreamRequest = .tail(carts, fleet.serverA.reader.author, after: 0)
+        for message in try fleet.serverA.reader.streams.next(tail).messages {
+            _ = try await fleet.centre.receive(message)
+        }
+        #expect(try await fleet.resendFirstCommit())
+        #expect(try fleet.centre.text(carts, "k") == "old")
+        try await fleet.sync(fleet.serverA)
+        #expect(try fleet.centre.text(carts, "k") == "new")
+        #expect(try fleet.centre.reader.liveCount(in: carts) == 1)
+    }
+
     @Test func `an erasure removes unsent and postdated values but no later write`() async throws {
         let fleet = try await Fleet()
         fleet.clockB.advance(days: 1000)
@@ -224,6 +267,7 @@ private struct Fleet {
                 scope: Erasure.scope(for: carts),
                 writes: [Write(.put, erasure.key, body: erasure.encoded)]))
         try await fleet.sync(fleet.serverA, fleet.serverB)
+        #expect(try await !fleet.resendFirstCommit())
         for store in fleet.stores {
             for (scope, set) in try Eraser(store.writer).pending() {
                 try Eraser(store.writer).removeRows(of: scope, set) {}
