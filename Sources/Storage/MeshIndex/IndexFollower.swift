@@ -251,6 +251,16 @@ package final class IndexFollower: Sendable {
         }
     }
 
+    /// Drops tables that no query can use, because their definition or policy has changed.
+    func dropIfObsolete(_ namespace: String) throws {
+        guard let tables: IndexTables = tables(serving: namespace),
+            try !IndexSpec(of: namespace, in: store).matches(tables)
+        else { return }
+        try open().write(tables.delete)
+        replace(namespace, with: nil)
+        observer?.indexReplaced(namespace)
+    }
+
     private func replace(_ namespace: String, with index: NamespaceIndex?) {
         state.withLock { exchange(&$0.indexes[namespace], with: index) }?.buildEnded.open()
     }

@@ -78,17 +78,17 @@ extension FieldIndex {
         }
     }
 
-    /// Runs `body` on a snapshot of the index once a slot is free. It may run twice.
+    /// Runs `body` on a snapshot of the index once a slot is free. It may be stopped and rerun.
     private func read<Value: Sendable>(
         _ spec: IndexSpec,
         _ body:
             @escaping @Sendable (IndexFollower.NamespaceIndex, Database, StepMeter) throws -> Value
     ) async throws -> Value {
-        try await slots.run { [follower] promote in
+        try await slots.run { [follower] allowance in
             let attempt: @Sendable () throws -> Value = {
                 let (index, database) = try follower.completeIndex(spec)
                 return try database.read { db in
-                    try StepMeter.measure(db, promote: promote) { try body(index, db, $0) }
+                    try StepMeter.measure(db, allowance: allowance) { try body(index, db, $0) }
                 }
             }
             // An index in memory has one connection, which queries share with its updates.

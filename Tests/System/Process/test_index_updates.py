@@ -25,8 +25,9 @@ def write(server, namespace, names):
 
 def rows_on_disk(server, namespace):
     with closing(sqlite3.connect(f"file:{server.data}/index.sqlite?mode=ro", uri=True)) as index:
-        (number,) = index.execute("SELECT number FROM namespace WHERE name = ?", [namespace]).fetchone()
-        return index.execute(f"SELECT count(*) FROM t{number}").fetchone()[0]
+        index.execute("BEGIN")
+        table = index.execute("SELECT number FROM namespace WHERE name = ?", [namespace]).fetchone()
+        return table and index.execute(f"SELECT count(*) FROM t{table[0]}").fetchone()[0]
 
 
 def test_a_restarted_shop_indexes_replicated_records_without_a_query(mesh):
@@ -40,12 +41,29 @@ def test_a_restarted_shop_indexes_replicated_records_without_a_query(mesh):
     shop.start()
     eventually(lambda: rows_on_disk(shop, "products") == 701, "the shop's index")
 
+    assert centre.admin("DELETE", "/v1/indexes/products").status < 300
+    write(centre, "products", ["last"])
+    eventually(lambda: rows_on_disk(centre, "products") is None, "the unused index to be dropped")
+
+
+def test_a_facet_of_all_rows_equals_that_of_a_selection(mesh):
+    """The former walks an index, and the latter sorts."""
+    server = Node(mesh, "centre")
+    indexed(server, "products", ["a", "A", "ä", "a\u0308", "B", "1"])
+    for number, name in enumerate([True, 1, False, 0, 0, 1.5, "B"]):
+        server.put(f"products/k{number}", {"name": name})
+    query = "products?name=not.is.null&facets=name"
+    walked = server.get(query).json()["facets"]
+    server.put("products/unnamed", {})
+    assert repr(server.get(query).json()["facets"]) == repr(walked)
+    assert len(walked[0]["counts"]) == 11
+
 
 def test_short_queries_pass_eight_reports(mesh):
     server = Node(mesh, "centre")
     indexed(server, "menu", ["tea"])
     letters = random.Random(1)
-    indexed(server, "products", ["".join(letters.choices("ab", k=500)) + "c" for _ in range(400)])
+    indexed(server, "products", ["".join(letters.choices("ab", k=500)) + "c" for _ in range(250)])
     # This pattern has too many states for a DFA, so each row is slow.
     report = {"selector": {"name": {"$regex": "a[ab]{200}c"}}, "total": True, "limit": 1}
     expected = server.post("/v1/query/products", report).json()["total"]

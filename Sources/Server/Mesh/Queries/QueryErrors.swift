@@ -24,6 +24,7 @@ struct QueryErrors {
                 "the scan token was used, has expired or is from another server; start again with scan=true"
             )
         case is SQLQueueFull: MeshError(.busy, "too many SQL statements are waiting; try again")
+        case is QueryQueueTimeout: MeshError(.busy, "too many slow queries are waiting; try again")
         case let building as IndexIncomplete:
             MeshError(
                 .indexIncomplete,

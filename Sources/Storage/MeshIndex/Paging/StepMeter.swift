@@ -8,8 +8,8 @@ internal import MeshSQL
 /// Counts the instructions that SQLite runs for a query, and enforces the query's time limit.
 final class StepMeter {
     private static let timeLimitNanoseconds: UInt64 = 5_000_000_000
-    /// A query is long after this much CPU time. Elapsed time would also count a busy machine's.
-    private static let shortNanoseconds: UInt64 = 20_000_000
+    /// Reading the CPU clock is a system call, so it happens only this often.
+    private static let cpuReadNanoseconds: UInt64 = 2_000_000
     private static let resolution = 10
     /// A regular expression can make one step slow, so the clock is read often.
     private static let stepsPerClockRead = 200
@@ -18,23 +18,25 @@ final class StepMeter {
     private var limit: Int?
     private var hasTimedOut = false
     private let start: UInt64 = DispatchTime.now().uptimeNanoseconds
-    private let cpuStart: UInt64 = StepMeter.cpuNanoseconds
-    private var promote: QuerySlots.Promotion?
+    private let cpuStart: Duration = StepMeter.cpuTime
+    private var nextCPURead: UInt64 = StepMeter.cpuReadNanoseconds
+    private let allowance: QuerySlots.Allowance
 
-    private init(promote: QuerySlots.Promotion?) { self.promote = promote }
+    private init(allowance: @escaping QuerySlots.Allowance) { self.allowance = allowance }
 
-    private static var cpuNanoseconds: UInt64 {
+    /// Unlike elapsed time, this does not make a short query look long on a busy machine.
+    private static var cpuTime: Duration {
         var time = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        return UInt64(clamping: time.tv_sec) * 1_000_000_000 + UInt64(clamping: time.tv_nsec)
+        return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
     }
 
-    /// After the time limit or a refused promotion, statements in `body` fail with
-    /// `SQLITE_INTERRUPT`.
+    /// Beyond the time limit or the allowance, statements in `body` fail with `SQLITE_INTERRUPT`.
     static func measure<T>(
-        _ db: Database, promote: QuerySlots.Promotion? = nil, _ body: (StepMeter) throws -> T
+        _ db: Database, allowance: @escaping QuerySlots.Allowance = { _ in true },
+        _ body: (StepMeter) throws -> T
     ) rethrows -> T {
-        let meter = Unmanaged.passRetained(StepMeter(promote: promote))
+        let meter = Unmanaged.passRetained(StepMeter(allowance: allowance))
         sqlite3_progress_handler(
             db.handle, Int32(resolution),
             { pointer in
@@ -74,13 +76,8 @@ final class StepMeter {
 
     private func claimTime() -> Bool {
         let elapsed: UInt64 = DispatchTime.now().uptimeNanoseconds - start
-        // Reading the CPU clock is a system call, so it is the last condition.
-        if elapsed > Self.shortNanoseconds, let promote,
-            Self.cpuNanoseconds > cpuStart + Self.shortNanoseconds
-        {
-            self.promote = nil
-            return promote()
-        }
-        return elapsed <= Self.timeLimitNanoseconds
+        if elapsed < nextCPURead { return true }
+        nextCPURead = elapsed + Self.cpuReadNanoseconds
+        return elapsed <= Self.timeLimitNanoseconds && allowance(Self.cpuTime - cpuStart)
     }
 }

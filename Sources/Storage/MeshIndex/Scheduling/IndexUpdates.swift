@@ -69,6 +69,7 @@ package struct IndexUpdates: Sendable {
         guard let turn = follower.index(of: namespace)?.turn, turn.tryAcquire() else { return }
         defer { turn.release() }
         do {
+            try await follower.queue.run { try follower.dropIfObsolete(namespace) }
             if try await applySlice(of: namespace) != nil { wakeups.continuation.yield() }
         } catch {
             // The store reports its own outages.

@@ -1,45 +1,61 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Glibc
 internal import Synchronization
 
-/// Shares the index's reading connections so that a short query never waits for a long one.
+/// A query has waited too long for earlier ones.
+package struct QueryQueueTimeout: Error {}
+
+/// Shares the index's reading connections so that no query waits for a much longer one.
 ///
-/// Every query starts in a short slot. One that turns out to be long moves to a long slot and keeps
-/// running. If none is free, it stops, waits for one and starts again.
+/// The slots form tiers by CPU time, and every query starts in the first. One that uses up its
+/// tier's budget moves to a free slot of a later tier and keeps running. If none is free, it stops,
+/// waits for the next tier and starts again.
 struct QuerySlots: Sendable {
-    /// A query calls this once when it turns out to be long, and must throw if it returns false.
-    typealias Promotion = @Sendable () -> Bool
+    /// A query reports the CPU time that it has used, and must throw if this returns false.
+    typealias Allowance = @Sendable (Duration) -> Bool
 
-    private static let shortCount: Int = 3
-    /// Long queries leave a core to other work.
-    private static let longCount: Int = sysconf(Int32(_SC_NPROCESSORS_ONLN)) > 2 ? 2 : 1
+    /// The single last slot keeps reports on one core.
+    private static let tiers: [(slots: Int, budget: Duration?)] = [
+        (3, .milliseconds(20)), (1, .milliseconds(200)), (1, nil),
+    ]
     /// Together with SQL statements, this stays below the number of the store's reader threads.
-    static let count: Int = shortCount + longCount
+    static let count: Int = tiers.reduce(0) { $0 + $1.slots }
+    /// Without this limit, clients that time out and retry would build an endless queue.
+    private static let waitMax: Duration = .seconds(30)
 
-    private enum Stage {
-        case short, promoted, refused
+    private let slots: [AsyncSemaphore] = tiers.map { AsyncSemaphore(permits: $0.slots) }
+
+    func run<Value>(_ query: (@escaping Allowance) async throws -> Value) async throws -> Value {
+        let deadline: ContinuousClock.Instant = .now + Self.waitMax
+        var tier: Int = 0
+        while true {
+            await slots[tier].acquire()
+            let held: Mutex<(tier: Int, isStopped: Bool)> = Mutex((tier, false))
+            defer { slots[held.withLock { $0.tier }].release() }
+            guard ContinuousClock.now < deadline else { throw QueryQueueTimeout() }
+            do {
+                return try await query { used in
+                    held.withLock { held in
+                        let mayContinue: Bool = promote(&held.tier, ifOverBudget: used)
+                        held.isStopped = !mayContinue
+                        return mayContinue
+                    }
+                }
+            } catch {
+                guard held.withLock({ $0.isStopped }) else { throw error }
+                tier = held.withLock { $0.tier + 1 }
+            }
+        }
     }
 
-    private let short: AsyncSemaphore = AsyncSemaphore(permits: shortCount)
-    private let long: AsyncSemaphore = AsyncSemaphore(permits: longCount)
-
-    func run<Value>(_ query: (@escaping Promotion) async throws -> Value) async throws
-        -> Value
-    {
-        let stage: Mutex<Stage> = Mutex(.short)
-        do {
-            await short.acquire()
-            defer { (stage.withLock { $0 == .promoted } ? long : short).release() }
-            return try await query {
-                let isPromoted: Bool = long.tryAcquire()
-                stage.withLock { $0 = isPromoted ? .promoted : .refused }
-                if isPromoted { short.release() }
-                return isPromoted
-            }
-        } catch {
-            guard stage.withLock({ $0 == .refused }) else { throw error }
+    /// Returns false if the query needs a later tier, and none has a free slot.
+    private func promote(_ tier: inout Int, ifOverBudget used: Duration) -> Bool {
+        guard let budget: Duration = Self.tiers[tier].budget, used > budget else { return true }
+        guard let next: Int = slots[(tier + 1)...].firstIndex(where: { $0.tryAcquire() }) else {
+            return false
         }
-        return try await long.withPermit { try await query { true } }
+        slots[tier].release()
+        tier = next
+        return true
     }
 }
