@@ -81,6 +81,8 @@ package struct EngineTuning: Sendable {
     package var idlePingInterval: Duration = .seconds(15)
     /// How often the other end pings it, to measure the round trip and the clock offset.
     package var idleRoundTripInterval: Duration = .seconds(600)
+    /// A link that may be idle outlasts `silenceMax` until a ping has waited this long.
+    package var idlePongTimeout: Duration = .seconds(4)
     /// `pingInterval` and `silenceMax` on a metered link.
     package var meteredPingInterval = Duration.seconds(90)
     package var meteredSilenceMax = Duration.seconds(180)

@@ -128,6 +128,44 @@ private final class End {
         #expect(shop.hasClosed && centre.hasClosed)
     }
 
+    @Test func `is pinged rather than closed after this server has stalled`() {
+        settle()
+        wait(14)
+        shop.harness.now = shop.harness.now.advanced(by: .seconds(10))
+        wait(10)
+        #expect(shop.pings == 1 && !shop.hasClosed && !centre.hasClosed)
+    }
+
+    @Test(arguments: [false, true])
+    func `compares at once on request, and then again`(isAtCentre: Bool) {
+        settle()
+        (isAtCentre ? centre : shop).step(.syncNow)
+        wait(1)
+        #expect(shop.rounds == 1)
+        wait(20)
+        #expect(shop.rounds == 2)
+    }
+
+    /// The arguments are the report intervals of a small and a large site.
+    @Test(arguments: [30, 60])
+    func `renews a report in time even if samples and pings are late`(interval: Int) {
+        let report: ServerReport = ServerReport(
+            key: EngineHarness.key, mesh: EngineHarness.mesh,
+            version: .init(incarnation: 1, counter: 1), .init())
+        var throttle: ReportThrottle = ReportThrottle()
+        var random: SeededGenerator = SeededGenerator(seed: 1)
+        var now: Instant = Instant(nanoseconds: 0)
+        var delivered: Instant = now
+        for _ in 0..<1000 {
+            now = now.advanced(by: .seconds(interval) + .milliseconds(random.next() % 7000))
+            let decision = throttle.decide(report, issuedAt: now, pace: .idle, isToSite: false)
+            if decision == .skip { continue }
+            let delay: Duration = decision == .hold ? EngineTuning().silenceMax : .zero
+            #expect(now.since(delivered) + delay < ReportTuning.freshness)
+            delivered = now
+        }
+    }
+
     @Test(arguments: [false, true])
     func `is probed at once when a record waits`(isAtCentre: Bool) throws {
         let end: End = isAtCentre ? centre : shop

@@ -109,10 +109,11 @@ struct Liveness {
         let silence = isMetered ? tuning.meteredSilenceMax : tuning.silenceMax
         let minimum: Duration = isSameSite ? silence * tuning.sameSiteFactor : silence
         let silentFor: Duration = now.since(lastHeard)
-        // Every scan of the links gets here, so the cheap comparison goes first.
-        if silentFor > minimum, silentFor > timeout(atLeast: minimum) { return .timedOut }
-        guard let awaitingReplySince else { return nil }
-        let wait = now.since(awaitingReplySince)
+        let wait: Duration = now.since(awaitingReplySince ?? now)
+        // Idle pings leave little slack, so a short stall of this server must not count as silence.
+        let hasAsked: Bool = !mayIdle || isMetered || wait >= tuning.idlePongTimeout
+        if hasAsked, silentFor > minimum, silentFor > timeout(atLeast: minimum) { return .timedOut }
+        guard awaitingReplySince != nil else { return nil }
         if isSameSite, wait > tuning.sameSiteTimeout { return .halfOpen }
         // A NAT that has forgotten the connection may drop its packets without a reset.
         if askedForMetering, wait > timeout(atLeast: tuning.silenceMax) { return .timedOut }

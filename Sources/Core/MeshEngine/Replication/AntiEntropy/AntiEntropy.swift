@@ -49,10 +49,21 @@ struct AntiEntropy {
         var hasBegunRound: Bool = false
         /// When the initiator's last round ended; nil unless it found both ends in sync.
         var inSyncAt: Instant?
+        /// When the initiator last began a round on request.
+        var requestedAt: Instant?
         /// Whether a shared scope has received records from elsewhere since the last round began.
         var hasStoreChanged: Bool = false
 
         var isInRound: Bool { initiator?.isIdle == false || responder?.isIdle == false }
+
+        /// Whether to skip a periodic round. Those soon after a request run even on an idle link,
+        /// because the repair of corruption waits for further rounds.
+        func isResting(at pace: LinkPace, now: Instant) -> Bool {
+            if pace == .idle, let requestedAt, now.since(requestedAt) < LinkPace.idleDelay {
+                return false
+            }
+            return inSyncAt.map { now.since($0) < pace.syncRest } ?? false
+        }
     }
 
     private let limits: EngineLimits
@@ -122,9 +133,9 @@ struct AntiEntropy {
             states[id]?.roundRequest.isDue(pause: tuning.syncPause, now: now) == true
         if let initiator = states[id]?.initiator {
             guard initiator.isIdle, isRequested || initiator.isDue(now: now) else { return nil }
-            let isResting: Bool =
-                states[id]?.inSyncAt.map { now.since($0) < pace.syncRest } ?? false
-            return isResting && !isRequested ? .idle : .initiate
+            if isRequested { states[id]?.requestedAt = now }
+            return !isRequested && states[id]?.isResting(at: pace, now: now) == true
+                ? .idle : .initiate
         }
         if isRequested {
             states[id]?.roundRequest.markServed(now: now)
