@@ -66,6 +66,30 @@ private struct Rebuild {
         #expect(rebuild.count(.deltaComputed, at: 0) == 2)
     }
 
+    @Test func `is forgotten after an idle hour`() throws {
+        let rebuild = try Rebuild(shops: 2)
+        rebuild.finish(1)
+        rebuild.world.now = rebuild.world.now.advanced(by: .seconds(3600))
+        rebuild.world.run()
+        rebuild.finish(2)
+        #expect(rebuild.count(.deltaComputed, at: 0) == 4)
+    }
+
+    @Test func `does not hold up chunks from a neighbour while it is unfinished`() throws {
+        let rebuild = try Rebuild()
+        let world: ContentWorld = rebuild.world
+        world.servers[1].exchange.wanBytesPerSecond = 10
+        world.link(0, 1)
+        world.run()
+        #expect(rebuild.count(.deltaComputed, at: 0) == 2 && world.servers[1].complete.isEmpty)
+        let neighbour: Int = world.add("s1")
+        world.servers[neighbour].store = world.servers[0].store
+        world.offer(neighbour, rebuild.new)
+        world.link(1, neighbour)
+        world.run()
+        #expect(world.servers[1].complete == [rebuild.new] && world.wanBytes < 36_000)
+    }
+
     @Test(arguments: 1...12)
     func `resumes after the link drops at any message`(steps: Int) throws {
         let rebuild = try Rebuild()

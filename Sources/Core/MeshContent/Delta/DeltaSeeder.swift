@@ -12,8 +12,10 @@ struct DeltaSeeder {
     }
 
     static let waitingPerLinkMax: Int = 64
+    private static let idleTimeout: Duration = .seconds(3600)
 
     private var cache: PatchCache
+    private var requestedAt: Instant?
     private var waiting: [UInt64: [Request]] = [:]
     private var isComputing: Bool = false
     /// The link whose request started the latest computation.
@@ -25,6 +27,7 @@ struct DeltaSeeder {
     mutating func receive(
         _ request: Request, from link: UInt64, counters: inout Counters<ContentEvent>, now: Instant
     ) -> [ContentExchange.Effect] {
+        requestedAt = now
         if let cached = cache.response(part: request.part, of: request.delta, to: link, now: now) {
             return [.send(link, .give(request.id, cached))]
         }
@@ -59,6 +62,11 @@ struct DeltaSeeder {
             waiting[link] = others.isEmpty ? nil : others
         }
         return effects + computeNext()
+    }
+
+    /// Frees the cache's memory once a rollout is over.
+    mutating func tick(_ now: Instant) {
+        if let requestedAt, now.since(requestedAt) > Self.idleTimeout { cache.removeAll() }
     }
 
     mutating func linkDown(_ link: UInt64) {

@@ -64,6 +64,11 @@ struct PatchCache {
         return true
     }
 
+    mutating func removeAll() {
+        for entry in entries.values { freeBytes += entry.cost }
+        entries = [:]
+    }
+
     mutating func removeReader(_ link: UInt64) {
         for index in entries.indices { entries.values[index].readers.remove(link) }
     }

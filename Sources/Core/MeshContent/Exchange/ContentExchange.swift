@@ -130,6 +130,7 @@ package struct ContentExchange: Sendable {
     }
 
     package mutating func tick(_ now: Instant) {
+        deltaSeeder.tick(now)
         for link in peers.keys.sorted() {
             for request in peers[link]?.window.removeTimedOut(at: now) ?? [] {
                 counters.add(.answerLate)
@@ -282,12 +283,13 @@ package struct ContentExchange: Sendable {
             guard let request = peers[link]?.window.complete(id, at: now) else {
                 return counters.add(.answerUnasked)
             }
-            count(response, from: link)
+            count(bytes: response.byteCount, from: link)
             switch request.subject {
             case .manifest: receiveManifest(response, of: request.manifest, from: link, now: now)
             case .chunks(let indices):
                 receiveChunks(response, indices, to: request, from: link, store: &store, now: now)
             case .patch(let delta, let part):
+                scheduler.refund(request.byteCount - response.byteCount, for: delta)
                 receivePatch(response, part: part, of: delta, from: link, store: &store, now: now)
             }
         case .servesDeltas: peers[link]?.hasAnnouncedDeltas = true
@@ -411,12 +413,7 @@ package struct ContentExchange: Sendable {
         peers[link]?.inventory.markUnavailable(indices, of: manifest, until: retryAt)
     }
 
-    private mutating func count(_ response: ContentMessage.Response, from link: UInt64) {
-        let bytes: Int =
-            switch response {
-            case .bytes(let payload), .patch(let payload, _): payload.count
-            case .lack: 0
-            }
+    private mutating func count(bytes: Int, from link: UInt64) {
         if peers[link]?.isLAN == true {
             lanBytes += UInt64(bytes)
         } else {

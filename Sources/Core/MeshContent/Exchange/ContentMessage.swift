@@ -51,6 +51,13 @@ package enum ContentMessage: Hashable, Sendable {
         case patch([UInt8], total: Int)
         /// The sender does not have the data, or the requester may not read it.
         case lack
+
+        var byteCount: Int {
+            switch self {
+            case .bytes(let payload), .patch(let payload, _): payload.count
+            case .lack: 0
+            }
+        }
     }
 
     private enum Tag: UInt8 {

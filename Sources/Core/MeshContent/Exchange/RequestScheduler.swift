@@ -23,6 +23,11 @@ struct RequestScheduler {
         refilledAt = now
     }
 
+    /// The first part of a patch is charged before its size is known. Manifests are not charged.
+    mutating func refund(_ bytes: Int, for delta: Delta) {
+        if case .chunks = delta.subject { budget += bytes }
+    }
+
     mutating func requestManifest(
         for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer, now: Instant
     ) -> [ContentMessage] {
@@ -72,6 +77,8 @@ struct RequestScheduler {
             messages = requestPatch(
                 for: &fetch, from: &peer, isRateLimited: isRateLimited, now: now)
         }
+        // The search would otherwise pass over all reserved chunks after each part of a patch.
+        guard fetch.missing > reserved.count else { return messages }
         while peer.window.isOpen, peer.isLAN || !isRateLimited || budget > 0 {
             let next: [Int]? = fetch.next(
                 tuning, bytes: peer.isLAN ? tuning.lanRequestBytes : tuning.wanRequestBytes,
