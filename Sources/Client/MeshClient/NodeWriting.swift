@@ -31,6 +31,8 @@ extension NodeClient {
         public var series: String?
         /// Whether an earlier attempt got no definite response. `SiteClient` tracks this.
         public var isRetry: Bool = false
+        /// Whether a batch may skip the puts that would not change their register.
+        public var skipsUnchanged: Bool = false
 
         /// Creates the default options.
         public init() {}
@@ -136,15 +138,8 @@ extension NodeClient {
 
     /// Writes a batch that is already encoded. It returns once that is durable, without results.
     public func batch(json: [UInt8], idempotencyKey: String) async throws {
-        try await batch(json: json, optionalKey: idempotencyKey)
-    }
-
-    /// Without an idempotency key, the server stores nothing to recognise a retry.
-    package func batch(json: [UInt8], optionalKey: String?) async throws {
-        var call = APICall(method: "POST", path: "/v1/batch", body: json)
-        call.headers = [("Content-Type", "application/json"), ("Prefer", "return=minimal")]
-        if let optionalKey { call.headers.append(("Idempotency-Key", optionalKey)) }
-        _ = try await connection.perform(call)
+        _ = try await EncodedBatch.write(
+            json, optionalKey: idempotencyKey, skipsUnchanged: false, at: self)
     }
 }
 
@@ -167,6 +162,7 @@ extension APICall {
         isRetry = options.isRetry
         if let tag = options.ifMatch { headers.append(("If-Match", "\"\(tag)\"")) }
         if let origin = options.origin { headers.append(("Mesh-Origin", origin)) }
+        if options.skipsUnchanged { headers.append(("Prefer", WriteCounts.preference)) }
         if options.ifAbsent { headers.append(("If-None-Match", "*")) }
         if let name = options.idempotencyKey ?? defaultKey {
             headers.append(("Idempotency-Key", name))

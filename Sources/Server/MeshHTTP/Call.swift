@@ -58,9 +58,11 @@ struct Call: Sendable {
     func accepts(_ type: String) -> Bool { Accept.includes(type, in: request.headers[.accept]) }
 
     /// Whether the client has asked for a short response (RFC 7240, §4.2).
-    var prefersMinimal: Bool {
+    var prefersMinimal: Bool { prefers("return=minimal") }
+
+    func prefers(_ preference: String) -> Bool {
         (request.headers[.prefer]?.split(separator: ",") ?? []).contains {
-            $0.drop { $0 == " " } == "return=minimal"
+            $0.drop { $0 == " " } == preference
         }
     }
 

@@ -13,6 +13,7 @@ extension FieldName {
     static let expires = FieldName("Mesh-Expires")
     static let release = FieldName("Mesh-Release")
     static let siblings = FieldName("Mesh-Siblings")
+    static let writeCounts: FieldName = FieldName(WriteCounts.headerName)
     static let writeRetry = FieldName("Mesh-Retry")
     static let writeOrigin = FieldName("Mesh-Origin")
     static let warning = FieldName("Mesh-Warning")

@@ -30,6 +30,11 @@ class Details(unittest.TestCase):
         self.site.batch([put("carts", "text/b", "süß", content_type="text/plain")])
         self.assertEqual([one.value for one in self.site.records("carts", prefix="text/")], ["süß", "süß"])
 
+    def test_a_batch_can_skip_unchanged_values(self):
+        writes = [put("carts", "same", 1)]
+        first = self.site.batch(writes).etags
+        self.assertEqual(self.site.batch(writes, skip_unchanged=True).etags, first)
+
     def test_bad_arguments_fail_before_anything_is_sent(self):
         for key, value, options, message in (
             ("bad/../x", 1, {}, "component"),

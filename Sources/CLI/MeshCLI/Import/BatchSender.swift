@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshAPI
 import MeshCore
 import MeshCrypto
 import MeshTable
@@ -23,6 +24,7 @@ final class BatchSender {
     private var isAfterGap = true
 
     private(set) var writtenCount = 0
+    private(set) var counts: WriteCounts = WriteCounts()
     private(set) var failure: Failure?
 
     init(_ writer: BatchWriter, batchSize: Int, keyMaterial: ((String?) -> String)?) {
@@ -79,6 +81,7 @@ final class BatchSender {
         }
         isAfterGap = outcome.written < batch.records.count
         writtenCount += outcome.written
+        counts.add(outcome.counts)
         unconfirmed += outcome.unconfirmed
         failure = failure ?? outcome.failure
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshAPI
 import MeshClient
 import MeshCore
 import MeshCrypto
@@ -43,6 +44,8 @@ struct RowBatch: Sendable {
 /// The result of sending a batch. The written rows are always a prefix of the batch.
 struct BatchOutcome: Sendable {
     var written = 0
+    /// These leave out the rows of which the server reported nothing.
+    var counts: WriteCounts = WriteCounts()
     /// Rows that were sent, but may or may not have been written.
     var unconfirmed = 0
     var failure: Failure?
@@ -57,6 +60,7 @@ struct BatchWriter: Sendable {
     let name: InputName
     /// Whether the server only checks the rows. They count as written if it would accept them.
     let isDryRun: Bool
+    let skipsUnchanged: Bool
 
     func write(_ batch: RowBatch, idempotencyKey: String?) async -> BatchOutcome {
         var outcome = BatchOutcome()
@@ -66,7 +70,7 @@ struct BatchWriter: Sendable {
             let rows = rest.prefix(size)
             do {
                 let key = rows.count == batch.records.count ? idempotencyKey : nil
-                try await write(rows, at: batch.site, idempotencyKey: key)
+                outcome.counts.add(try await write(rows, at: batch.site, idempotencyKey: key))
                 outcome.written += rows.count
                 rest = rest.dropFirst(rows.count)
             } catch let problem as Problem
@@ -93,7 +97,7 @@ struct BatchWriter: Sendable {
         precondition(isDryRun)
         if case .count = row.value { return nil }
         do {
-            try await send(puts([row, row]), to: site, idempotencyKey: nil)
+            _ = try await send(puts([row, row]), to: site, idempotencyKey: nil)
             return nil
         } catch let problem as Problem where problem.code == "exists" {
             // An import skips an entry that a log already has.
@@ -104,10 +108,12 @@ struct BatchWriter: Sendable {
         } catch { return failure(error, rows: [row]) }
     }
 
-    private func write(_ rows: Rows, at site: String?, idempotencyKey: String?) async throws {
+    private func write(_ rows: Rows, at site: String?, idempotencyKey: String?) async throws
+        -> WriteCounts
+    {
         if case .count = rows.first?.value { return try await setCounters(rows, at: site) }
         do {
-            try await send(puts(rows), to: site, idempotencyKey: idempotencyKey)
+            return try await send(puts(rows), to: site, idempotencyKey: idempotencyKey)
         } catch let problem as Problem
             where ["exists", "idempotency_mismatch"].contains(problem.code)
         {
@@ -120,13 +126,17 @@ struct BatchWriter: Sendable {
                 }
                 if stored.map({ row.value.body == $0.body }) != true { missing.append(row) }
             }
-            try await send(puts(missing[...]), to: site, idempotencyKey: nil)
+            var counts: WriteCounts = try await send(
+                puts(missing[...]), to: site, idempotencyKey: nil)
+            counts.unchanged += rows.count - missing.count
+            return counts
         }
     }
 
     /// Increments each counter by its difference from the wanted value, so that a second run
     /// changes nothing.
-    private func setCounters(_ rows: Rows, at site: String?) async throws {
+    private func setCounters(_ rows: Rows, at site: String?) async throws -> WriteCounts {
+        var counts: WriteCounts = WriteCounts()
         var writes: [UInt8] = []
         var seen: Set<[UInt8]> = []
         for row in rows.reversed() where seen.insert(row.key).inserted {
@@ -139,16 +149,21 @@ struct BatchWriter: Sendable {
                     throw ClientError.unexpected("a counter's value is not an integer")
                 }
                 amounts = current == wanted ? [] : [wanted - current]
+                counts.changed += amounts.count
             } else {
                 // An increment cannot be zero, so it takes two to create a counter at zero.
                 amounts = wanted == 0 ? [1, -1] : [wanted]
+                counts.new += 1
             }
             for amount in amounts {
                 begin("increment", of: row, in: &writes)
                 writes += "\"by\":\(amount)}".utf8
             }
         }
-        try await send(writes, to: site, idempotencyKey: "import-\(Hex.encode(Sodium.random(16)))")
+        _ = try await send(
+            writes, to: site, idempotencyKey: "import-\(Hex.encode(Sodium.random(16)))")
+        counts.unchanged = rows.count - counts.new - counts.changed
+        return counts
     }
 
     private func puts(_ rows: Rows) -> [UInt8] {
@@ -174,8 +189,10 @@ struct BatchWriter: Sendable {
         writes.append(UInt8(ascii: ","))
     }
 
-    private func send(_ writes: [UInt8], to site: String?, idempotencyKey: String?) async throws {
-        guard !writes.isEmpty else { return }
+    private func send(_ writes: [UInt8], to site: String?, idempotencyKey: String?) async throws
+        -> WriteCounts
+    {
+        guard !writes.isEmpty else { return WriteCounts() }
         var body = Array("{\"namespace\":".utf8)
         JSONText.append(Array(namespace.utf8), to: &body)
         if let site {
@@ -185,14 +202,18 @@ struct BatchWriter: Sendable {
         body += ",\"writes\":[".utf8
         body += writes
         body += "]}".utf8
-        try await retryingWhileBusy {
+        return try await retryingWhileBusy {
             guard isDryRun else {
-                return try await client.batch(json: body, optionalKey: idempotencyKey)
+                return try await EncodedBatch.write(
+                    body, optionalKey: idempotencyKey, skipsUnchanged: skipsUnchanged, at: client)
+                    ?? WriteCounts()
             }
-            if try await BatchDryRun.check(body, optionalKey: idempotencyKey, at: client) { return }
-            ServerWarnings.printOnce(
-                DryRunSupport.caveat(
-                    "the shard of \(site ?? "this site") is too old for a dry run"))
+            if try await !EncodedBatch.check(body, optionalKey: idempotencyKey, at: client) {
+                ServerWarnings.printOnce(
+                    DryRunSupport.caveat(
+                        "the shard of \(site ?? "this site") is too old for a dry run"))
+            }
+            return WriteCounts()
         }
     }
 

@@ -16,7 +16,7 @@ enum DryRunSupport {
             // Probe with an empty batch: an older server may drop the connection on a large one.
             guard
                 try await retryingWhileBusy({
-                    try await BatchDryRun.check(Array("{}".utf8), optionalKey: nil, at: client)
+                    try await EncodedBatch.check(Array("{}".utf8), optionalKey: nil, at: client)
                 })
             else { return "the server is too old for a dry run" }
         } catch let problem as Problem where problem.mayBeAboutOneRow {

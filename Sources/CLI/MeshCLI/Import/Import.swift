@@ -19,7 +19,8 @@ struct Import: AsyncParsableCommand {
             A file that exceeds a limit is refused before any row is written. Otherwise \
             an import stops at a bad row and reports how many rows were written. Correct the row \
             and run the same command again. A log keeps the rows that it already has. In other \
-            namespaces, each run sets the keys, or counters, to the file's values.
+            namespaces, each run sets the keys, or counters, to the file's values. Unchanged rows \
+            are skipped, so they are not sent to other servers again.
 
             To restore the output of 'meshctl export', use --key key. With --site '*', each \
             record returns to the site that it was exported from.
@@ -47,6 +48,8 @@ struct Import: AsyncParsableCommand {
     var value: String?
     @Flag(help: "Show what was detected and have the server check every row, but write nothing.")
     var dryRun = false
+    @Flag(help: "In a register namespace, write the unchanged rows too.")
+    var rewrite: Bool = false
 
     private var name: InputName { InputName(path: file) }
     private var keyColumns: [String] { key.split(separator: ",").map(String.init) }
@@ -163,7 +166,8 @@ struct Import: AsyncParsableCommand {
         merge: String?
     ) async throws {
         let writer: BatchWriter = BatchWriter(
-            client: client, namespace: namespace, name: name, isDryRun: dryRun)
+            client: client, namespace: namespace, name: name, isDryRun: dryRun,
+            skipsUnchanged: !rewrite)
         let sender: BatchSender = try sender(for: source, writer: writer, merge: merge)
         let records: any RecordReader = try scan.cache ?? source.reopened()
         var progress: ImportProgress = ImportProgress(
@@ -198,7 +202,20 @@ struct Import: AsyncParsableCommand {
             throw Failure(
                 failure.message + (dryRun ? "" : "\n\(sender.writtenSummary)"), code: failure.code)
         }
-        if !dryRun { Console.line("\(sender.writtenCount) records") }
+        if !dryRun { report(sender.counts, of: sender.writtenCount) }
+    }
+
+    private func report(_ counts: WriteCounts, of rowCount: Int) {
+        Console.line("\(rowCount) records")
+        // An older server or shard reports no counts.
+        guard rowCount > 0, counts.total == rowCount else { return }
+        let summary: String =
+            "\(counts.new) new, \(counts.changed) changed, \(counts.unchanged) unchanged"
+        if Console.isTerminal {
+            Console.line(summary)
+        } else if counts.unchanged > 0 {
+            Console.report(summary)
+        }
     }
 
     private func preview(_ source: ImportSource, _ scan: FileScan, isPerSite: Bool) {

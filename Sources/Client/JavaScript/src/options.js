@@ -18,7 +18,7 @@ const lenientOptions = {
   patch: recordOptions,
   delete: [...commonOptions, 'queue'],
   increment: [...recordOptions, 'floor'],
-  batch: recordOptions,
+  batch: [...recordOptions, 'skipUnchanged'],
 };
 
 const knownOptions = {

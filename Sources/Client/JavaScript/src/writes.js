@@ -26,7 +26,7 @@ const isFilePath = path => path.startsWith('/v1/files/');
  * Fixes the bytes and the key of a write. A write that cannot be sent fails here, because later
  * it would look like an outage.
  * @param {WriteRequest} request
- * @param {Api.PutOptions} options
+ * @param {Api.PutOptions & Api.BatchOptions} options
  * @returns {Api.StoredWrite}
  */
 export function prepareWrite({ method, path, value }, options) {
@@ -46,6 +46,7 @@ export function prepareWrite({ method, path, value }, options) {
     type: options.type ?? (blob ? blob.type || 'application/octet-stream' : 'application/json'),
     match,
     ifAbsent,
+    skipUnchanged: options.skipUnchanged,
     body,
     delay: waitMilliseconds(wait ?? '500ms'),
     isShared: options.retry ?? Boolean(idempotencyKey),
@@ -108,6 +109,7 @@ export class Delivery {
       'Content-Type': body === null ? null : type,
       'If-Match': match,
       'If-None-Match': ifAbsent ? '*' : null,
+      Prefer: this.#write.skipUnchanged ? 'skip-unchanged' : null,
     };
     return { method, path, headers, body, delay, isUpload: body !== null && isFilePath(path) };
   }

@@ -60,7 +60,7 @@ export class Site {
     namespace: string, key: string, by: number,
     options?: WriteOptions & Queueing & { floor?: 0 }): Promise<WriteResult>;
   /** Applies all writes or none. */
-  batch(writes: BatchWrite[], options?: WriteOptions & Queueing): Promise<WriteResult>;
+  batch(writes: BatchWrite[], options?: BatchOptions & Queueing): Promise<WriteResult>;
 
   /** Uploads up to 64 MiB. Files are never queued. */
   putFile(namespace: string, key: string, content: Binary, options?: PutOptions): Promise<Written>;
@@ -174,6 +174,11 @@ export interface PutOptions extends WriteOptions, Conditions {
   ttl?: string;
   /** The series from which the write gets a receipt number. */
   series?: string;
+}
+
+export interface BatchOptions extends WriteOptions {
+  /** Lets the server skip the puts that would not change their register. */
+  skipUnchanged?: boolean;
 }
 
 export interface Queueing {
@@ -321,6 +326,7 @@ export interface StoredWrite {
   match: string | null;
   body: string | Blob | null;
   ifAbsent?: boolean;
+  skipUnchanged?: boolean;
   delay?: number;
   id?: string;
   isAgain?: boolean;

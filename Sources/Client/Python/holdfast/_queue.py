@@ -9,6 +9,7 @@ from typing import Self, Unpack
 from ._batch import Write
 from ._errors import HoldfastError, OutcomeUnknown, Refused
 from ._outbox import Outbox, RefusedBatch
+from ._request import check_options
 from ._session import log
 from ._site import Site
 from ._writes import WriteOptions, batch_request
@@ -35,6 +36,7 @@ class Queue:
 
     def add(self, writes: Sequence[Write], **options: Unpack[WriteOptions]) -> None:
         """Return once the batch is on this machine's disk."""
+        check_options(options, WriteOptions)
         writes = list(writes)
         if any(write.get("floor") is not None for write in writes):
             raise ValueError("a write with a floor may be sold out, so it cannot wait in a queue; use Site.batch")

@@ -22,6 +22,10 @@ class WriteOptions(TypedDict, total=False):
     idempotency_key: str
 
 
+class BatchOptions(WriteOptions, total=False):
+    skip_unchanged: bool
+
+
 class DeleteOptions(WriteOptions, total=False):
     if_match: str
 
@@ -75,8 +79,9 @@ def increment(
     return submit(session, write_request("POST", path("records", namespace, key) + "/increment", body, options))
 
 
-def batch(session: Session, writes: Iterable[Write], **options: Unpack[WriteOptions]) -> Call[Written]:
+def batch(session: Session, writes: Iterable[Write], **options: Unpack[BatchOptions]) -> Call[Written]:
     """Apply all writes or none."""
+    check_options(options, BatchOptions)
     return submit(session, batch_request(writes, options))
 
 
@@ -90,7 +95,6 @@ def submit(session: Session, request: Request) -> Call[Written]:
 
 
 def batch_request(writes: Iterable[Write], options: WriteOptions) -> Request:
-    check_options(options, WriteOptions)
     return write_request("POST", "/v1/batch", encode({"writes": list(map(dict, writes))}), options)
 
 
@@ -102,6 +106,8 @@ def write_request(method: str, target: str, body: bytes | Path, options: Mapping
         headers["If-Match"] = "*" if options["if_match"] == "*" else '"' + options["if_match"].strip('"') + '"'
     if options.get("if_absent"):
         headers["If-None-Match"] = "*"
+    if options.get("skip_unchanged"):
+        headers["Prefer"] = "skip-unchanged"
     target += query_string({name: options.get(name) for name in ("ack", "wait", "site", "ttl", "series")})
     # A caller supplies a key in order to repeat a request, so an earlier attempt may exist.
     key = options.get("idempotency_key")

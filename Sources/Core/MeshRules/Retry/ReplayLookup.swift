@@ -134,6 +134,13 @@ struct ReplayLookup {
             NeighbourRequest.matches(entry, part, fingerprint: identity.fingerprint)
         else { return nil }
         return zip(part.writes, entry.receipts[part.start...]).map { write, receipt in
+            // A put that the neighbour skipped left no record from which to take the entity tag.
+            if part.skipsUnchanged, receipt.dot == nil,
+                let version = UnchangedPuts.identicalVersion(
+                    to: write, among: work.liveVersions(write.key, in: part.scope))
+            {
+                return Receipt(dot: nil, live: [version.dot], isNew: false)
+            }
             guard write.series != nil, receipt.number == nil else { return receipt }
             // The write asked for a serial number, which version 0.2.0 did not save in the entry.
             // Read it from the record instead.

@@ -12,6 +12,8 @@ package struct Receipt: Sendable {
     package let live: [Dot]
     /// Whether the key had no record before.
     package let isNew: Bool
+    /// Whether an earlier attempt of the request made the write. This is not stored.
+    package private(set) var isReplayed: Bool = false
     /// For a counter, its value at this node after the write.
     package let value: Int64?
     /// The consecutive number for a sales receipt, if the write asked for one.
@@ -32,6 +34,12 @@ package struct Receipt: Sendable {
     }
 
     package var etag: String { tag ?? EntityTag.of(live) }
+
+    var replayed: Receipt {
+        var receipt: Receipt = self
+        receipt.isReplayed = true
+        return receipt
+    }
 
     package var listsAllVersions: Bool { tag == nil || tag == EntityTag.of(live) }
 

@@ -19,6 +19,8 @@ final class RequestPart: Sendable {
     let identity: RequestIdentity?
     let requiredAuthor: Author?
     let isDryRun: Bool
+    let isRetry: Bool
+    let skipsUnchanged: Bool
     /// The keys of the responses that this server and its neighbours gave to earlier attempts. Both
     /// are empty if the request has no idempotency key.
     let entryKeys: (own: String, neighbours: String)
@@ -32,6 +34,8 @@ final class RequestPart: Sendable {
         (identity, requiredAuthor, origin) = (
             request.identity, request.requiredAuthor, request.origin
         )
+        isRetry = request.isRetry
+        skipsUnchanged = request.skipsUnchanged
         guard let requestID = request.identity?.id else {
             entryKeys = ("", "")
             increments = []

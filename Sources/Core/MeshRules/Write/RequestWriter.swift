@@ -95,7 +95,7 @@ struct RequestWriter {
         var receipts: [Receipt] = []
         for (part, plan) in zip(parts, plans) {
             switch plan {
-            case .replay(let storedReceipts): receipts += storedReceipts
+            case .replay(let storedReceipts): receipts += storedReceipts.map(\.replayed)
             case .write where part.isDryRun: break
             case .write(let policy, let plan):
                 let new: [Receipt] = apply(
@@ -135,6 +135,13 @@ struct RequestWriter {
                     ? rights.succession(in: part.scope) : RightsSuccession(),
                 spread: rights.spread(in: part.scope, under: policy.policy))
             planner.now = writer.author.upcomingStamp
+            // `VersionRepair` needs a retry's records to recognise a first attempt that lands late.
+            if part.skipsUnchanged, !part.isRetry, policy.policy.merge == .register {
+                planner.unchangedPuts = UnchangedPuts(
+                    author: writer.author.current, origin: part.origin,
+                    erasures: erasures[part.scope],
+                    mayLackRecords: replays.missingRecords.mayAffect(part.scope))
+            }
             plans.append(.write(policy, try planner.plan(part, in: work)))
         }
         return plans
@@ -208,9 +215,9 @@ struct RequestWriter {
         var value: Int64?
         switch plan.steps[step] {
         case .nothing: break
-        case .replayedLogRecord(let receipt): return receipt
+        case .replayedLogRecord(let receipt): return receipt.replayed
         case .replayedIncrement(let increment):
-            if let receipt = replays.receipt(for: increment, in: work) { return receipt }
+            if let receipt = replays.receipt(for: increment, in: work) { return receipt.replayed }
         case .record(let content):
             lastDot = append(
                 content, extensions(isNewKey), to: target, with: &writer, in: &work,

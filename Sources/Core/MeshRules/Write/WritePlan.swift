@@ -38,7 +38,7 @@ struct WritePlan {
 
 /// What one write will append.
 enum PlannedWrite {
-    /// No record, because there is nothing to delete.
+    /// No record, because there is nothing to delete or the key has the value already.
     case nothing
     /// No record, because the increment has been counted before.
     case replayedIncrement(KeyedIncrement)

@@ -19,6 +19,8 @@ struct WritePlanner {
     private let spread: RightsSpread
     /// The time from which each write's time to live is measured.
     var now: HybridTime = HybridTime(0)
+    /// Nil if every put gets a record.
+    var unchangedPuts: UnchangedPuts?
 
     init(
         author: Author, merge: MergeKind, replays: ReplayLookup, succession: RightsSuccession,
@@ -197,6 +199,9 @@ struct WritePlanner {
             return .replayedLogRecord(receipt)
         }
         try checkCondition(of: write, on: key, in: scope)
+        if key.lastWriteDot == nil, unchangedPuts?.canSkip(write, over: key.stored) == true {
+            return .nothing
+        }
         let lifetime: Lifetime? = write.ttlSeconds.map { Lifetime(seconds: $0, start: now) }
         switch write.effect {
         // A tombstone for a key without a value would delete nothing, and be stored for ever.

@@ -137,6 +137,8 @@ package struct WriteRequest: Sendable {
     package var requiredAuthor: Author?
     /// Whether to validate without writing. Only writes that were applied before get receipts.
     package var isDryRun: Bool = false
+    /// Whether a put needs no record if the register has its value already. See `UnchangedPuts`.
+    package var skipsUnchanged: Bool = false
 
     package init(
         _ first: Part, _ others: [Part] = [], idempotency: (name: String, request: Digest)? = nil

@@ -93,7 +93,23 @@ package struct Acknowledger: Sendable {
             for dot in dots { last[dot.author] = max(last[dot.author] ?? dot, dot) }
             positions += last.values.sorted().map { LogPosition(scope: part.scope, dot: $0) }
         }
-        wait(for: positions, until: required, done: done)
+        guard request.skipsUnchanged, receipts.contains(where: { $0.dot == nil }) else {
+            return wait(for: positions, until: required, done: done)
+        }
+        // Replicas acknowledge only whole commits, and a skipped put's may have been trimmed.
+        // They store a log in order, so an acknowledgement of the log's end covers that put too.
+        Task(executorPreference: store.readers) { [positions] in
+            wait(for: positions.map(logEnd), until: required, done: done)
+        }
+    }
+
+    private func logEnd(of position: LogPosition) -> LogPosition {
+        let log: LogName = LogName(scope: position.scope, author: position.dot.author)
+        // If the log is unreadable, the position itself can still be acknowledged or time out.
+        guard let end = try? store.logs.end(of: log), end.through > position.dot.sequence else {
+            return position
+        }
+        return LogPosition(scope: log.scope, dot: Dot(author: log.author, sequence: end.through))
     }
 
     private func wait(

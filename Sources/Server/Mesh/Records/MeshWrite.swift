@@ -108,6 +108,8 @@ public struct MeshWriteOptions: Sendable {
     /// Set this if an earlier attempt with the same idempotency key got no definite result. A
     /// refusal which that attempt could contradict then becomes `outcomeUnknown`.
     public var isRetry: Bool = false
+    /// Whether a batch may skip the puts that would not change their register.
+    package var skipsUnchanged: Bool = false
 
     /// Creates options.
     public init(

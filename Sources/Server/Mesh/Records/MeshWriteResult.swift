@@ -23,6 +23,16 @@ public struct MeshWriteResult: Sendable {
     package var sequences: [UInt64] { receipts.map { $0.dot?.sequence ?? 0 } }
     /// Whether the first write's key was unknown to this node.
     package var isNewKey: Bool { receipts.first?.isNew ?? false }
+
+    /// What this attempt did. The writes of an earlier attempt count as unchanged.
+    package var counts: WriteCounts {
+        var counts: WriteCounts = WriteCounts()
+        for receipt in receipts where receipt.dot != nil && !receipt.isReplayed {
+            if receipt.isNew { counts.new += 1 } else { counts.changed += 1 }
+        }
+        counts.unchanged = receipts.count - counts.new - counts.changed
+        return counts
+    }
 }
 
 /// Which servers have stored a write.

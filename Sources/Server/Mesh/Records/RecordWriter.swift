@@ -105,6 +105,7 @@ package struct RecordWriter: Sendable {
         for index in parts.indices { try schemas.validate(&parts[index]) }
         guard let first = parts.first else { throw MeshError(.limit, "the batch has no writes") }
         var request = WriteRequest(first, Array(parts.dropFirst()))
+        request.skipsUnchanged = options.skipsUnchanged
         request.isRetry = options.isRetry
         try options.requireKey(for: writes)
         request.origin = try Self.origin(options)

@@ -67,16 +67,20 @@ final class WriteResource: Sendable {
     }
 
     func batch(_ call: Call) throws -> HandlerResult {
-        let (prepared, isNumbered, warning) = try prepareBatch(call)
+        let skipsUnchanged: Bool = call.prefers(WriteCounts.preference)
+        let (prepared, isNumbered, warning) = try prepareBatch(call, skipsUnchanged: skipsUnchanged)
         // A bulk loader wants no result for each write, unless it has asked for receipt numbers.
         let isMinimal = call.prefersMinimal && !isNumbered
+        let applied: [String] =
+            (isMinimal ? ["return=minimal"] : []) + (skipsUnchanged ? [WriteCounts.preference] : [])
         return submit(prepared) { [self] result in
             var headers: Fields = [:]
             headers[.warning] = warning
+            if !applied.isEmpty { headers[.preferenceApplied] = applied.joined(separator: ", ") }
+            if skipsUnchanged { headers[.writeCounts] = result.counts.header }
             guard isMinimal else {
                 return response(result, tags: result.versions, headers: headers)
             }
-            headers[.preferenceApplied] = "return=minimal"
             return result.acknowledgement.isReached
                 ? Response(status: .noContent, headers: headers)
                 : response(result, tags: [], headers: headers)
@@ -84,7 +88,7 @@ final class WriteResource: Sendable {
     }
 
     func dryRun(_ call: Call) throws -> HandlerResult {
-        let (prepared, _, warning) = try prepareBatch(call)
+        let (prepared, _, warning) = try prepareBatch(call, skipsUnchanged: false)
         return .later { [writer] in
             try await writer.dryRun(prepared)
             var headers: Fields = [:]
@@ -93,12 +97,13 @@ final class WriteResource: Sendable {
         }
     }
 
-    private func prepareBatch(_ call: Call) throws -> (
+    private func prepareBatch(_ call: Call, skipsUnchanged: Bool) throws -> (
         write: PreparedWrite, isNumbered: Bool, warning: String?
     ) {
         let batch = try BatchReader.read(call.request.body, isLegacy: acknowledgements.isLegacy)
         var options = try MeshWriteOptions(call)
         options.site = batch.site ?? options.site
+        options.skipsUnchanged = skipsUnchanged
         let prepared = try writer.prepare(
             batch: batch.writes, content: call.request.body, options, as: call.access)
         let isOverridden: Bool = call.site != nil && call.site != options.site
@@ -251,7 +256,13 @@ extension WriteResource {
             parameters: [
                 .site, .ack, .wait, idempotencyKey, retry, origin,
                 .header(
-                    "Prefer", "With `return=minimal`, the response has no per-write results.",
+                    "Prefer",
+                    """
+                    With `return=minimal`, the response has no per-write results. With \
+                    `skip-unchanged`, the server may skip a put whose register has that value \
+                    already, and the response has a header such as \
+                    `Mesh-Writes: new=1, changed=2, unchanged=3`. Separate the two with a comma.
+                    """,
                     schema: .anyText),
             ],
             body: .json(RecordSchemas.batch, limit: .batch),

@@ -20,6 +20,13 @@ async function refusesMistakes() {
     { code: 'cursor_gone' });
 }
 
+async function skipsUnchangedValues() {
+  const site = open();
+  const writes = [{ op: 'put', namespace: 'carts', key: 'same', value: 1 }];
+  await site.batch(writes);
+  assert.deepEqual((await site.batch(writes, { skipUnchanged: true })).sequences, [0]);
+}
+
 async function boundsAndRecoversTheQueue() {
   const stuck = open({ token: 'expired', queue: fileQueue('queue'), queueLimit: 2 });
   await stuck.put('stock', 'not-a-register', 1, { timeout: 0 });
@@ -135,6 +142,7 @@ async function sendsPastAnUndecidedWrite(servers) {
 const { servers } = await open().discover();
 await open().increment('stock', 'stranded', 10, copied);
 await refusesMistakes();
+await skipsUnchangedValues();
 await boundsAndRecoversTheQueue();
 await limitsTheQueueInBytes();
 await sendsPastACorruptRefusal();
