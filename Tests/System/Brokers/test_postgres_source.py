@@ -173,6 +173,15 @@ class PostgresSourceTests(suite.Fixture, unittest.TestCase):
         self.assert_mirrors(select.format("s1"), "?site=s1")
         self.assertEqual(self.listing()["3"]["etag"], untouched)
 
+    def test_an_update_of_an_unselected_column_writes_no_record(self):
+        self.create(3, ", cost int")
+        self.follow(columns=["id", "cents"], ack="site:2")
+        untouched = self.listing()["1"]["etag"]
+        self.sql("UPDATE items SET cost = 7")
+        self.sql("UPDATE items SET cents = 5 WHERE id = 2")
+        self.assert_mirrors("SELECT id, cents FROM items")
+        self.assertEqual(self.listing()["1"]["etag"], untouched)
+
     def test_unchanged_large_columns_keep_their_values(self):
         self.create(3, ", long_notes text")
         self.sql(f"UPDATE items SET long_notes = id || {LARGE.format(400)}")

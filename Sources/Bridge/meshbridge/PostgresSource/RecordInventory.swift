@@ -47,6 +47,7 @@ final class RecordInventory {
     }
 
     /// Removes the rows' records from the inventory, and returns the rows that are new or changed.
+    /// The server cannot make this comparison after a failover: it skips only what it wrote itself.
     func match(_ rows: [Message]) throws -> [Message] {
         guard hadRecords, !rows.isEmpty else { return rows }
         let names = rows.map { $0.record.map(name) ?? "" }

@@ -15,6 +15,8 @@ struct MessageWriter: Sendable {
     let source: String
     let origin: String
     let ack: String?
+    /// True for a table's rows. A broker's message is an event even if it repeats a value.
+    let skipsUnchanged: Bool
 
     /// Nil if the namespace does not exist, or if no source may write to it.
     func mergeKind(for write: MappedWrite) async throws -> String? {
@@ -103,6 +105,15 @@ struct MessageWriter: Sendable {
             (operation.ifMatch, operation.ifAbsent) = (ifMatch, ifAbsent ? true : nil)
             batch.writes.append(operation)
         }
+        options.skipsUnchanged = skipsUnchanged && ifMatch == nil
+        let result: WriteView = try await client.batch(batch, options: options)
+        guard options.skipsUnchanged, !result.reached, result.sequences.contains(0) else {
+            return result
+        }
+        // An old commit that has been trimmed is never acknowledged, so write the rows after all.
+        // If a replica is merely down, this costs one batch, on which the source then waits.
+        options.skipsUnchanged = false
+        options.idempotencyKey = Fingerprint.of([requestKey, "rewrite"])
         return try await client.batch(batch, options: options)
     }
 

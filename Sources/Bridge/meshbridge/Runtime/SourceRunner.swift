@@ -30,7 +30,7 @@ struct SourceRunner: Sendable {
     func run() async throws {
         let writer = MessageWriter(
             mesh: mesh, source: settings.name, origin: mapper.identity.origin(of: settings.name),
-            ack: settings.ack)
+            ack: settings.ack, skipsUnchanged: mapper.readsRows)
         var driver = IntakeDriver(
             plan: RequestPlan(concurrency: settings.concurrency, batchesWrites: mapper.readsRows),
             mapper: mapper, writer: writer, letters: letters, monitor: monitor)
