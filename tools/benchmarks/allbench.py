@@ -25,7 +25,7 @@ from harness import TOP
 from peers import nats_program
 
 PROGRAMS = ["meshd", "meshctl", "meshbench", "meshbridge", "meshsim"]
-PLAIN = """query pages backup idle start reconcile restarts fleet fill feeds links consumer bridge console centre flat
+PLAIN = """query pages backup idle start reconcile restarts fleet fill feeds consumer bridge console centre flat
     mesh membership files""".split()
 TEN_YEARS = 'nice -n 19 "$BENCH_BIN/meshsim" --years 10'
 

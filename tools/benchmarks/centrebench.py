@@ -1,21 +1,25 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A central server on PostgreSQL beside one on SQLite; 'tools/bench centre' calls it.
+"""A central server under a fleet, on SQLite and PostgreSQL.
 
-bulk      An empty centre replicates BENCH_RECORDS records of 300 bytes from another server.
-orders    For each count in BENCH_SITES, that many linked sites send orders for BENCH_SECONDS, each in its own commit.
-          In a round every site sends one, and the next round starts when the last site's is stored. The default
-          spans two anti-entropy intervals; a shorter run may fall between two waves of comparisons.
-trading   What each of those sites costs while it sends one order every 5 seconds, for two anti-entropy intervals.
-takeover  The time from killing the holder, with the most sites, to the first write that its standby accepts.
+Each site is one real engine with its own link, and all run in one other process (meshbench/Crowd.swift). An order is
+a commit of its own with 300 bytes, signed before the measurement.
 
-CPU includes PostgreSQL's processes; memory is the peak of meshd alone. The last line is one JSON object,
-whose "goals" compare PostgreSQL's figures with the project's goals.
+idle      The sites are linked and write nothing.
+orders    The sites take turns, and keep 512 orders waiting for the centre's acknowledgement.
+return    All sites place orders offline, and then dial within a second. It ends when the centre has confirmed all.
+takeover  On PostgreSQL, the time from killing the lease holder to the first write that its standby accepts.
+bulk      An empty centre replicates an import of 300-byte records from one other server.
+
+CPU includes PostgreSQL's processes; memory is the peak of meshd alone so far. The sites share the machine, and
+"crowd_cores" says how much of it they took. The last line is one JSON object.
 """
 
+import argparse
 import json
 import os
 import re
+import resource
 import signal
 import sys
 import time
@@ -23,17 +27,17 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from subprocess import Popen
+from subprocess import PIPE, Popen
+from threading import Timer
 
 from harness import TOP, Mesh, Sandbox, Server, eventually
 from harness.pgcluster import Centre, Database, url_of
 
 PROGRAMS = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
-RECORDS = int(os.environ.get("BENCH_RECORDS", "200000"))
-SITES = [int(count) for count in os.environ.get("BENCH_SITES", "100,1000").split(",")]
-ORDER_SECONDS = int(os.environ.get("BENCH_SECONDS", "30"))
-TRADING_ROUNDS, TRADING_PAUSE = 6, 5
+STORES = ["sqlite", "postgres"]
+TIMEOUT_SECONDS = 600
 INGESTED = "store_records_ingested_total"
+TRANSACTIONS = "store_transactions_total"
 
 Figures = dict[str, float]
 
@@ -82,28 +86,28 @@ def start(mesh: Mesh, store: str, *flags: object, standbys: int = 0) -> Iterator
 
 
 def poll(is_done: Callable[[], bool], interval: float) -> None:
-    deadline = time.monotonic() + 600
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while not is_done():
         assert time.monotonic() < deadline, "no result after ten minutes"
         time.sleep(interval)
 
 
-def bulk(mesh: Mesh, source: Server, store: str) -> Figures:
+def bulk(mesh: Mesh, source: Server, store: str, records: int) -> Figures:
     with start(mesh, store, "--mesh-seeds", source.address) as subject:
         # Replication starts with the server, so some records may have arrived already.
-        count = RECORDS - subject.metric(INGESTED)
-        assert count > 0, "BENCH_RECORDS is too small to measure"
+        count = records - subject.metric(INGESTED)
+        assert count > 0, "--bulk is too small to measure"
         began, cpu = time.monotonic(), subject.cpu_seconds()
-        poll(lambda: subject.metric(INGESTED) > RECORDS, 0.1)
+        poll(lambda: subject.metric(INGESTED) > records, 0.1)
         return {
             "records_per_s": round(count / (time.monotonic() - began)),
             "cpu_us_per_record": round(1e6 * (subject.cpu_seconds() - cpu) / count, 1),
-            "bytes_per_record": round(subject.metric("store_bytes") / RECORDS),
+            "bytes_per_record": round(subject.metric("store_bytes") / records),
             "peak_mib": subject.peak_mib(),
         }
 
 
-def bulk_figures() -> dict[str, Figures]:
+def bulk_figures(stores: list[str], records: int) -> dict[str, Figures]:
     with Sandbox(PROGRAMS) as sandbox:
         mesh = Mesh(sandbox)
         source = mesh.join("source")
@@ -111,9 +115,9 @@ def bulk_figures() -> dict[str, Figures]:
         mesh.namespace(source, "rec", "register")
         rows = sandbox.path / "rows.csv"
         # Random values, so that neither the link nor the database gains by compression.
-        rows.write_text("key,text\n" + "".join(f"{key:08},{os.urandom(135).hex()}\n" for key in range(RECORDS)))
+        rows.write_text("key,text\n" + "".join(f"{key:08},{os.urandom(135).hex()}\n" for key in range(records)))
         source.ctl("import", "rec", rows, "--key=key", "--batch=1000")
-        return {store: bulk(mesh, source, store) for store in ("sqlite", "postgres")}
+        return {store: bulk(mesh, source, store, records) for store in stores}
 
 
 def takeover_seconds(centre: Centre) -> float:
@@ -123,97 +127,127 @@ def takeover_seconds(centre: Centre) -> float:
     return round(time.monotonic() - killed, 1)
 
 
-def send_round(hq: Server, crowd: Popen[bytes], sites: int, number: int) -> None:
-    """Have every site send an order, and wait for the last site's. Polling /metrics would cost more than the orders."""
-    crowd.send_signal(signal.SIGUSR1)
-    poll(lambda: hq.http("GET", f"/v1/records/orders/o{number}?site=crowd-{sites - 1}").status == 200, 0.01)
+class Crowd:
+    """The process that runs the sites."""
+
+    def __init__(self, host: Server, sites: int) -> None:
+        self.host = host
+        self.sites = sites
+
+    def expect(self, line: str) -> None:
+        process = self.host.process
+        assert process.stdout
+        watchdog = Timer(TIMEOUT_SECONDS, process.kill)
+        watchdog.start()
+        try:
+            found = process.stdout.readline().decode().strip()
+        finally:
+            watchdog.cancel()
+        assert found == line, f"the sites failed or timed out before '{line}'"
+
+    def run(self, command: str) -> None:
+        assert self.host.process.stdin
+        self.host.process.stdin.write(f"{command}\n".encode())
+        self.expect("done")
+
+    def sign(self, orders: int) -> int:
+        """Divide about this many orders evenly among the sites, and return the exact number."""
+        each = max(1, orders // self.sites)
+        self.run(f"sign {each}")
+        return each * self.sites
 
 
-def trading_cpu_seconds(subject: Subject, crowd: Popen[bytes], sites: int, first_order: int) -> float:
-    """CPU seconds per second."""
-    began, cpu = time.monotonic(), subject.cpu_seconds()
-    for number in range(TRADING_ROUNDS):
-        send_round(subject.server, crowd, sites, first_order + number)
-        time.sleep(max(0, began + (number + 1) * TRADING_PAUSE - time.monotonic()))
-    return (subject.cpu_seconds() - cpu) / (time.monotonic() - began)
+@contextmanager
+def join_crowd(mesh: Mesh, hq: Server, sites: int) -> Iterator[Crowd]:
+    host = mesh.join("crowd", "crowd")
+    command = [PROGRAMS / "meshbench", "crowd", host.data, mesh.keys, hq.address.rpartition(":")[2], sites]
+    with Popen([str(word) for word in command], stdin=PIPE, stdout=PIPE, bufsize=0) as host.process:
+        try:
+            crowd = Crowd(host, sites)
+            crowd.expect(f"linked {sites}")
+            yield crowd
+        finally:
+            host.process.kill()
 
 
-def orders(store: str, sites: int) -> Figures:
-    with Sandbox(PROGRAMS) as sandbox, start(mesh := Mesh(sandbox), store, "--http-rate=0", standbys=1) as subject:
-        hq, host = subject.server, mesh.join("crowd", "crowd")
-        mesh.namespace(hq, "orders", "log", audience="site")
-        empty_mib = subject.peak_mib()
-        port = hq.address.rpartition(":")[2]
-        crowd = sandbox.spawn("meshbench", "crowd", host.data, mesh.keys, port, sites, log=host.log)
-        eventually(lambda: f"linked {sites}\n" in host.log.read_text(), f"{sites} links", seconds=300)
-        ingested = subject.metric(INGESTED) + sites
-        # The first orders create the logs.
-        send_round(hq, crowd, sites, 1)
-        poll(lambda: subject.metric(INGESTED) >= ingested, 0.1)
-        size = subject.metric("store_bytes")
-        began, cpu, count = time.monotonic(), subject.cpu_seconds(), 0
-        while time.monotonic() - began < ORDER_SECONDS:
-            send_round(hq, crowd, sites, count // sites + 2)
-            count += sites
-        while True:
-            elapsed, used = time.monotonic() - began, subject.cpu_seconds() - cpu
-            if subject.metric(INGESTED) >= ingested + count:
-                break
-            assert elapsed < 3 * ORDER_SECONDS, "the centre has not stored every order"
-        bytes_per_order = round((subject.metric("store_bytes") - size) / count)
-        trading = trading_cpu_seconds(subject, crowd, sites, count // sites + 2)
-        figures = {
-            "orders": count,
-            "orders_per_s": round(count / elapsed),
-            "cpu_us_per_order": round(1e6 * used / count, 1),
-            "bytes_per_order": bytes_per_order,
-            "trading_cpu_us_per_site_s": round(1e6 * trading / sites),
-            "peak_mib": subject.peak_mib(),
-            "kib_per_site": round(1024 * (subject.peak_mib() - empty_mib) / sites),
-        }
-        if subject.centre and sites == max(SITES):
-            figures["takeover_s"] = takeover_seconds(subject.centre)
-        return figures
+def idle(subject: Subject, seconds: int) -> Figures:
+    time.sleep(seconds)
+    cpu = subject.cpu_seconds()
+    time.sleep(seconds)
+    return {"core_percent": round(100 * (subject.cpu_seconds() - cpu) / seconds, 1), "peak_mib": subject.peak_mib()}
 
 
-def measured(name: str, by_store: dict[str, Figures]) -> dict[str, Figures]:
-    print(name, by_store, file=sys.stderr, flush=True)
-    return by_store
-
-
-def goals(runs: dict[str, dict[str, Figures]]) -> dict[str, dict[str, float | bool]]:
-    def at_least(goal: float, value: float) -> dict[str, float | bool]:
-        return {"value": round(value, 2), "at_least": goal, "met": value >= goal}
-
-    def at_most(goal: float, value: float) -> dict[str, float | bool]:
-        return {"value": round(value, 2), "at_most": goal, "met": value <= goal}
-
-    def of_sqlite(run: dict[str, Figures], rate: str) -> float:
-        return run["postgres"][rate] / run["sqlite"][rate]
-
-    fewest, most = (runs[f"orders_{sites}_sites"] for sites in (min(SITES), max(SITES)))
-
-    def growth(figure: str) -> float:
-        return most["postgres"][figure] / fewest["postgres"][figure]
-
-    return {
-        "bulk_of_sqlite": at_least(0.4, of_sqlite(runs["bulk"], "records_per_s")),
-        "orders_of_sqlite": at_least(0.6, of_sqlite(most, "orders_per_s")),
-        "takeover_s": at_most(10, most["postgres"]["takeover_s"]),
-        "peak_mib": at_most(512, max(run["postgres"]["peak_mib"] for run in runs.values())),
-        # A flat cost per site gives 1.
-        "cpu_per_site_most_to_fewest_sites": {"value": round(growth("trading_cpu_us_per_site_s"), 2)},
-        "cpu_per_order_most_to_fewest_sites": {"value": round(growth("cpu_us_per_order"), 2)},
+def deliver(subject: Subject, crowd: Crowd, command: str, orders: int) -> Figures:
+    """Measure a command of the crowd, which must add exactly this many records to the centre."""
+    before = {name: subject.metric(name) for name in (INGESTED, TRANSACTIONS, "store_bytes")}
+    links = subject.server.log.read_text().count("Link up")
+    cpu = subject.cpu_seconds()
+    crowd_cpu = crowd.host.cpu_seconds()
+    began = time.monotonic()
+    crowd.run(command)
+    elapsed = time.monotonic() - began
+    figures = {
+        "orders": orders,
+        "seconds": round(elapsed, 1),
+        "orders_per_s": round(orders / elapsed),
+        "cpu_us_per_order": round(1e6 * (subject.cpu_seconds() - cpu) / orders),
+        "crowd_cores": round((crowd.host.cpu_seconds() - crowd_cpu) / elapsed, 2),
+        "peak_mib": subject.peak_mib(),
+        "new_links": subject.server.log.read_text().count("Link up") - links,
+    }
+    added = {name: subject.metric(name) - value for name, value in before.items()}
+    assert added[INGESTED] == orders, f"the centre stored {added[INGESTED]} of {orders} orders"
+    return figures | {
+        "orders_per_transaction": round(orders / added[TRANSACTIONS], 1),
+        "bytes_per_order": round(added["store_bytes"] / orders),
     }
 
 
+def fleet(store: str, sites: int, options: argparse.Namespace) -> Iterator[tuple[str, Figures]]:
+    with Sandbox(PROGRAMS) as sandbox, start(mesh := Mesh(sandbox), store, "--http-rate=0", standbys=1) as subject:
+        mesh.namespace(subject.server, "orders", "log", audience="site")
+        with join_crowd(mesh, subject.server, sites) as crowd:
+            # The first orders create the logs.
+            deliver(subject, crowd, "sell", crowd.sign(sites))
+            orders = crowd.sign(options.orders)
+            if options.idle:
+                yield "idle", idle(subject, options.idle)
+            yield "orders", deliver(subject, crowd, "sell", orders)
+            backlog = crowd.sign(options.backlog)
+            crowd.run("leave")
+            eventually(lambda: subject.metric("mesh_links") == 0, "the links to close", TIMEOUT_SECONDS)
+            yield "return", deliver(subject, crowd, "return", backlog)
+            if subject.centre:
+                yield "takeover", {"seconds": takeover_seconds(subject.centre)}
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="tools/bench centre", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add = parser.add_argument
+    add("--sites", type=int, nargs="*", default=[100, 1000, 5000], help="the sizes of fleet (%(default)s)")
+    add("--stores", nargs="+", choices=STORES, default=STORES)
+    add("--orders", type=int, default=40_000, help="of all sites together (%(default)s)")
+    add("--backlog", type=int, default=50_000, help="the offline orders of all sites together (%(default)s)")
+    add("--idle", type=int, default=15, help="seconds to settle, and then to measure (%(default)s); 0 skips it")
+    add("--bulk", type=int, default=200_000, help="records (%(default)s); 0 skips it")
+    return parser.parse_args()
+
+
 def main() -> None:
-    load = os.getloadavg()[0]
-    runs = {"bulk": measured("bulk", bulk_figures())}
-    for sites in SITES:
-        name = f"orders_{sites}_sites"
-        runs[name] = measured(name, {store: orders(store, sites) for store in ("sqlite", "postgres")})
-    print(json.dumps({"load_before": load, **runs, "goals": goals(runs)}))
+    options = parse()
+    _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
+    results: dict[str, object] = {"load_before": os.getloadavg()[0]}
+    if options.bulk:
+        results["bulk"] = bulk_figures(options.stores, options.bulk)
+    for sites in options.sites:
+        for store in options.stores:
+            for phase, figures in fleet(store, sites, options):
+                print(store, sites, phase, figures, file=sys.stderr, flush=True)
+                results[f"{store}_{sites}_{phase}"] = figures
+    print(json.dumps(results))
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ browser cache; and the time until the API gives the final result of other pages.
 
 fleet: the BENCH_SITES sites (3,000) have one server each.
 Each is a real engine with its own certificate, link and health reports, but all run in one other process and write no
-records (meshbench/Crowd.swift). A server takes 2,048 links, so a third of the sites join and then go offline.
+records (meshbench/Crowd.swift). A third of the sites join and then go offline.
 There are no connectors and no content.
 
 It measures the time from navigation until the fleet view is drawn, with an empty browser cache; the time for a search;

@@ -22,7 +22,9 @@ struct Main {
         case "fleet": results = try await FleetBench.run(program: arguments.dropFirst().first ?? "")
         case "crowd":
             let operands = Array(arguments.dropFirst())
-            guard (4...5).contains(operands.count), let count = Int(operands[3]) else { exit(64) }
+            guard (4...5).contains(operands.count), let count = Int(operands[3]), count > 0 else {
+                exit(64)
+            }
             let name = operands.count == 5 ? operands[4] : "crowd"
             let crowd = try Crowd(
                 data: operands[0], keys: operands[1], port: operands[2], name: name)

@@ -10,16 +10,17 @@ struct OrderIndex: RecordIndex {
     let base: any RecordIndex
     let orders: OrderLog
 
-    private var ownScope: Scope? { orders.last?.scope }
+    private var ownScope: Scope? { orders.placedCount > 0 ? orders.name.scope : nil }
 
     func scopes() throws -> [Scope] {
         try (base.scopes() + [ownScope].compactMap(\.self)).sorted()
     }
 
     func trie(of scope: Scope) throws -> AuthorTrie {
-        guard let last = orders.last, scope == ownScope else { return try base.trie(of: scope) }
-        let root = hash(level: DigestTree.height(of: last.last), index: 0)
-        return AuthorTrie([LogState(author: last.author, frontier: last.last, root: root)])
+        guard scope == ownScope else { return try base.trie(of: scope) }
+        let frontier = UInt64(orders.placedCount)
+        let root = hash(level: DigestTree.height(of: frontier), index: 0)
+        return AuthorTrie([LogState(author: orders.name.author, frontier: frontier, root: root)])
     }
 
     func children(of author: Author, in scope: Scope, level: Int, index: UInt64) throws -> [Digest]
@@ -37,7 +38,7 @@ struct OrderIndex: RecordIndex {
 
     private func records(in leaf: UInt64) -> [(offset: UInt8, id: Digest)] {
         let span = Int(DigestTree.leafSpan)
-        return orders.ids.dropFirst(Int(leaf) * span).prefix(span).enumerated()
+        return orders.placedIDs.dropFirst(Int(leaf) * span).prefix(span).enumerated()
             .map { (UInt8($0.offset), $0.element) }
     }
 
