@@ -129,6 +129,10 @@ package struct DialPlan: Sendable {
     /// All addresses in order, for status reports.
     package var known: [Target] { targets.values.sorted { $0.address < $1.address } }
 
+    package func contains(where isMatch: (Target) -> Bool) -> Bool {
+        targets.values.contains(where: isMatch)
+    }
+
     package func knows(_ address: Address) -> Bool { targets[address] != nil }
 
     /// Records another node's beacon from an address on a local segment.

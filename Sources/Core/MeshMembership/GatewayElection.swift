@@ -15,9 +15,8 @@ struct GatewayElection: Sendable {
 
     func winner(own: Presence, table: MemberTable) -> NodeID {
         if let cachedWinner { return cachedWinner }
-        let candidates: [Presence] = table.members.values
-            .filter { table.isSameSite($0) && $0.state == .alive }
-            .compactMap(\.presence).filter { $0.status == .alive }
+        let candidates: [Presence] = table.siteMembers { $0.state == .alive }
+            .compactMap { table[$0]?.presence }.filter { $0.status == .alive }
         let best = (candidates + [own]).min { rank($0, table.site) < rank($1, table.site) }
         return (best ?? own).node
     }

@@ -15,6 +15,9 @@ struct MemberTable: Sendable {
     /// Decides who links with whom, among this node and the alive and suspect members of its site.
     private(set) var overlay: Overlay
     private var byShortID: [ShortID: NodeID] = [:]
+    private var bySite: [String: Set<NodeID>] = [:]
+    private var central: Set<NodeID> = []
+    private var departed: Set<NodeID> = []
 
     init(own: NodeID, site: String, isCentral: Bool) {
         (self.own, self.site, self.isCentral) = (own, site, isCentral)
@@ -28,16 +31,7 @@ struct MemberTable: Sendable {
     var sorted: [Member] { members.keys.sorted().compactMap { members[$0] } }
 
     var summary: Membership.Summary {
-        var summary = Membership.Summary()
-        for (node, member) in members {
-            switch member.state {
-            case .alive, .suspect: if isSameSite(member) { summary.neighbours.append(node) }
-            case .left, .revoked: summary.departed.insert(node)
-            case .away: break
-            }
-        }
-        summary.neighbours.sort()
-        return summary
+        Membership.Summary(neighbours: siteMembers(where: \.isActive), departed: departed)
     }
 
     /// log₁₀ of the number of members and this node, interpolated linearly between powers of ten
@@ -53,7 +47,18 @@ struct MemberTable: Sendable {
     }
 
     func siteMembers(where isIncluded: (Member) -> Bool) -> [NodeID] {
-        members.values.filter { isSameSite($0) && isIncluded($0) }.map(\.node).sorted()
+        nodes(ofSite: site).filter { members[$0].map(isIncluded) ?? false }.sorted()
+    }
+
+    func nodes(ofSite site: String) -> Set<NodeID> { bySite[site] ?? [] }
+
+    /// Includes every member that is visible to `member` or sees it, in no particular order. For an
+    /// edge server, the cost does not grow with the fleet.
+    ///
+    /// - Parameter member: nil for this node.
+    func nodes(concerning member: Member?) -> [NodeID] {
+        guard let member, !member.isCentral else { return Array(members.keys) }
+        return Array(central.union(nodes(ofSite: member.site)))
     }
 
     func isSameSite(_ member: Member) -> Bool { member.site == site }
@@ -91,14 +96,19 @@ struct MemberTable: Sendable {
         guard byShortID[id] == nil, id != own.short else { return false }
         members[member.node] = member
         byShortID[id] = member.node
+        bySite[member.site, default: []].insert(member.node)
+        if member.isCentral { central.insert(member.node) }
         if isSameSite(member) { suspectOrAway.insert(member.node) }  // A member starts as away.
         return true
     }
 
     /// Removes a revoked member.
     mutating func remove(_ node: NodeID) {
-        members[node] = nil
+        guard let member = members.removeValue(forKey: node) else { return }
         byShortID[node.short] = nil
+        bySite[member.site]?.remove(node)
+        central.remove(node)
+        departed.remove(node)
     }
 
     mutating func setState(_ state: Member.State, of node: NodeID, now: Instant) {
@@ -106,6 +116,11 @@ struct MemberTable: Sendable {
         (member.state, member.since, member.silentSince) = (state, now, nil)
         if state == .revoked { member.isStateFrozen = true }
         members[node] = member
+        if state == .left || state == .revoked {
+            departed.insert(node)
+        } else {
+            departed.remove(node)
+        }
         if state == .suspect || (state == .away && isSameSite(member)) {
             suspectOrAway.insert(node)
         } else {

@@ -89,6 +89,11 @@ package struct Membership: Sendable {
 
     package func site(of node: NodeID) -> String? { table[node]?.site }
 
+    package func nodes(ofSite site: String) -> Set<NodeID> { table.nodes(ofSite: site) }
+
+    /// Includes every member that `peer` may know about, in no particular order.
+    package func nodes(concerning peer: NodeID) -> [NodeID] { table.nodes(concerning: table[peer]) }
+
     /// Whether this node should link with a node of its site, which need not be a member yet.
     package func isOverlayNeighbour(_ node: NodeID) -> Bool { table.isOverlayNeighbour(node) }
 
@@ -103,10 +108,7 @@ package struct Membership: Sendable {
     package var gateway: NodeID { election.winner(own: presence, table: table) }
 
     /// Whether the gateway is a neighbour for which `claimsUplink` holds and `bypass` is not set.
-    package var hasOtherGateway: Bool {
-        let gateway: NodeID = gateway
-        return claimsUplink(gateway) && !election.isBypassed(gateway)
-    }
+    package var hasOtherGateway: Bool { claimsUplink(gateway) && !election.isBypassed(gateway) }
 
     /// Whether this server would be the gateway if it had a link to the centre.
     package var hasPriorityOverGateway: Bool {

@@ -116,7 +116,7 @@ struct ReportGossip {
         if let own = table.own, membership.mayKnow(link.node, about: ownNode) {
             resend(own.report, to: link, now: now, &out)
         }
-        resendFresh(to: link, now: now, &out) {
+        resendFresh(to: link, membership: membership, now: now, &out) {
             needs(link, reportOf: $0, membership: membership, now: now)
         }
     }
@@ -176,7 +176,7 @@ struct ReportGossip {
     ) {
         for id in links.ids(carryingSite: site) {
             guard let link = links[id], link.site == site else { continue }
-            resendFresh(to: link, now: now, &out) {
+            resendFresh(to: link, membership: membership, now: now, &out) {
                 ReportRouting.isRelay(of: $0, to: link, membership: membership)
             }
         }
@@ -240,10 +240,11 @@ struct ReportGossip {
     }
 
     private func resendFresh(
-        to link: Link, now: Instant, _ out: inout Output, of isIncluded: (NodeID) -> Bool
+        to link: Link, membership: Membership, now: Instant, _ out: inout Output,
+        of isIncluded: (NodeID) -> Bool
     ) {
-        let fresh = table.all.filter { $0.value.isFresh(now: now) && isIncluded($0.key) }
-        for (_, entry) in fresh.sorted(by: { $0.key < $1.key }) {
+        for node in membership.nodes(concerning: link.node).sorted() where isIncluded(node) {
+            guard let entry = table.all[node], entry.isFresh(now: now) else { continue }
             resend(entry.report, to: link, now: now, &out)
         }
     }

@@ -144,10 +144,10 @@ struct SelfCheck {
 
         // Omit other sites' scopes, which those sites report, and groups that this site has left.
         let recordCounts: [Scope: UInt64] = lastCount?.counts.records ?? [:]
-        let listed = recordCounts.keys.sorted().filter { scope in
+        let listed = recordCounts.keys.filter { scope in
             if case .site(let site) = scope.audience { return site == own.ticket.site }
             return !links.fleet.withdraws(scope, from: own.ticket)
-        }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount)
+        }.sorted().prefix(ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount)
         content.recordCounts = recordCounts.filter { listed.contains($0.key) }
         let scopeCount = recordCounts.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
         content.isComplete = lastCount != nil && content.recordCounts.count == scopeCount

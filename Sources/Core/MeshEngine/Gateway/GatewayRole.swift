@@ -234,7 +234,7 @@ struct GatewayRole {
         guard links.unordered.contains(where: { !$0.isSameSite }) else { return false }
         return links.own.ticket.isCentral
             || links.unordered.contains { !$0.isSameSite && $0.isCentral }
-            || !plan.known.contains {
+            || !plan.contains {
                 $0.isUnreachedSeed || $0.node.flatMap(membership.member)?.isCentral == true
             }
     }
@@ -243,7 +243,7 @@ struct GatewayRole {
     private static func hasUplinkAddress(
         ownSite: String, _ membership: Membership, plan: DialPlan
     ) -> Bool {
-        plan.known.contains {
+        plan.contains {
             $0.isUnreachedSeed || ($0.node.flatMap(membership.site) ?? ownSite) != ownSite
         }
     }

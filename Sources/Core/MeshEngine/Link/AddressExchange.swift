@@ -54,8 +54,9 @@ struct AddressExchange {
         membership: Membership, _ out: inout Output
     ) -> [Address] {
         let isFirstHop: Bool = source.node == node
-        func forward(to isRecipient: (Link) -> Bool) {
-            for link in links.filter({ isRecipient($0) && $0.node != node }) {
+        func forward(for site: String? = nil, to isRecipient: (Link) -> Bool) {
+            let site: String = site ?? links.own.ticket.site
+            for link in links.filter(carryingSite: site, isRecipient) where link.node != node {
                 out.send(.addresses(node, addresses), to: link.id)
             }
         }
@@ -63,7 +64,7 @@ struct AddressExchange {
             guard isFirstHop || source.isCentral else { return [] }
             let site: String? = membership.site(of: node)
             // Tell the node's site. The first central server also tells its central neighbours.
-            forward { $0.isCentral ? (isFirstHop && $0.isSameSite) : ($0.site == site) }
+            forward(for: site) { $0.isCentral ? (isFirstHop && $0.isSameSite) : ($0.site == site) }
             return []
         }
         // A new server's site is unknown until its certificate arrives, so trust the centre then.

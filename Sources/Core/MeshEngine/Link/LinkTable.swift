@@ -72,6 +72,12 @@ struct LinkTable {
         links.values.filter(isIncluded).sorted { $0.id < $1.id }
     }
 
+    /// Like `filter`, for a test that only central servers and those of one site can pass. The cost
+    /// does not grow with the fleet.
+    func filter(carryingSite site: String, _ isIncluded: (Link) -> Bool) -> [Link] {
+        ids(carryingSite: site).compactMap { links[$0] }.filter(isIncluded)
+    }
+
     /// Includes every link that may carry a site's records or reports, in ascending order.
     func ids(carryingSite site: String) -> [LinkID] { index.links(concerning: site) }
 

@@ -30,7 +30,9 @@ struct FenceBroker {
     static func neighbours(of own: Certificate, in membership: Membership, centres: ShardTopology)
         -> [NodeID]
     {
-        membership.byNode.values.filter { member in
+        let candidates: Set<NodeID> = membership.nodes(ofSite: own.ticket.site)
+            .union(centres.centralServers.keys)
+        return candidates.compactMap(membership.member).filter { member in
             guard member.node != own.node, !member.isFormer else { return false }
             return member.site == own.ticket.site
                 || centres.centralServers[member.node]?.ticket.sharesClients(with: own.ticket)

@@ -93,44 +93,53 @@ package struct PeerSyncState: Sendable, Equatable {
 ///
 /// A disconnected peer's lag is the difference from a snapshot. A counter for each peer would make
 /// the cost of a commit grow with the number of servers.
-struct ScopeTotals: Equatable {
-    static let scopesMax = 16_384
+struct ScopeTotals {
+    static let scopesMax: Int = 65_536
 
     /// The totals at one moment, for the scopes that one peer may read.
     struct Snapshot: Equatable {
         fileprivate let totals: [Scope: UInt64]
-        /// The length of `scopes` at that moment. Later scopes are counted from zero.
+        /// The number of all scopes at that moment. Later scopes are counted from zero.
         fileprivate let scopeCount: Int
     }
 
-    private var totals: [Scope: UInt64] = [:]
-    /// The scopes in the order of their first record.
-    private var scopes: [Scope] = []
+    /// `number` counts the scopes whose first record came earlier.
+    private var totals: [Scope: (records: UInt64, number: Int)] = [:]
+    private var directory: ScopeDirectory = ScopeDirectory()
 
     /// - Returns: false if there are too many scopes.
     mutating func add(_ count: UInt64, to scope: Scope) -> Bool {
-        if totals[scope] == nil {
-            guard scopes.count < Self.scopesMax else { return false }
-            scopes.append(scope)
-        }
-        totals[scope] = totals[scope, default: 0].saturatingAdd(count)
+        let old = totals[scope] ?? (records: 0, number: totals.count)
+        guard old.number < Self.scopesMax else { return false }
+        if old.number == totals.count { directory.add(scope) }
+        totals[scope] = (old.records.saturatingAdd(count), old.number)
         return true
     }
 
     func snapshot(for certificate: Certificate) -> Snapshot {
-        Snapshot(
-            totals: totals.filter { certificate.allows(.read, $0.key) }, scopeCount: scopes.count)
+        var readable: [Scope: UInt64] = [:]
+        for scope in scopes(for: certificate) { readable[scope] = totals[scope]?.records }
+        return Snapshot(totals: readable, scopeCount: totals.count)
     }
 
     /// The number of records since the snapshot that the peer may read.
     func count(since snapshot: Snapshot, for certificate: Certificate) -> UInt64 {
         var count: UInt64 = 0
         func add(_ more: UInt64) { count = count.saturatingAdd(more) }
-        for (scope, previous) in snapshot.totals { add((totals[scope] ?? previous) - previous) }
-        for scope in scopes.dropFirst(snapshot.scopeCount) where certificate.allows(.read, scope) {
-            add(totals[scope] ?? 0)
+        for (scope, previous) in snapshot.totals {
+            add((totals[scope]?.records ?? previous) - previous)
+        }
+        guard totals.count > snapshot.scopeCount else { return count }
+        for scope in scopes(for: certificate) {
+            if let total = totals[scope], total.number >= snapshot.scopeCount { add(total.records) }
         }
         return count
+    }
+
+    private func scopes(for certificate: Certificate) -> [Scope] {
+        let candidates: [Scope] =
+            certificate.readableSites.map(directory.scopes(ofSites:)) ?? Array(totals.keys)
+        return candidates.filter { certificate.allows(.read, $0) }
     }
 }
 

@@ -18,13 +18,15 @@ struct RightsRoutes {
     func nextHops(to holder: NodeID?, from source: Link? = nil) -> [Link] {
         if let direct = holder.flatMap(links.link) { return [direct] }
         let member: Member? = holder.flatMap(membership.member)
-        func others(_ isIncluded: (Link) -> Bool) -> [Link] {
-            links.filter { $0.id != source?.id && isIncluded($0) }
+        func others(of site: String? = nil, _ isIncluded: (Link) -> Bool) -> [Link] {
+            links.filter(carryingSite: site ?? links.own.ticket.site) {
+                $0.id != source?.id && isIncluded($0)
+            }
         }
         if let member, member.site == links.own.ticket.site {
             return member.state == .alive ? others(\.isSameSite) : []
         }
-        let intoSite: [Link] = others { $0.site == member?.site }
+        let intoSite: [Link] = others(of: member?.site) { $0.site == member?.site }
         if !intoSite.isEmpty { return intoSite }
         // Central servers all link with each other, so one hop between them is enough.
         if source?.isCentral == true { return [] }

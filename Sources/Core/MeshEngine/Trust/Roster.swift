@@ -74,8 +74,8 @@ struct Roster {
     /// acts as the gateway there would not pass them on.
     func sendRevocations(to link: Link, membership: Membership, _ out: inout Output) {
         guard !link.isSameSite else { return }
-        let relevant = revocations.filter { membership.site(of: $0.key) == link.site }
-        for (_, document) in relevant.sorted(by: { $0.key < $1.key }).prefix(revocationsPerLink) {
+        let servers: [NodeID] = membership.nodes(ofSite: link.site).sorted()
+        for document in servers.compactMap({ revocations[$0] }).prefix(revocationsPerLink) {
             out.send(.revocation(document), to: link.id)
         }
     }

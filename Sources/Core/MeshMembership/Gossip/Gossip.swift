@@ -59,7 +59,7 @@ struct Gossip: Sendable {
         _ rumour: Rumour, except sender: NodeID?, table: MemberTable
     ) -> [MembershipEffect] {
         let subject: Member? = table[short: rumour.subject]
-        return send(rumour, table: table) { peer in
+        return send(rumour, about: subject, table: table) { peer in
             guard peer.node != sender, table.isVisible(subject, to: peer) else { return false }
             guard rumour.isAccusation else { return peer.node != subject?.node }
             // Accusations stay in the subject's site. Another site is told only when this node
@@ -75,7 +75,7 @@ struct Gossip: Sendable {
         vouch: Vouch, except sender: NodeID?, table: MemberTable
     ) -> [MembershipEffect] {
         let subject: Member? = table[vouch.subject]
-        return send(.vouch(vouch), table: table) { peer in
+        return send(.vouch(vouch), about: subject, table: table) { peer in
             peer.node != sender && peer.node != vouch.node && table.isSameSite(peer)
                 && table.isVisible(subject, to: peer)
         }
@@ -89,7 +89,8 @@ struct Gossip: Sendable {
         guard let member = table[node], let presence = member.presence, presence.status == .alive
         else { return [] }
         let reporters: Set<NodeID> = remote.reporters(of: node)
-        return send(.presence(presence, address: member.routable), table: table) { peer in
+        let rumour: Rumour = .presence(presence, address: member.routable)
+        return send(rumour, about: member, table: table) { peer in
             peer.node != node && !table.isSameSite(peer) && table.isVisible(member, to: peer)
                 && !reporters.contains(peer.node)
         }
@@ -112,7 +113,7 @@ struct Gossip: Sendable {
         isCentreSharded: Bool
     ) -> [MembershipEffect] {
         var rumours: [Rumour] = table.isVisible(nil, to: peer) ? [.presence(own, address: nil)] : []
-        let visible: [Member] = table.members.values.filter {
+        let visible: [Member] = table.nodes(concerning: peer).compactMap { table[$0] }.filter {
             $0.node == peer.node || table.isVisible($0, to: peer)
         }
         for member in visible.sorted(by: { $0.node < $1.node }) {
@@ -138,9 +139,11 @@ struct Gossip: Sendable {
     }
 
     private static func send(
-        _ rumour: Rumour, table: MemberTable, to isRecipient: (Member) -> Bool
+        _ rumour: Rumour, about subject: Member?, table: MemberTable,
+        to isRecipient: (Member) -> Bool
     ) -> [MembershipEffect] {
-        table.linked.filter { table[$0].map(isRecipient) ?? false }.sorted()
+        table.nodes(concerning: subject)
+            .filter { table.linked.contains($0) && table[$0].map(isRecipient) == true }.sorted()
             .map { .gossip($0, [rumour]) }
     }
 }

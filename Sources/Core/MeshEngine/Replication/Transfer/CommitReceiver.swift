@@ -44,7 +44,7 @@ struct CommitReceiver {
     private let windowMax: Int
     private let tuning: EngineTuning
     private var states: [LinkID: State] = [:]
-    /// Includes every link with parked messages, so that an arrival does not visit all links.
+    /// Includes every link with messages that await an `Arrival`, which then visits no other link.
     private var linksWithParked: Set<LinkID> = []
 
     init(limits: EngineLimits, tuning: EngineTuning) {
@@ -198,7 +198,7 @@ struct CommitReceiver {
         _ request: IngestRequest, until need: ParkedMessages.Need, on id: LinkID, now: Instant
     ) {
         states[id]?.parked.add(request, need, now: now)
-        linksWithParked.insert(id)
+        if case .other = need { linksWithParked.insert(id) }
     }
 
     private mutating func retry(
