@@ -2,7 +2,9 @@
 
 /// Upper bounds on the engine's queues and tables. `EngineEvent` counts the overflows.
 package struct EngineLimits: Sendable {
-    package var links = 2048
+    package var links: Int = 8192
+    /// The connections that stay open only to deliver an approval or a referral.
+    package var enrolments: Int = 2048
     /// In a fork, an author signs two commits for one sequence number, and one of them loses. This
     /// many losing commits per author are forwarded to peers.
     package var losingCommitsForwarded = 4096
@@ -21,8 +23,9 @@ package struct EngineLimits: Sendable {
     package var dialsAtOnce = 8
     /// The commits that one peer has announced and that have not arrived yet.
     package var announcements = 256
-    /// The logs whose highest seen sequence number is remembered.
-    package var logsSeen = 4096
+    /// The logs whose highest seen sequence number is remembered. A central server confirms
+    /// deliveries from these, so they must cover the logs to which its fleet writes.
+    package var logsSeen: Int = 65_536
     /// The concurrent certificate lookups for one peer.
     package var certificateLookups = 64
     /// The open requests of one peer for the rights to decrement bounded counters.

@@ -110,6 +110,33 @@ import Testing
         #expect(receivers() == [ids[3], ids[4], ids[0]])
     }
 
+    /// An unconfirmed site starts an anti-entropy round, which costs the centre far more.
+    @Test func `confirms a delivery after commits to 5,000 other logs`() throws {
+        let order: CommitsMessage = try mesh.message(mesh.identity("a", site: "s1").certificate)
+        var broadcast = Broadcast(limits: EngineLimits(), tuning: EngineTuning())
+        var out = Output()
+        broadcast.markSeen(order, &out)
+        for number in 0..<5000 {
+            let other = CommitsMessage(
+                scope: Scope(namespace: "orders", audience: .site("x\(number)")),
+                author: order.author, after: 0, through: 1, commits: [])
+            broadcast.markSeen(other, &out)
+        }
+        #expect(broadcast.seen.frontier(of: order.log) == 1)
+    }
+
+    @Test func `counts what an offline site misses in its old and new scopes`() {
+        let site: Certificate = mesh.identity("a", site: "s1").certificate
+        var totals = ScopeTotals()
+        for name in ["a@all", "a@site/s1", "a@site/s2"] { _ = totals.add(100, to: Scope(name)!) }
+        let snapshot: ScopeTotals.Snapshot = totals.snapshot(for: site)
+        let later: [String: UInt64] = [
+            "a@all": 1, "a@site/s1": 2, "b@site/s1": 4, "b@site/s2": 8, "b@group/g": 16,
+        ]
+        for (name, count) in later { _ = totals.add(count, to: Scope(name)!) }
+        #expect(totals.count(since: snapshot, for: site) == 7)
+    }
+
     @Test func `compares only the scopes of a site and the shared ones`() {
         let names = ["a@all", "a@site/s1", "a@site/s10", "b@site/s1", "b@group/g", "c@site/s2"]
         let directory = ScopeDirectory(names.reversed().map { Scope($0)! })

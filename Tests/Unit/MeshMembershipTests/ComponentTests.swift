@@ -63,6 +63,18 @@ private func makeTable(linked: [UInt8] = []) -> MemberTable {
         #expect(!isInserted && table[node] == nil)
     }
 
+    @Test func `finds the members that concern an edge server without those of other sites`() {
+        var table = makeTable()
+        #expect(Set(table.nodes(concerning: table[id(7)])) == [id(7), id(8), id(9)])
+        #expect(table.nodes(concerning: table[id(8)]).count == 5)
+        for node in [id(2), id(9)] {
+            table.setState(.revoked, of: node, now: at(1))
+            table.remove(node)
+        }
+        #expect(Set(table.nodes(concerning: table[id(1)])) == [id(1), id(8)])
+        #expect(table.summary.departed.isEmpty)
+    }
+
     @Test func `shows a site's member to that site and central nodes only`() {
         let table = makeTable()
         // Node 1 is visible to node 2 of its own site and to the central node 9, but not to node 7.

@@ -13,7 +13,7 @@ internal import MeshTrust
 /// A draining server is about to leave the mesh. It acknowledges nothing, because records that
 /// arrive now may not be handed over to another server.
 struct AckResponder {
-    private static let rangesMax: Int = 1024
+    private static let rangesMax: Int = 65_536
     private static let lookupsPerLinkMax: Int = 256
 
     private struct Lookup: Hashable {

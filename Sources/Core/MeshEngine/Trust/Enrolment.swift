@@ -18,7 +18,7 @@ struct Enrolment {
 
     init(own: Certificate, limits: EngineLimits, tuning: EngineTuning) {
         self.own = own
-        connectionsMax = limits.links
+        connectionsMax = limits.enrolments
         timeout = tuning.enrolmentTimeout
     }
 
