@@ -90,20 +90,40 @@ struct StoreBacklog {
         return .request(request)
     }
 
-    /// Removes the commits at the front that fit into one transaction.
+    /// Removes the commits at the front that fit into one transaction. They pass the requests of
+    /// other links between them, or a fleet's anti-entropy would cost each commit a sync.
     mutating func takeIngests(isContended: Bool) -> [Ingest] {
         fillHead(to: Self.batchSize)
         let limit: WriteSize = StoreLimits.bulkPerTransaction(isContended: isContended)
         var total: WriteSize = .zero
         var ingests: [Ingest] = []
-        for work in head.prefix(Self.batchSize) {
-            guard case .ingest(let ingest) = work, total.add(ingest.size, within: limit) else {
-                break
+        var passed: [StoreRequest] = []
+        scan: for work in head.prefix(Self.batchSize) {
+            switch work {
+            case .request(let request):
+                if ingests.isEmpty { break scan }
+                passed.append(request)
+            case .ingest(let ingest):
+                guard !passed.contains(where: { $0.link == ingest.link }),
+                    total.add(ingest.size, within: limit)
+                else { break scan }
+                ingests.append(ingest)
             }
-            ingests.append(ingest)
         }
-        head.removeFirst(ingests.count)
+        head.replaceSubrange(0..<ingests.count + passed.count, with: passed.map(Work.request))
         return ingests
+    }
+
+    /// The sites whose digests the anti-entropy requests before the next commit will compare.
+    var sitesToCompare: Set<String> {
+        var sites: Set<String> = []
+        for work in head {
+            guard case .request(let request) = work else { break }
+            if case .computeSync(_, let session, _) = request {
+                sites.formUnion(session.peerSites ?? [])
+            }
+        }
+        return sites
     }
 
     /// Undoes `takeIngests`.

@@ -97,9 +97,11 @@ final class StoreRequestQueue: Sendable {
     /// Works until the queue is empty or a transaction is in progress.
     private func run() {
         let isContended: Bool = writer.isContended
+        var preparedSites: Set<String> = []
         while let step = state.withLock({ $0.takeStep(isContended: isContended) }) {
             switch step {
             case .request(let request):
+                prepareDigests(for: request, unlessAmong: &preparedSites)
                 let response: Input? = StoreRequestHandler(writer: writer).respond(to: request)
                 if let response { scheduler.post(response) }
             case .ingest(let ingests):
@@ -116,6 +118,16 @@ final class StoreRequestQueue: Sendable {
                 return state.withLock { if !$0.isStopped { $0.backlog.putBack(ready) } }
             }
         }
+    }
+
+    /// Lets the anti-entropy requests that wait together share one refresh of the digests.
+    private func prepareDigests(for request: StoreRequest, unlessAmong prepared: inout Set<String>)
+    {
+        guard case .computeSync(_, let session, _) = request, let sites = session.peerSites,
+            !sites.isSubset(of: prepared)
+        else { return }
+        prepared = sites.union(state.withLock { $0.backlog.sitesToCompare })
+        store.attempt("refresh the digests") { try store.prepareDigests(ofSites: prepared) }
     }
 
     private func verified(_ ingests: [Ingest]) -> [Ingest] {

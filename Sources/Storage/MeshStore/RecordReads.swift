@@ -149,6 +149,10 @@ extension StoreReader {
         return try records.readDigests(body)
     }
 
+    package func prepareDigests(ofSites sites: Set<String>) throws {
+        try records.prepareDigests(ofSites: sites)
+    }
+
     /// The state of a key; nil if it has no live versions. It is cached until the key changes.
     package func get(_ key: RecordKey, in scope: Scope) throws -> KeyState? {
         let name = KeyName(scope: scope, key: key)

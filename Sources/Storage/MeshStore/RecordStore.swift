@@ -38,6 +38,10 @@ package protocol RecordStore: Sendable {
     /// Reads a snapshot whose anti-entropy digests are up to date.
     func readDigests<T>(_ body: (any RecordIndex) throws -> T) throws -> T
 
+    /// Announces that the digests of these sites are about to be read. A store that refreshes them
+    /// scope by scope can then do so in one transaction.
+    func prepareDigests(ofSites sites: Set<String>) throws
+
     /// Stores a certificate that the caller has verified.
     func save(_ certificate: Certificate) throws
 
@@ -48,6 +52,8 @@ package protocol RecordStore: Sendable {
 }
 
 extension RecordStore {
+    package func prepareDigests(ofSites sites: Set<String>) {}
+
     package func runDeferredWork() {}
 }
 

@@ -52,6 +52,16 @@ private let namespaces: [String: NamespacePolicy] = [
     }
 
     @Test(arguments: StoreKind.allCases)
+    func `has current digests after preparing those of a site`(kind: StoreKind) async throws {
+        let (_, centre, store) = try await makeStores(kind)
+        for scope in [prices, orders] { try await store.put(scope, "a", "1") }
+        try store.reader.prepareDigests(ofSites: ["s1", "s2"])
+        try await store.put(prices, "b", "2")
+        #expect(try await store.reconcile(with: centre) != nil)
+        #expect(try [prices, orders].map { try centre.reader.liveCount(in: $0) } == [2, 1])
+    }
+
+    @Test(arguments: StoreKind.allCases)
     func `stores a peer's commit once, and replicates it onwards`(kind: StoreKind) async throws {
         let (mesh, centre, store) = try await makeStores(kind)
         let writer = PeerWriter(mesh.identity("w"))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshCore
+import MeshCrypto
 import MeshReplication
 import MeshTesting
 import Testing
@@ -60,6 +61,21 @@ import Testing
         try receive(2, in: "prices", on: LinkID(2))
         try receive(3, in: "prices", by: "third", on: LinkID(3))
         expect([3], [400], [401, 2, 1], [])
+    }
+
+    @Test mutating func `groups the commits of a fleet, and then its anti-entropy`() throws {
+        for number in 1...3 {
+            let link = LinkID(UInt64(10 + number))
+            var session = SyncSession(role: .responder, salt: Salt([1]), mayShare: { _ in true })
+            session.peerSites = ["s\(number)"]
+            try receive(number, in: "orders", by: "till\(number)", on: LinkID(UInt64(number)))
+            backlog.add(.request(.computeSync(link, session, nil)), for: link)
+        }
+        // This commit must stay behind the round of its own link.
+        try receive(4, in: "orders", on: LinkID(11))
+        expect([1, 2, 3])
+        #expect(backlog.sitesToCompare == ["s1", "s2", "s3"])
+        expect([0], [0], [0], [4], [])
     }
 
     @Test mutating func `performs a request after the earlier commits of its link`() throws {

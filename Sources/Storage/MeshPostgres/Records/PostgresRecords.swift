@@ -236,6 +236,11 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         return try body(DigestIndex(self))
     }
 
+    package func prepareDigests(ofSites sites: Set<String>) throws {
+        let stale: [Scope] = digests.scopes(ofSites: sites).filter(digests.isStale)
+        if !stale.isEmpty, availability == .available { try refreshDigests(of: stale) }
+    }
+
     func refreshDigests(of scopes: [Scope]) throws {
         try writer.withLock { _ in
             let logDigests = try lease.write {
