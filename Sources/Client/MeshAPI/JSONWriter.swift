@@ -96,6 +96,7 @@ public struct JSONWriter: Sendable {
         begin(name)
         let start = bytes.count
         json.withUTF8 { bytes += $0 }
+        guard json.withUTF8({ $0.reduce(UInt8.max, min) < 0x20 }) else { return }
         for index in start..<bytes.count where bytes[index] < 0x20 { bytes[index] = 0x20 }
     }
 

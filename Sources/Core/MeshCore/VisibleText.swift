@@ -20,22 +20,26 @@ extension StringProtocol {
         }
         return text
     }
+}
 
+extension String {
     /// Like `visible`, for JSON text: it uses `\uXXXX` escapes, so the result is still valid JSON.
     package var visibleJSON: String {
-        if utf8.allSatisfy({ $0 < 0x7f }) { return String(self) }
-        var text = ""
-        for scalar in unicodeScalars {
-            if scalar.value < 0x7f || !scalar.isInvisible {
-                text.unicodeScalars.append(scalar)
-            } else {
-                for unit in UTF16.encode(scalar) ?? .init() {
-                    let digits = String(unit, radix: 16)
-                    text += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-                }
+        var original: String = self
+        if original.withUTF8({ $0.reduce(0, Swift.max) < 0x7f }) { return self }
+        var text: String = ""
+        var plainStart: Index = startIndex
+        for index in unicodeScalars.indices {
+            let scalar: Unicode.Scalar = unicodeScalars[index]
+            guard scalar.value >= 0x7f, scalar.isInvisible else { continue }
+            text += Substring(unicodeScalars[plainStart..<index])
+            plainStart = unicodeScalars.index(after: index)
+            for unit in scalar.utf16 {
+                let digits = String(unit, radix: 16)
+                text += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
             }
         }
-        return text
+        return text + Substring(unicodeScalars[plainStart...])
     }
 }
 

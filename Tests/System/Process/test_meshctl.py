@@ -86,6 +86,13 @@ def test_a_repeated_import_takes_effect_and_an_export_restores_values(centre):
     assert centre.ctl("get", "menu", "tea").stdout == '{"key":"tea","price":"300"}'
 
 
+def test_an_export_escapes_invisible_characters_and_has_each_value_once(server):
+    body = '{"a":"é\u202e\u0301\x7f\U000e0041"}'
+    server.http("PUT", "/v1/records/menu/odd", body.encode(), {"Content-Type": "application/json"})
+    text = '"text":"{\\"a\\":\\"é\\u202e\u0301\\u007f\\udb40\\udc41\\"}","written_ms":'
+    assert text in server.ctl("export", "menu").stdout
+
+
 def test_import_follows_its_format_flags_and_names_bad_rows(server):
     table = 'id;what\r\n1;"two\r\nlines; one ""field"""\r\n\r\n2;plain'.encode("utf-8-sig")
     assert load(server, "a.csv", table, "--separator=;").stdout == "2 records\n"

@@ -53,11 +53,13 @@ struct Export: AsyncParsableCommand {
         for (site, start) in try await parts(client) {
             var next = start
             repeat {
-                let page = try await client.list(namespace, after: next, site: site)
-                for record in page.records { try Console.json(record) }
-                progress.show(more: page.records.count)
-                isEmpty = isEmpty && page.records.isEmpty
-                fileCount += page.records.count { $0.contentType == FileHead.contentType }
+                let page = try await RecordLines(
+                    of: namespace, after: next, site: site, counting: FileHead.contentType,
+                    at: client)
+                Console.json(lines: page.bytes)
+                progress.show(more: page.count)
+                isEmpty = isEmpty && page.bytes.isEmpty
+                fileCount += page.countOfType
                 next = page.next
             } while next != nil
         }
