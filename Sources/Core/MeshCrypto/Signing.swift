@@ -49,6 +49,25 @@ package enum SigningContext: String, CaseIterable, Sendable {
         writer.append(body)
         return writer.bytes
     }
+
+    /// The hash of `message(mesh:body:)`. A short message is assembled on the stack.
+    package func hash(mesh: MeshID, body: [UInt8]) -> Digest {
+        let count: Int = 72 + body.count
+        var name: String = rawValue
+        return withUnsafeTemporaryAllocation(of: UInt8.self, capacity: count) { buffer in
+            let raw = UnsafeMutableRawBufferPointer(buffer)
+            raw.storeBytes(of: Bytes32.zero, as: Bytes32.self)
+            name.withUTF8 { raw.copyMemory(from: UnsafeRawBufferPointer($0)) }
+            raw.storeBytes(of: mesh.bytes, toByteOffset: 32, as: Bytes32.self)
+            raw.storeBytes(of: UInt64(body.count).littleEndian, toByteOffset: 64, as: UInt64.self)
+            body.withUnsafeBytes {
+                UnsafeMutableRawBufferPointer(rebasing: raw[72...]).copyMemory(from: $0)
+            }
+            return Digest(filling: {
+                crypto_generichash($0, 32, buffer.baseAddress, UInt64(count), nil, 0)
+            })
+        }
+    }
 }
 
 /// A detached Ed25519 signature, 64 bytes.

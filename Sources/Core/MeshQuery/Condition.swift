@@ -75,6 +75,15 @@ package indirect enum Condition: Hashable, Sendable {
         }
     }
 
+    /// Whether every record with this key prefix certainly matches.
+    package func matchesAll(under prefix: [UInt8]) -> Bool {
+        switch self {
+        case .all(let parts): parts.allSatisfy { $0.matchesAll(under: prefix) }
+        case .field(let path, .begins(let start)): path == .key && prefix.starts(with: start.utf8)
+        default: false
+        }
+    }
+
     /// The number of levels below this one.
     package var depth: Int {
         switch self {

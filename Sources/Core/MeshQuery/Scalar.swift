@@ -20,6 +20,10 @@ package enum Scalar: Hashable, Sendable {
     ///
     /// - Returns: nil for other text, and for an integer beyond 64 bits, which would be rounded.
     package init?(decimal text: String) {
+        if let integer = Int64(text) {
+            self = .integer(integer)
+            return
+        }
         let text = text.trimmed
         let isDecimal = text.utf8.allSatisfy { $0.isDigit || "+-.eE".utf8.contains($0) }
         guard isDecimal else { return nil }

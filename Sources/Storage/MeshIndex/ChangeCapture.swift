@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CICU
 internal import MeshCore
 internal import MeshQuery
 internal import MeshSQL
@@ -103,21 +102,5 @@ extension SQLRow {
                 try cell(at: Int32(2 * number)), kind: field.kind)
         }
         return row
-    }
-}
-
-/// The index's collation, for use outside SQLite.
-private final class Collator {
-    private let handle: OpaquePointer?
-
-    init(locale: String?) { handle = mesh_collator_open(locale ?? "und") }
-
-    deinit { if let handle { mesh_collator_close(handle) } }
-
-    func compare(_ one: String, _ other: String) -> Int? {
-        guard let handle else { return nil }
-        let (left, right) = (Array(one.utf8), Array(other.utf8))
-        return Int(
-            mesh_collator_compare(handle, left, Int32(left.count), right, Int32(right.count)))
     }
 }

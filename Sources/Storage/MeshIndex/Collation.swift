@@ -32,3 +32,19 @@ package enum Collation {
         if code != SQLITE_OK { mesh_collator_close(collator) }
     }
 }
+
+/// The index's collation, for use outside SQLite.
+final class Collator {
+    private let handle: OpaquePointer?
+
+    init(locale: String?) { handle = mesh_collator_open(locale ?? "und") }
+
+    deinit { if let handle { mesh_collator_close(handle) } }
+
+    func compare(_ one: String, _ other: String) -> Int? {
+        guard let handle else { return nil }
+        let (left, right) = (Array(one.utf8), Array(other.utf8))
+        return Int(
+            mesh_collator_compare(handle, left, Int32(left.count), right, Int32(right.count)))
+    }
+}

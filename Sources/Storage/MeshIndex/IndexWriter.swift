@@ -79,6 +79,13 @@ struct IndexWriter {
         }
     }
 
+    /// Adds a record to the statistics without giving it a row.
+    mutating func count(_ extract: ExtractedFields) {
+        for statistic in Self.statisticKeys(of: extract, tables.extractor) {
+            countDeltas[statistic, default: 0] += 1
+        }
+    }
+
     mutating func add(_ extract: ExtractedFields, of name: KeyName, entry: Int) throws {
         let rowKey: [SQLValue] = Self.rowKey(of: name) + [.int(Int64(entry))]
         let countedKeys = Self.statisticKeys(of: extract, tables.extractor)

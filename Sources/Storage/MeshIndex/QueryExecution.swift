@@ -50,7 +50,8 @@ extension FieldIndex {
     private func runSlice(_ query: Query, _ declared: IndexDefinition?) throws -> ResultPage {
         var scan: RecordScan =
             try query.scan == .start
-            ? RecordScan(query, declared: declared, in: store) : scans.take(resumedBy: query)
+            ? RecordScan(query, declared: declared, in: store, cache: scans.newest)
+            : scans.take(resumedBy: query)
         try scan.runSlice(in: store)
         var result: ResultPage = try scan.candidates.page(from: store)
         if query.wantsTotal { result.total = scan.candidates.matchCount }

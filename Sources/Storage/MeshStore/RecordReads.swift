@@ -25,34 +25,29 @@ extension RecordSnapshot {
         return versions.isEmpty ? nil : KeyState(key.key, positioned: versions)
     }
 
+    /// The live versions of a key. Most keys have one, which is not read twice.
+    ///
+    /// - Parameter known: must be live in this snapshot, as the rows of the feed are.
+    func versions(of key: KeyName, including known: StoredVersion?) throws -> [StoredVersion] {
+        if let known, known.merge == .register || known.merge == .log, try !hasSiblings(key) {
+            return [known]
+        }
+        return try versions(of: key).map { StoredVersion($0.version, at: $0.position) }
+    }
+
     func list(
         _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
         isLast: (KeyState) -> Bool
     ) throws -> [KeyState] {
+        guard limit > 0 else { return [] }
         var states: [KeyState] = []
-        let afterKey = after?.utf8 ?? []
-        var start = prefix.lexicographicallyPrecedes(afterKey) ? afterKey : prefix
-        var includesStart = start != afterKey
-        // The parts of files sort before nearly all other keys and are large, so skip them unread.
-        var isAtFileParts: Bool = try hasFileParts(in: scope, from: start)
-        while states.count < limit {
-            if isAtFileParts { (start, includesStart, isAtFileParts) = (FilePart.end, true, false) }
-            let count = min(StoreLimits.keysPerRead, limit - states.count)
-            let page = try statesSkippingTombstones(
-                in: scope, from: start, including: includesStart, limit: count)
-            for (bytes, versions) in page {
-                guard bytes.starts(with: prefix) else { return states }
-                start = bytes
-                isAtFileParts = bytes.starts(with: FilePart.prefix)
-                if isAtFileParts || versions.isEmpty { continue }
-                guard let key = try? RecordKey(validating: bytes) else { continue }
-                let state = KeyState(key, positioned: versions)
-                guard state.value != nil else { continue }
-                states.append(state)
-                if isLast(state) { return states }
-            }
-            includesStart = false
-            if page.count < count { break }
+        var cursor = KeyCursor(prefix: prefix, descends: false)
+        if let after { cursor.start(after: after.utf8) }
+        try cursor.read(scope, in: self) { rows in
+            let state: KeyState = try rows.state()
+            guard state.value != nil else { return true }
+            states.append(state)
+            return !isLast(state) && states.count < limit
         }
         return states
     }
@@ -61,12 +56,13 @@ extension RecordSnapshot {
         after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
         var reached = position
-        var states: [KeyName: KeyState?] = [:]
-        func state(of name: KeyName) throws -> KeyState? {
+        var states: [KeyName: KeyState] = [:]
+        func state(of name: KeyName, including known: StoredVersion?) throws -> KeyState? {
             guard includesState(name.scope) else { return nil }
             if let cachedValue = states[name] { return cachedValue }
-            let state = try self.state(of: name)
-            states[name] = .some(state)
+            let versions: [StoredVersion] = try versions(of: name, including: known)
+            let state: KeyState? = versions.isEmpty ? nil : KeyState(name.key, versions)
+            if versions.count > 1 { states[name] = state }
             return state
         }
         var (changes, bytes): ([StoredChange], Int) = ([], 0)
@@ -78,7 +74,7 @@ extension RecordSnapshot {
             let (scope, key, version) = entry.parts
             let change = StoredChange(
                 scope: scope, key: key, version: version, position: entry.position,
-                state: try state(of: KeyName(scope: scope, key: key)))
+                state: try state(of: KeyName(scope: scope, key: key), including: version))
             bytes += change.state?.versions.reduce(0) { $0 + $1.record.body.count } ?? 0
             changes.append(change)
         }
@@ -100,13 +96,6 @@ extension RecordSnapshot {
             let key = try? RecordKey(validating: bytes)
             return (bytes, try key.map { try versions(of: KeyName(scope: scope, key: $0)) } ?? [])
         }
-    }
-
-    /// The default implementation skips nothing, which is slow if there are many tombstones.
-    package func statesSkippingTombstones(
-        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
-    ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])] {
-        try states(in: scope, from: start, including: including, limit: limit)
     }
 }
 

@@ -20,6 +20,19 @@ package enum FeedEntry: Sendable {
     }
 }
 
+/// Where a read in key order begins, and its direction.
+package enum KeyBound {
+    /// Ascending, including this key.
+    case from([UInt8])
+    /// Descending, excluding this key.
+    case before([UInt8])
+
+    /// The bound that continues in the same direction beyond a key.
+    package func past(_ key: [UInt8]) -> KeyBound {
+        if case .from = self { .from(key + [0]) } else { .before(key) }
+    }
+}
+
 /// A consistent view of a store. Reads omit corrupt rows, and add them to `corruptItems`.
 ///
 /// Each node writes a log of signed commits per scope (a namespace at one site, at a group or
@@ -40,19 +53,18 @@ package protocol RecordSnapshot: RecordIndex {
     /// The live versions of a key, with their feed positions.
     func versions(of key: KeyName) throws -> [(version: RecordVersion, position: FeedPosition)]
 
-    /// Keys of a scope that have live versions and sort before `end`, in descending order.
-    func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]]
+    /// Whether a key has several live versions. It reads no value.
+    func hasSiblings(_ key: KeyName) throws -> Bool
+
+    /// Visits a scope's live rows in key order until `visit` returns false. It may leave out keys
+    /// whose live records are all tombstones. Readers use it through `KeyCursor`.
+    func liveRows(in scope: Scope, _ bound: KeyBound, visit: (VerifiedRow) throws -> Bool) throws
 
     /// Keys of a scope that have live versions, in ascending order from `start`.
     func keys(in scope: Scope, from start: [UInt8], including: Bool, limit: Int) throws -> [[UInt8]]
 
     /// Like `keys(in:from:including:limit:)`, with the live versions of each key.
     func states(
-        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
-    ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])]
-
-    /// Like `states`, but may leave out keys whose live records are all tombstones.
-    func statesSkippingTombstones(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [(key: [UInt8], versions: [(version: RecordVersion, position: FeedPosition)])]
 

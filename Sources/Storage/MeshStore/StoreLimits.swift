@@ -32,8 +32,6 @@ package enum StoreLimits {
     /// Unread records per log with which a feed consumer can resume at another server. A consumer
     /// that is further behind must list the records again.
     static let failoverBacklog = 10_000
-    /// Keys that a listing loads at a time. The unused rest of the last batch is wasted.
-    static let keysPerRead = 32
     /// Keys that one scan for conflicts examines.
     static let keysPerConflictScan = 20_000
     /// Keys with several versions that such a scan loads. Fields and counters often have several.

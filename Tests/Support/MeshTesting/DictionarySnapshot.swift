@@ -193,9 +193,16 @@ final class DictionarySnapshot: RecordSnapshot {
             }.prefix(limit))
     }
 
-    func keys(in scope: Scope, before end: [UInt8], limit: Int) -> [[UInt8]] {
-        keys(in: scope, from: [], including: true, limit: .max)
-            .filter { $0.lexicographicallyPrecedes(end) }.suffix(limit).reversed()
+    func hasSiblings(_ key: KeyName) -> Bool {
+        rows { $0.scope == key.scope && $2.superseded == nil && $2.record.key == key.key }.count > 1
+    }
+
+    func liveRows(in scope: Scope, _ bound: KeyBound, visit: (VerifiedRow) throws -> Bool) throws {
+        for key in bound.select(from: keys(in: scope, from: [], including: true, limit: .max)) {
+            for row in versions(of: KeyName(scope: scope, key: try RecordKey(validating: key))) {
+                if try !visit(VerifiedRow(row.version, at: row.position)) { return }
+            }
+        }
     }
 
     func keysWithSiblings(
@@ -373,29 +380,13 @@ final class DictionarySnapshot: RecordSnapshot {
         }.mapValues(\.id)
     }
 
-    private func hash(_ live: [UInt64: Digest], level: Int, index: UInt64) -> Digest {
-        guard level > 0 else {
-            let first = index * DigestTree.leafSpan + 1
-            let records = live.filter { ($0.key - 1) / DigestTree.leafSpan == index }
-                .sorted { $0.key < $1.key }.map { (UInt8($0.key - first), $0.value) }
-            return DigestTree.hash(leaf: index, records: records.map { (offset: $0.0, id: $0.1) })
-        }
-        let span = (0..<level).reduce(DigestTree.leafSpan) { span, _ in span * DigestTree.fanOut }
-        guard live.keys.contains(where: { ($0 - 1) / span == index }) else { return .zero }
-        return DigestTree.hash(
-            index: index,
-            children: (0..<DigestTree.fanOut).map {
-                hash(live, level: level - 1, index: index * DigestTree.fanOut + $0)
-            })
-    }
-
     func trie(of scope: Scope) -> AuthorTrie {
         var logs = ComparedLogs(
             state.logs.filter { $0.key.scope == scope && $0.value.end != nil }.map { log, content in
                 let height = DigestTree.height(of: content.head.frontier)
                 return LogState(
                     author: log.author, frontier: content.head.frontier,
-                    root: hash(live(log), level: height, index: 0))
+                    root: subtreeHash(live(log), level: height, index: 0))
             })
         for (log, content) in state.logs where log.scope == scope && log.author.generation.isSummary
         {
@@ -407,7 +398,7 @@ final class DictionarySnapshot: RecordSnapshot {
     func children(of author: Author, in scope: Scope, level: Int, index: UInt64) -> [Digest] {
         let live = live(LogName(scope: scope, author: author))
         return (0..<DigestTree.fanOut).map {
-            hash(live, level: level - 1, index: index * DigestTree.fanOut + $0)
+            subtreeHash(live, level: level - 1, index: index * DigestTree.fanOut + $0)
         }
     }
 
@@ -423,4 +414,39 @@ final class DictionarySnapshot: RecordSnapshot {
 
 extension [ClosedRange<UInt64>] {
     fileprivate func anyContains(_ value: UInt64) -> Bool { contains { $0.contains(value) } }
+}
+
+private func subtreeHash(_ live: [UInt64: Digest], level: Int, index: UInt64) -> Digest {
+    guard level > 0 else {
+        let first = index * DigestTree.leafSpan + 1
+        let records = live.filter { ($0.key - 1) / DigestTree.leafSpan == index }
+            .sorted { $0.key < $1.key }.map { (UInt8($0.key - first), $0.value) }
+        return DigestTree.hash(leaf: index, records: records.map { (offset: $0.0, id: $0.1) })
+    }
+    let span = (0..<level).reduce(DigestTree.leafSpan) { span, _ in span * DigestTree.fanOut }
+    guard live.keys.contains(where: { ($0 - 1) / span == index }) else { return .zero }
+    return DigestTree.hash(
+        index: index,
+        children: (0..<DigestTree.fanOut).map {
+            subtreeHash(live, level: level - 1, index: index * DigestTree.fanOut + $0)
+        })
+}
+
+extension KeyBound {
+    fileprivate func select(from sorted: [[UInt8]]) -> [[UInt8]] {
+        switch self {
+        case .from(let low): sorted.filter { !$0.lexicographicallyPrecedes(low) }
+        case .before(let high): sorted.filter { $0.lexicographicallyPrecedes(high) }.reversed()
+        }
+    }
+}
+
+extension VerifiedRow {
+    fileprivate init(_ version: RecordVersion, at position: FeedPosition) throws {
+        guard let record = EncodedRecord(version.record.encoded) else {
+            throw WireError.invalid("record")
+        }
+        self.init(
+            record, id: version.id, dot: version.dot, merge: version.merge, position: position)
+    }
 }

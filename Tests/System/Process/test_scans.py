@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Queries with scan=true. test_query_properties.py covers the types of values."""
 
+import json
 import os
 import time
 import unittest
@@ -138,6 +139,28 @@ class Scans(unittest.TestCase):
         self.assertEqual([one["key"] for one in self.records("times", order="_written_ms.desc", limit=1)], list("acb"))
         self.assertEqual(keys(self.final("times", _written_ms=[f"gt.{written['b']}", f"lt.{written['a']}"])), ["c"])
         self.assertIn("scan=true", str(self.get("times", 400, order="_written_ms", scan="false")))
+
+    def test_newest_first_reads_only_its_page_after_one_scan(self):
+        self.create("recent", {f"k{n * 37 % 2100:04}": n for n in range(2100)})
+        query = {"order": "_written_ms.desc", "limit": 20}
+        first = self.final("recent", **query)
+        self.assertEqual(first["scan"]["read"], 2100)
+        self.write("recent", dict.fromkeys(keys(first)[:15]) | {"k0000": 1, "new": 1})
+        listed = map(json.loads, self.server.ctl("export", "recent").stdout.splitlines())
+        expected = [one["key"] for one in sorted(listed, key=lambda one: -one["written_ms"])]
+        first = self.get("recent", **query)
+        second = self.get("recent", **query, page=first["page"])
+        self.assertEqual(keys(first) + keys(second), expected[:40])
+        self.assertLess(first["scan"]["read"] + second["scan"]["read"], 80)
+        # This page lies beyond the keys that the server has kept.
+        self.assertEqual(keys(self.final("recent", **query, page="p1200")), expected[1200:1220])
+
+    def test_totals_and_warnings_cover_records_outside_the_page(self):
+        self.create("sizes", {f"k{n:02}": {"n": n if n < 40 else str(n)} for n in range(60)})
+        query = {"order": "n", "total": "true", "limit": 2}
+        result = self.final("sizes", **query, page=self.final("sizes", **query)["page"])
+        self.assertEqual((keys(result), result["total"]), (["k02", "k03"], 60))
+        self.assertIn("in 20 records", result["warnings"][0]["message"])
 
     def test_a_search_covers_the_key_and_all_values(self):
         self.create("menu", {"beer": {"name": "Weißbier", "tags": [{"ean": 4006381}]}, "cake": "Éclair"})

@@ -8,6 +8,21 @@ import MeshStore
 import MeshTesting
 import Testing
 
+extension RecordSnapshot {
+    /// The keys that a cursor visits if it is paused after each.
+    fileprivate func visitedKeys(in scope: Scope, descends: Bool = false) throws -> [String] {
+        var cursor = KeyCursor(prefix: [], descends: descends)
+        var keys: [String] = []
+        while !cursor.isFinished {
+            try cursor.read(scope, in: self) { rows in
+                keys.append("\(try rows.state().key)")
+                return false
+            }
+        }
+        return keys
+    }
+}
+
 /// A server with one register namespace, opened as `meshd` opens it.
 struct MenuServer {
     let scope = Scope("menu@all")!
@@ -41,7 +56,7 @@ struct MenuServer {
     /// The keys that a whole list has to load, tombstones included.
     func loadedCount() throws -> Int {
         try store.reader.read {
-            try $0.statesSkippingTombstones(in: scope, from: [], including: true, limit: 1000).count
+            try $0.visitedKeys(in: scope).count
         }
     }
 
@@ -78,9 +93,8 @@ struct MenuServer {
             server.identity,
             "UPDATE record SET bytes = x'00' WHERE key > 'k10000' AND key < 'k10300'")
         try server.store.reader.read { snapshot in
-            let found = try snapshot.statesSkippingTombstones(
-                in: server.scope, from: [], including: true, limit: 10)
-            #expect(found.map(\.key) == [Array("k10300".utf8)])
+            let found: [String] = try snapshot.visitedKeys(in: server.scope)
+            #expect(found == ["k10300"])
             #expect(snapshot.corruptItems.isEmpty)
         }
         #expect(try server.listed() == ["k10300"])
@@ -104,6 +118,10 @@ struct MenuServer {
             if round == 30 { try server.restart() }
             #expect(try server.listed() == present.sorted().map(MenuServer.key))
             #expect(try server.loadedCount() == present.count)
+            let descending: [String] = try server.store.reader.read {
+                try $0.visitedKeys(in: server.scope, descends: true)
+            }
+            #expect(descending == present.sorted(by: >).map(MenuServer.key))
         }
     }
 

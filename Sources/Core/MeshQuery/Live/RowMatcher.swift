@@ -113,8 +113,8 @@ package struct RowMatcher {
         return bytes.starts(with: parts[0]) && parts.allSatisfy { bytes.containsBytes($0) }
     }
 
-    /// Null sorts first, then numbers and booleans, then text.
-    private func compare(_ one: Scalar, _ other: Scalar, isBytewise: Bool) -> Int? {
+    /// Null sorts first, then numbers and booleans, then text. An uncertain result is nil.
+    package func compare(_ one: Scalar, _ other: Scalar, isBytewise: Bool) -> Int? {
         switch (one, other) {
         case (.null, .null): return 0
         case (.text(let left), .text(let right)):

@@ -91,7 +91,7 @@ package struct Record: Hashable, Sendable {
 
     /// The content hash of an encoded record, which does not depend on its author.
     package static func id(of encoded: [UInt8], in mesh: MeshID) -> Digest {
-        Blake2b.hash(SigningContext.record.message(mesh: mesh, body: encoded))
+        SigningContext.record.hash(mesh: mesh, body: encoded)
     }
 }
 

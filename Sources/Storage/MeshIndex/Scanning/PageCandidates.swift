@@ -2,7 +2,6 @@
 
 internal import MeshCore
 internal import MeshQuery
-internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
@@ -17,37 +16,21 @@ struct PageCandidates: Sendable {
     private static let pageBytes: Int = 4096
 
     private let database: DatabasePool
-    private let tables: IndexTables
-    /// The query without its search and its count, which this type evaluates itself.
+    private let plan: ScanPlan
+    private var tables: IndexTables { plan.tables }
+    /// The query without its search and its count, which the scan evaluates itself.
     private let query: Query
-    private let search: SubstringSearch
-    /// The position of `_written_ms` among the fields.
-    private let writeTimeField: Int?
 
+    /// The number of matches so far, which is valid only if the query wants a total.
     private(set) var matchCount: Int = 0
-    /// The key of the row after the page, once there is one.
-    private(set) var lastKey: [UInt8]?
+    /// The row after the page, once there is one.
+    private(set) var end: SortKey?
 
-    /// - Parameter declared: The namespace's index, if any, which supplies field types and locale.
-    /// - Parameter audience: Which sites replicate the namespace.
-    init(for query: Query, declared: IndexDefinition?, audience: String) throws {
-        let paths: Set<FieldPath> = Set(query.uses.map(\.path).filter { !$0.isBuiltIn })
-        guard paths.count <= IndexDefinition.fieldsMax else {
-            throw QueryError("a scan can use at most \(IndexDefinition.fieldsMax) fields")
-        }
-        let fields: [IndexDefinition.Field] = paths.map { path in
-            .init(path, declared?.kind(of: path) ?? (path == .written ? .number : .any))
-        }
-        tables = IndexTables(
-            number: 0, IndexDefinition(fields: fields, locale: declared?.locale), audience: audience
-        )
-        // `_written_ms` is the time of the write, unless the index declares a field of that name.
-        writeTimeField =
-            declared?.kind(of: .written) == nil
-            ? tables.extractor.fields.firstIndex { $0.path == .written } : nil
-        search = try SubstringSearch(query.text ?? "")
+    init(for query: Query, plan: ScanPlan) throws {
+        self.plan = plan
         var sqlQuery: Query = query
-        (sqlQuery.text, sqlQuery.wantsTotal) = (nil, false)
+        sqlQuery.text = nil
+        sqlQuery.wantsTotal = false
         self.query = sqlQuery
         database = try Self.open()
         try database.write(tables.create)
@@ -66,16 +49,22 @@ struct PageCandidates: Sendable {
         return try DatabasePool(path: Database.inMemory, options: options)
     }
 
+    func newBatch() -> ScanBatch { ScanBatch(plan, end: end) }
+
     /// Counts the matches among further records, and keeps only the rows that the page may need.
-    mutating func add(_ records: [(scope: Scope, state: KeyState)]) throws {
-        let (count, key): (Int, [UInt8]?) = try database.write { db in
-            let lastID = try db.integer("SELECT coalesce(max(id), 0) FROM \(tables.rows)")
-            try insert(records, into: db)
-            return try StepMeter.measure(db) { meter in
-                try prune(db, countingAfter: Int64(lastID), meter: meter)
-            }
+    mutating func add(_ scanned: consuming ScanBatch) throws {
+        var batch: ScanBatch = scanned
+        // If the records arrive from worst to best, the best few rule out the others.
+        try insert(batch.takeBest(query.page.offset + query.limit + 2))
+        batch.narrow(to: end)
+        try insert(batch.rows)
+        matchCount += batch.omittedCount
+        if batch.omittedFields.isEmpty { return }
+        try database.write { db in
+            var writer = IndexWriter(tables, db)
+            for fields in batch.omittedFields { writer.count(fields) }
+            try writer.finish()
         }
-        (matchCount, lastKey) = (matchCount + count, key)
     }
 
     /// The page, with the records as they are now.
@@ -87,28 +76,29 @@ struct PageCandidates: Sendable {
         }
     }
 
-    private func insert(_ records: [(scope: Scope, state: KeyState)], into db: Database) throws {
-        var writer = IndexWriter(tables, db)
-        for (scope, state) in records {
-            // In an append-only namespace, a key can have several records. Each gets a row.
-            for (entry, version) in state.listed.enumerated()
-            where try search.matches(key: state.key, body: version.record.body) {
-                var extract: ExtractedFields = tables.extractor.extract(version.record.body)
-                if let writeTimeField {
-                    let time = Int64(clamping: version.record.stamp.milliseconds)
-                    extract.fields[writeTimeField] = Cell(.integer(time), .plain)
-                    extract.implicitListValues.removeAll { $0.field == writeTimeField }
-                }
-                try writer.add(extract, of: KeyName(scope: scope, key: state.key), entry: entry)
+    private mutating func insert(_ rows: [ScanBatch.Row]) throws {
+        if rows.isEmpty { return }
+        let pruned: (matches: Int, end: SortKey?) = try database.write { db in
+            let lastID = try db.integer("SELECT coalesce(max(id), 0) FROM \(tables.rows)")
+            var writer = IndexWriter(tables, db)
+            for row in rows {
+                let name = KeyName(scope: row.scope, key: try RecordKey(validating: row.order.key))
+                let fields = row.fields ?? plan.fields(of: [], writtenMs: row.writtenMs)
+                try writer.add(fields, of: name, entry: row.entry)
+            }
+            try writer.finish()
+            return try StepMeter.measure(db) { meter in
+                try prune(db, countingAfter: Int64(lastID), meter: meter)
             }
         }
-        try writer.finish()
+        matchCount += pruned.matches
+        end = pruned.end
     }
 
     /// Counts the new matches, and deletes the rows after the page. Their statistics remain, so
     /// that warnings cover them.
     private func prune(_ db: Database, countingAfter lastID: Int64, meter: StepMeter) throws
-        -> (matches: Int, lastKey: [UInt8]?)
+        -> (matches: Int, end: SortKey?)
     {
         var throughPage: Query = query
         (throughPage.limit, throughPage.page.offset) = (query.page.offset + query.limit, 0)
@@ -129,11 +119,9 @@ struct PageCandidates: Sendable {
         for table in [tables.members] + tables.extractor.lists.indices.map(tables.elements) {
             try db.run("DELETE FROM \(table) WHERE doc NOT IN kept")
         }
-        // Each row ends with the three tie-breakers: key, site and entry.
-        guard rows.count > throughPage.limit, case .text(let key)? = rows.last?.suffix(3).first
-        else {
+        guard rows.count > throughPage.limit, let last: IndexRow = rows.last else {
             return (count, nil)
         }
-        return (count, key)
+        return (count, SortKey(row: last.dropFirst().map { Scalar($0) }))
     }
 }

@@ -20,6 +20,8 @@ final class PausedScans: Sendable {
         let expiry: ContinuousClock.Instant
     }
 
+    /// What finished scans have left for later queries.
+    let newest: NewestKeysCache = NewestKeysCache()
     private let entries = Mutex<[Entry]>([])
 
     /// - Returns: the token that resumes the scan.
@@ -46,6 +48,7 @@ final class PausedScans: Sendable {
     }
 
     func removeAll(of namespace: String) {
+        newest.removeAll(of: namespace)
         entries.withLock { $0.removeAll { $0.query.namespace == namespace } }
     }
 

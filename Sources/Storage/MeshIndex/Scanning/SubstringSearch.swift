@@ -11,6 +11,8 @@ struct SubstringSearch: Sendable {
         words = try TextSearch.foldedWords(of: text).map { Array($0.utf8) }
     }
 
+    var isEmpty: Bool { words.isEmpty }
+
     func matches(key: RecordKey, body: [UInt8]) throws -> Bool {
         if words.isEmpty { return true }
         let texts: [[UInt8]] = try (["\(key)"] + Self.texts(of: body)).map {

@@ -73,22 +73,20 @@ final class PostgresSnapshot: RecordSnapshot {
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [[UInt8]] {
         let bound: SQL = including ? "key >= \(start)" : "key > \(start)"
-        return try liveKeys(in: scope, where: "\(bound) ORDER BY key LIMIT \(limit)")
-    }
-
-    func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]] {
-        try liveKeys(in: scope, where: "key < \(end) ORDER BY key DESC LIMIT \(limit)")
-    }
-
-    private func liveKeys(in scope: Scope, where condition: SQL) throws -> [[UInt8]] {
         let keys = try session.rows(
             """
             SELECT DISTINCT key FROM holdfast.record WHERE \(within(scope)) AND gone IS NULL
-            AND \(condition)
+            AND \(bound) ORDER BY key LIMIT \(limit)
             """
         ).map { $0.bytes(0) }
         planReadAhead(of: keys, in: scope)
         return keys
+    }
+
+    func hasSiblings(_ key: KeyName) throws -> Bool { try readAhead.hasSiblings(key) }
+
+    func liveRows(in scope: Scope, _ bound: KeyBound, visit: (VerifiedRow) throws -> Bool) throws {
+        try records.liveRows(in: scope, bound, visit: visit)
     }
 
     func keysWithSiblings(

@@ -11,6 +11,7 @@ struct ReadAhead {
     private let queries: RecordQueries
     private var expected: [KeyName] = []
     private var versions: [KeyName: [RecordRow]] = [:]
+    private var haveSiblings: [KeyName: Bool] = [:]
     private var window: (span: Span, rows: [RecordRow])?
 
     init(_ queries: RecordQueries) { self.queries = queries }
@@ -26,6 +27,12 @@ struct ReadAhead {
         }
         versions = try queries.versions(of: Array(batch)).get()
         return versions[key] ?? []
+    }
+
+    mutating func hasSiblings(_ key: KeyName) throws -> Bool {
+        if let cached = haveSiblings[key] { return cached }
+        haveSiblings = try queries.haveSiblings([key] + expected)
+        return haveSiblings[key] ?? true
     }
 
     /// Reads further than asked once a reader walks along a log.

@@ -3,6 +3,7 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshStore
 
 /// A record whose bytes match its hash.
 struct RecordRow {
@@ -27,6 +28,9 @@ struct RecordQueries {
     /// merge kind and 7 its feed position. 8 is `RecordRow.undoBucket`, and 9 is `supersededAt`.
     private static let columns: SQL =
         "scope, author, sequence, id, bytes, key, merge, arrival, share, gone"
+
+    /// The rows that `liveRows` fetches at a time. The unused rest of the last batch is wasted.
+    private static let rowsPerBatch: Int = 64
 
     let session: Session
 
@@ -71,6 +75,43 @@ struct RecordQueries {
                 versions[KeyName(scope: row.log.scope, key: row.version.record.key)]?.append(row)
             }
             return versions
+        }
+    }
+
+    /// Whether each of the keys has several live versions.
+    func haveSiblings(_ names: [KeyName]) throws -> [KeyName: Bool] {
+        let numbers: [Int] = try session.rows(
+            """
+            SELECT number FROM unnest(\(each: names.map(\.scope)), \(each: names.map(\.key.utf8)))
+            WITH ORDINALITY u(scope, key, number) WHERE EXISTS (
+                SELECT FROM holdfast.record WHERE store = \(session.store) AND scope = u.scope
+                AND key = u.key AND gone IS NULL OFFSET 1)
+            """
+        ).map { $0.int(0) }
+        let found: Set<Int> = Set(numbers)
+        return Dictionary(zip(names, 1...).map { ($0, found.contains($1)) }) { first, _ in first }
+    }
+
+    func liveRows(in scope: Scope, _ bound: KeyBound, visit: (VerifiedRow) throws -> Bool) throws {
+        var start: KeyBound = bound
+        while true {
+            let range: SQL =
+                switch start {
+                case .from(let key): "key >= \(key) ORDER BY key"
+                case .before(let key): "key < \(key) ORDER BY key DESC"
+                }
+            // `WITH TIES` keeps the rows of a key in one batch.
+            let rows: [Row] = try matching(
+                """
+                store = \(session.store) AND scope = \(scope) AND gone IS NULL AND \(range)
+                FETCH FIRST (\(Self.rowsPerBatch)) ROWS WITH TIES
+                """
+            ).get()
+            for row in rows {
+                if let verified = verified(row, of: try row.log()), try !visit(verified) { return }
+            }
+            guard rows.count >= Self.rowsPerBatch, let last: Row = rows.last else { return }
+            start = start.past(last.bytes(5))
         }
     }
 
@@ -170,22 +211,33 @@ struct RecordQueries {
         ).map { Set(try $0.map { try $0.log() }) }
     }
 
-    /// Decodes a row. A corrupt one is reported, so that a peer sends it again.
-    func verify(_ row: Row) throws -> RecordRow? {
-        let (log, sequence, id) = (try row.log(), row.unsigned(2), row.digest(3))
-        let bytes = session.decrypted(row.bytes(4))
-        guard Record.id(of: bytes, in: session.mesh) == id,
-            let record = try? Record(decoding: bytes), record.key.utf8 == row.bytes(5),
+    /// A corrupt row is reported, so that a peer sends it again.
+    private func verified(_ row: Row, of log: LogName) -> VerifiedRow? {
+        let dot = Dot(author: log.author, sequence: row.unsigned(2))
+        let id: Digest = row.digest(3)
+        let bytes: [UInt8] = session.decrypted(row.bytes(4))
+        guard Record.id(of: bytes, in: session.mesh) == id, let record = EncodedRecord(bytes),
+            record.compareKey(to: row.bytes(5)) == 0,
             let merge = UInt8(exactly: row.int(6)).flatMap(MergeKind.init)
         else {
-            session.corruptItems.insert(.record(log, sequence))
+            session.corruptItems.insert(.record(log, dot.sequence))
             return nil
         }
-        let dot = Dot(author: log.author, sequence: sequence)
+        return VerifiedRow(
+            record, id: id, dot: dot, merge: merge, position: FeedPosition(column: row.unsigned(7)))
+    }
+
+    /// Verifies a row, and decodes its record.
+    func verify(_ row: Row) throws -> RecordRow? {
+        let log: LogName = try row.log()
+        guard let verified: VerifiedRow = verified(row, of: log) else { return nil }
+        guard let version: RecordVersion = try? verified.decoded() else {
+            session.corruptItems.insert(.record(log, verified.dot.sequence))
+            return nil
+        }
         return RecordRow(
-            log: log, version: RecordVersion(dot: dot, id: id, record: record, merge: merge),
-            bytes: bytes, storedByteCount: row.bytes(4).count,
-            position: FeedPosition(column: row.unsigned(7)),
+            log: log, version: version, bytes: verified.record.bytes,
+            storedByteCount: row.bytes(4).count, position: verified.position,
             undoBucket: row.isNull(8) ? nil : UndoBucket(number: Int64(row.int(8))),
             supersededAt: row.isNull(9) ? nil : FeedPosition(column: row.unsigned(9)))
     }

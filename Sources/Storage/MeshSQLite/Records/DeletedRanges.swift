@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshSQL
+internal import MeshStore
 
 /// Stores ranges of consecutive deleted keys, which a key listing skips in one seek. A key is
 /// deleted if all its live records (not superseded, so `gone IS NULL`) are tombstones.
@@ -45,6 +46,18 @@ struct DeletedRanges {
             return checksum(of: range) == row.bits(2) && !range.last.lexicographicallyPrecedes(key)
                 ? range : nil
         }.flatMap(\.self)
+    }
+
+    /// Where a read continues beyond the range that contains a key; nil if there is none.
+    func skip(_ key: [UInt8], from bound: KeyBound) throws -> KeyBound? {
+        guard let range: KeyRange = try range(containing: key) else { return nil }
+        // A corrupt index may lead backwards, and the read must still end.
+        return switch bound {
+        case .from(let low):
+            range.last.lexicographicallyPrecedes(low) ? nil : bound.past(range.last)
+        case .before(let high):
+            range.first.lexicographicallyPrecedes(high) ? bound.past(range.first) : nil
+        }
     }
 
     /// Rewrites the ranges between the two neighbours of a key that has changed.

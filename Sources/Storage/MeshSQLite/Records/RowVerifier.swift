@@ -55,7 +55,7 @@ final class RowVerifier {
     /// If only the checksum or the stored hash is corrupt, the record is still returned. Otherwise
     /// a client would see no value and might write the key. That write would replace the intact
     /// record on every server.
-    func record(_ row: SQLRow) throws -> RecordRow? {
+    func verified(_ row: SQLRow) throws -> VerifiedRow? {
         let feedPosition = row.sequence(0)
         let bytes = cipher.decrypted(row.bytes(6))
         let computedHash = Record.id(of: bytes, in: mesh)
@@ -74,17 +74,29 @@ final class RowVerifier {
         }
         if !matchesChecksum { report(.record(log, metadata.sequence)) }
         let areBytesCorrupt = matchesChecksum && computedHash != metadata.id
-        guard !areBytesCorrupt, let record = try? Record(decoding: bytes),
-            row.isText(4), row.bytes(4) == record.key.utf8
+        guard !areBytesCorrupt, let record = EncodedRecord(bytes), row.isText(4),
+            record.hasKey(row.buffer(4))
         else {
             report(.record(log, metadata.sequence))
             return nil
         }
-        let dot = Dot(author: log.author, sequence: metadata.sequence)
+        return VerifiedRow(
+            record, id: computedHash, dot: Dot(author: log.author, sequence: metadata.sequence),
+            merge: merge, position: FeedPosition(column: feedPosition))
+    }
+
+    /// Verifies a row, and decodes its record.
+    func record(_ row: SQLRow) throws -> RecordRow? {
+        guard let verified: VerifiedRow = try verified(row),
+            let log = try caches.logName(db, LogKey(scope: row.int(1), author: row.int(2)))
+        else { return nil }
+        guard let version: RecordVersion = try? verified.decoded() else {
+            report(.record(log, verified.dot.sequence))
+            return nil
+        }
         return RecordRow(
-            feedPosition: feedPosition, log: log,
-            version: RecordVersion(dot: dot, id: computedHash, record: record, merge: merge),
-            bytes: bytes, supersededAt: metadata.superseded?.0)
+            feedPosition: verified.position.column, log: log, version: version,
+            bytes: verified.record.bytes, supersededAt: row.isNull(8) ? nil : row.sequence(8))
     }
 
     func records(_ clauses: String, _ values: SQLValue...) throws -> [RecordRow] {

@@ -24,6 +24,8 @@ final class SQLiteCaches {
     private var names = Names()
     private let readerConnection: Database?  // Nil for the writer.
     private var authorIDs: [Author: Int64] = [:]
+    /// Consecutive rows mostly belong to one log.
+    private var lastLog: (key: LogKey, name: LogName)?
     var logsByNode = NodeLogsCache()
     /// How many superseded records are retained under each quota; nil until first requested.
     var undoBucketUsage: [UndoBucket: UndoUsage]?
@@ -47,7 +49,11 @@ final class SQLiteCaches {
         undoBucketUsage = nil
     }
 
-    func invalidateAuthors() { (authorIDs, names.authors) = ([:], [:]) }
+    func invalidateAuthors() {
+        authorIDs = [:]
+        names.authors = [:]
+        lastLog = nil
+    }
 
     func trim() {
         if authorIDs.count > StoreLimits.cacheEntries { invalidateAuthors() }
@@ -103,10 +109,13 @@ final class SQLiteCaches {
     }
 
     func logName(_ db: Database, _ key: LogKey) throws -> LogName? {
+        if let lastLog, lastLog.key == key { return lastLog.name }
         guard let scope = try self.scope(db, key.scope),
             let author = try self.author(db, key.author)
         else { return nil }
-        return LogName(scope: scope, author: author)
+        let name = LogName(scope: scope, author: author)
+        lastLog = (key, name)
+        return name
     }
 
     // MARK: For the writer

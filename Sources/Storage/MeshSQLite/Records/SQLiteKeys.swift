@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
+internal import MeshStore
 
 /// Lookups and scans by key. They see only live records, which no other record has superseded
 /// (`gone IS NULL`). A key's *state* is the list of its live versions.
@@ -28,14 +29,49 @@ extension SQLiteSnapshot {
         ) { $0.bytes(0) }
     }
 
-    func keys(in scope: Scope, before end: [UInt8], limit: Int) throws -> [[UInt8]] {
-        guard let id = try caches.scopeID(db, scope) else { return [] }
-        return try db.rows(
-            """
-            SELECT DISTINCT key FROM record WHERE scope = ? AND gone IS NULL AND key < ?
-            ORDER BY key DESC LIMIT ?
-            """, .int(id), .text(end), .int(Int64(limit))
-        ) { $0.bytes(0) }
+    func hasSiblings(_ key: KeyName) throws -> Bool {
+        guard let scope = try caches.scopeID(db, key.scope) else { return false }
+        return try db.first(
+            "SELECT 1 FROM record WHERE scope = ? AND key = ? AND gone IS NULL LIMIT 1 OFFSET 1",
+            .int(scope), .text(key.key.utf8)
+        ) { _ in true } ?? false
+    }
+
+    func liveRows(in scope: Scope, _ bound: KeyBound, visit: (VerifiedRow) throws -> Bool) throws {
+        guard let id = try caches.scopeID(db, scope) else { return }
+        var areRangesUsable: Bool?
+        var next: KeyBound? = bound
+        while let start: KeyBound = next {
+            next = nil
+            try eachLiveRow(in: id, start) { row in
+                guard let verified: VerifiedRow = try verifier.verified(row) else { return true }
+                guard verified.record.kind == .delete else { return try visit(verified) }
+                // The initialiser returns nil if the stored ranges of deleted keys are stale.
+                if areRangesUsable == nil { areRangesUsable = try DeletedRangeBackfill(db) != nil }
+                if areRangesUsable == true {
+                    next = try DeletedRanges(scope: id, db: db).skip(
+                        verified.record.key, from: start)
+                }
+                return try next == nil && visit(verified)
+            }
+        }
+    }
+
+    private func eachLiveRow(in scope: Int64, _ bound: KeyBound, visit: (SQLRow) throws -> Bool)
+        throws
+    {
+        let select: String =
+            "SELECT \(RowVerifier.recordColumns) FROM record WHERE scope = ? AND gone IS NULL"
+        switch bound {
+        case .from(let key):
+            try db.each(
+                "\(select) AND key >= ? ORDER BY key", list: [.int(scope), .text(key)], visit: visit
+            )
+        case .before(let key):
+            try db.each(
+                "\(select) AND key < ? ORDER BY key DESC", list: [.int(scope), .text(key)],
+                visit: visit)
+        }
     }
 
     typealias KeyVersions = (
@@ -46,57 +82,17 @@ extension SQLiteSnapshot {
         in scope: Scope, from start: [UInt8], including includesStart: Bool, limit: Int
     ) throws -> [KeyVersions] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
-        return try states(in: id, from: start, including: includesStart, limit: limit) { _ in nil }
-    }
-
-    func statesSkippingTombstones(
-        in scope: Scope, from start: [UInt8], including includesStart: Bool, limit: Int
-    ) throws -> [KeyVersions] {
-        guard let id = try caches.scopeID(db, scope) else { return [] }
-        var areRangesUsable: Bool?
-        return try states(in: id, from: start, including: includesStart, limit: limit) { key in
-            // The initialiser returns nil if the stored ranges of deleted keys are stale.
-            if areRangesUsable == nil { areRangesUsable = try DeletedRangeBackfill(db) != nil }
-            guard areRangesUsable == true else { return nil }
-            return try DeletedRanges(scope: id, db: db).range(containing: key)?.last
-        }
-    }
-
-    /// Reads all versions of all keys in one pass over the index.
-    ///
-    /// - Parameter endOfDeletedRange: Given a deleted key, returns the last of the consecutive
-    ///   deleted keys, after which the scan resumes. If it returns nil, nothing is skipped.
-    private func states(
-        in scope: Int64, from start: [UInt8], including includesStart: Bool, limit: Int,
-        endOfDeletedRange: ([UInt8]) throws -> [UInt8]?
-    ) throws -> [KeyVersions] {
         var all: [KeyVersions] = []
-        var (nextStart, comparison) = (Optional(start), includesStart ? ">=" : ">")
-        while let start = nextStart.take() {
-            try db.each(
-                """
-                SELECT \(RowVerifier.recordColumns) FROM record WHERE scope = ? AND gone IS NULL
-                AND key \(comparison) ? ORDER BY key
-                """, list: [.int(scope), .text(start)]
-            ) { row in
-                let key = row.bytes(4)  // The position of `key` in `recordColumns`.
-                let isNewKey = all.last?.key != key
-                if isNewKey, all.count == limit { return false }  // False ends the query.
-                let verified = try verifier.record(row)
-                // A corrupt index may lead backwards, and the scan must still end.
-                if isNewKey, verified?.version.record.kind == .delete,
-                    start.lexicographicallyPrecedes(key)
-                {
-                    nextStart = try endOfDeletedRange(key)
-                    if nextStart != nil { return false }
-                }
-                if isNewKey { all.append((key, [])) }
-                guard let verified else { return true }
-                all[all.count - 1].versions.append(
-                    (verified.version, FeedPosition(column: verified.feedPosition)))
-                return true
+        try eachLiveRow(in: id, .from(includesStart ? start : start + [0])) { row in
+            let key = row.bytes(4)  // The position of `key` in `recordColumns`.
+            if all.last?.key != key {
+                if all.count == limit { return false }
+                all.append((key, []))
             }
-            comparison = ">"
+            guard let verified = try verifier.record(row) else { return true }
+            all[all.count - 1].versions.append(
+                (verified.version, FeedPosition(column: verified.feedPosition)))
+            return true
         }
         return all
     }

@@ -278,9 +278,9 @@ package struct PagedFeed: Sendable {
         for row in rows {
             if page.isFull { return }
             let version = StoredVersion(row.version, at: row.position)
+            let name = KeyName(scope: scope, key: version.record.key)
             let versions =
-                row.position > position
-                ? nil : try versions(of: version.record.key, in: scope, from: snapshot)
+                row.position > position ? nil : try versions(of: name, version, from: snapshot)
             page.add(followers[scope]?.scan(version, of: versions, head: head, cursor: position))
         }
         if rows.count < Self.rowsPerRead { followers[scope]?.finishLog(head: head) }
@@ -309,8 +309,8 @@ package struct PagedFeed: Sendable {
                     if scopeBeingScanned != nil { break }
                 }
                 let name = KeyName(scope: scope, key: key)
-                let versions = try loaded[name] ?? versions(of: key, in: scope, from: snapshot)
-                loaded[name] = versions
+                let versions = try loaded[name] ?? versions(of: name, version, from: snapshot)
+                if let versions, versions.count > 1 { loaded[name] = versions }
                 let cause: Removal? =
                     version == nil && versions?.isEmpty == true
                     ? try store.purging.removalCause(
@@ -411,12 +411,12 @@ package struct PagedFeed: Sendable {
 
     /// Returns nil for a key that the consumer does not receive, and [] for a key without records.
     private func versions(
-        of key: RecordKey, in scope: Scope, from snapshot: any RecordSnapshot
+        of name: KeyName, _ known: StoredVersion?, from snapshot: any RecordSnapshot
     ) throws -> [StoredVersion]? {
-        guard !FilePart.isPart(key), filter.includesKey(scope, key) else { return nil }
-        return try snapshot.versions(of: KeyName(scope: scope, key: key)).map {
-            StoredVersion($0.version, at: $0.position)
+        guard !FilePart.isPart(name.key), filter.includesKey(name.scope, name.key) else {
+            return nil
         }
+        return try snapshot.versions(of: name, including: known)
     }
 }
 
