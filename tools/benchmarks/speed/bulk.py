@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Subjects with a fixed amount of work per round: an import, and filling a new server."""
+"""Subjects with a fixed amount of work per round: an import, reads of a whole namespace, and filling a new server."""
 
 import os
 import signal
 import time
+from abc import abstractmethod
 
 from benchbed import Bed, product_rows
 from harness import Server, eventually
@@ -68,6 +69,99 @@ class SQLiteImport(Job):
         commands = [f".import --csv {self.rows} rows", "SELECT max(rowid) FROM rows"]
         count = int(self.bed.run("/usr/bin/sqlite3", self.database, *commands).stdout)
         return Result(count, time.monotonic() - start)
+
+
+class BulkRead(Subject):
+    """Reads the namespace `rec`. Its figures are per stored record, however many it reads."""
+
+    def __init__(self, bed: Bed) -> None:
+        self.site = Site(bed, get("/healthz"))
+        text = "long words about it " * 9
+        products = (
+            {"sku": f"{n:08}", "name": f"Jeans, size {n % 60}", "price": n * 7919 % ROWS, "stock": n % 50, "text": text}
+            for n in range(ROWS)
+        )
+        self.site.fill("rec", ((str(product["sku"]), product) for product in products))
+
+    @abstractmethod
+    def read(self) -> None:
+        """The measured work."""
+
+    def pids(self) -> list[int]:
+        return self.site.pids()
+
+    def run(self, seconds: float) -> Result:
+        start = time.monotonic()
+        self.read()
+        return Result(ROWS, time.monotonic() - start)
+
+    def count_allocations(self) -> AllocationCounter:
+        counter = self.site.count_allocations()
+        self.warm_up()
+        return counter
+
+
+def require_rows(count: int) -> None:
+    if count != ROWS:
+        raise RuntimeError(f"read {count} of {ROWS} records")
+
+
+class Export(BulkRead):
+    """Measures meshctl and the server together."""
+
+    def pids(self) -> list[int]:
+        return [os.getpid(), *super().pids()]
+
+    def read(self) -> None:
+        server = self.site.first
+        command = [server.programs / "meshctl", "export", "rec", f"--data={server.data}"]
+        self.site.bed.run("/bin/sh", "-c", 'exec "$@" > "$0"', self.site.bed.folder / "export", *command)
+
+    def verify(self) -> None:
+        path = self.site.bed.folder / "export"
+        require_rows(path.read_bytes().count(b"\n"))
+        path.unlink()
+
+
+class Feed(BulkRead):
+    def read(self) -> None:
+        response = self.site.send("POST", "/v1/changes", {"namespaces": ["rec"], "follow": False})
+        require_rows(response.body.count(b'"type":"change"'))
+
+
+class Scan(BulkRead):
+    """A query without an index, whose final response must contain `expect`."""
+
+    def __init__(self, bed: Bed, query: str, expect: str) -> None:
+        super().__init__(bed)
+        self.query = query
+        self.expect = expect
+
+    def read(self) -> None:
+        token = "true"
+        while token:
+            response = self.site.send("GET", f"/v1/records/rec?{self.query}&scan={token}")
+            token = response.json()["scan"].get("resume")
+        if self.expect.encode() not in response.body.replace(b" ", b""):
+            raise RuntimeError(f"the result of {self.query} lacks {self.expect}")
+
+
+class Newest(Scan):
+    """Each round follows a write, and with `restarts` also a restart."""
+
+    def __init__(self, bed: Bed, restarts: bool = False) -> None:
+        super().__init__(bed, "order=_written_ms.desc&limit=50", '"key"')
+        self.restarts = restarts
+        self.round = 0
+
+    def prepare(self) -> None:
+        if self.restarts:
+            self.site.first.stop()
+            self.site.start()
+            time.sleep(1)  # The work that follows a start would be measured.
+        self.round += 1
+        self.site.send("PUT", f"/v1/records/rec/new{self.round}", {})
+        self.expect = f'"key":"new{self.round}"'
 
 
 class Fill(Job):

@@ -14,7 +14,7 @@ from harness import TOP, eventually
 from load import INCREMENT, KEYS, OVERWRITE, PUBLISH, PUT, TILL, VALUE, Load, get, publish
 
 from . import growth
-from .bulk import Fill, Import, SignatureChecks, SQLiteImport
+from .bulk import ROWS, Export, Feed, Fill, Import, Newest, Scan, SignatureChecks, SQLiteImport
 from .rounds import Comparison, Factory, Plan, Report
 from .spaced import spaced_orders
 from .subjects import Nats, Site, StaticFiles, Subject
@@ -116,6 +116,14 @@ GROUPS: dict[str, dict[str, Callable[[Plan], Report]]] = {
         "get-many": cached_reads(records_with_token, KEYS),
         "get-cold": Comparison(partial(records, keys=COLD_KEYS, connections=1), {}),
         "subscribers": partial(subscribers, LIVE_QUERIES),
+    },
+    "bulk": {
+        "export": Comparison(Export, {}),
+        "count": Comparison(partial(Scan, query="total=true&values=false&limit=1", expect=f'"total":{ROWS}'), {}),
+        "sort": Comparison(partial(Scan, query="order=price.desc&limit=50", expect=f'"price":{ROWS - 1},'), {}),
+        "newest": Comparison(Newest, {}),
+        "newest-cold": Comparison(partial(Newest, restarts=True), {}),
+        "feed": Comparison(Feed, {}),
     },
     "growth": {
         "live-other": grown(partial(growth.LiveQueries, written="rec"), 0, LIVE_QUERIES),
