@@ -6,7 +6,7 @@ internal import MeshReplication
 package enum StoreLimits {
     static let jobsPerTransaction = 512
     /// A request or a peer's message beyond this size is *bulk*, which smaller ones may overtake.
-    static let smallWrite: WriteSize = WriteSize(rows: 128, bytes: 64 << 10)
+    static let smallWrite: WriteSize = WriteSize(rows: 128, bytes: 48 << 10)
     /// Jobs that wait for the writer. Further jobs are refused.
     static let jobsWaiting = 8192
     /// Entries in each in-memory cache of certificates, names or log metadata.

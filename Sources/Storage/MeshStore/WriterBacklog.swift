@@ -31,6 +31,8 @@ struct WriterBacklog {
 
     /// Transactions stay short for this long after a small write, because another is likely.
     private static let contentionMilliseconds: UInt64 = 10_000
+    /// A trim counts towards a transaction's bulk, but is not worth an extra sync to overtake.
+    private static let trimSize: WriteSize = WriteSize(rows: Trim.rowsMax, bytes: 0)
 
     private var entries: [Entry] = []
     private var hasOvertaken: Bool = false
@@ -54,6 +56,8 @@ struct WriterBacklog {
 
     mutating func add(_ entry: Entry) {
         if entry.bulk == nil, entry.job.isApplicationWrite { noteSmallWrite() }
+        // Every transaction asks for a trim until one has run.
+        if entry.job.isTrim, entries.contains(where: \.job.isTrim) { return }
         entries.append(entry)
     }
 
@@ -76,7 +80,10 @@ struct WriterBacklog {
         let limit: WriteSize = StoreLimits.bulkPerTransaction(isContended: isContended)
         var total: WriteSize = .zero
         let jobs: [StoreJob] = entries.prefix(StoreLimits.jobsPerTransaction)
-            .prefix { entry in entry.bulk.map { total.add($0, within: limit) } ?? true }
+            .prefix { entry in
+                let size: WriteSize? = entry.job.isTrim ? Self.trimSize : entry.bulk
+                return size.map { total.add($0, within: limit) } ?? true
+            }
             .map(\.job)
         entries.removeFirst(jobs.count)
         return jobs
@@ -104,6 +111,8 @@ struct WriterBacklog {
 }
 
 extension StoreJob {
+    fileprivate var isTrim: Bool { if case .trim = self { true } else { false } }
+
     fileprivate var isApplicationWrite: Bool {
         if case .write(let request, _) = self { !request.scope.isBuiltIn } else { false }
     }

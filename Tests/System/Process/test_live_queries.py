@@ -238,19 +238,18 @@ class Runs(Fixture):
 
 class Subscribers(Fixture):
     def test_a_stalled_client_delays_nobody_and_skips_results(self):
-        stalled, *others = (self.live("items?n=eq.1") for _ in range(3))
+        stalled, other = (self.live("items?n=eq.1") for _ in range(2))
         stalled.connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
         # Together, these results exceed the kernel's buffers.
-        for number in range(16):
-            self.write("PUT", "items/a", {"n": 1, "a": number, "padding": "x" * 500_000})
-            for live in others:
-                live.until(lambda live=live, number=number: self.numbers(live) == [number], number)
+        for number in range(100):
+            self.write("PUT", "items/a", {"n": 1, "a": number, "padding": "x" * 64_000})
+            other.until(lambda number=number: self.numbers(other) == [number], number)
         seen = []
-        while 15 not in seen:
+        while 99 not in seen:
             self.assertTrue(stalled.step())
             seen += self.numbers(stalled)
         self.assertEqual(seen, sorted(seen))
-        self.assertLess(len(set(seen)), 16)
+        self.assertLess(len(set(seen)), 100)
         self.write("DELETE", "items/a")
         stalled.expect()
 

@@ -72,6 +72,14 @@ import Testing
         expect([1, 2], [3])
     }
 
+    @Test mutating func `trims once, beside small writes but not beside a batch`() throws {
+        try write(1, 500)
+        for _ in 0..<2 { backlog.add(WriterBacklog.Entry(.trim)) }
+        expect([1], [500])
+        try write(2)
+        expect([0, 2], [])
+    }
+
     @Test mutating func `runs a barrier after every earlier write`() throws {
         try write(500, 501)
         backlog.add(WriterBacklog.Entry(.rebalanceRights([]) { _ in }))
