@@ -43,6 +43,8 @@ package enum JobResult: Sendable {
 /// Size limits of transactions. A metric or an error reports when one is reached.
 package enum RuleLimits {
     package static let batchWritesMax = 1000
+    /// A request with more records counts as bulk.
+    package static let smallWriteRecordsMax: Int = 128
     /// Several requests share one commit only while all their records fit in this many bytes.
     package static let sharedCommitBytesMax = 96 * 1024
     /// The maximum length of a *lineage*. A node starts a new log after a reboot, and the new log

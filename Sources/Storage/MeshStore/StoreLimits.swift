@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshReplication
+internal import MeshRules
 
 /// The store's upper limits. Exceeding one is counted or causes an error. See also `RuleLimits`.
 package enum StoreLimits {
     static let jobsPerTransaction = 512
     /// A request or a peer's message beyond this size is *bulk*, which smaller ones may overtake.
-    static let smallWrite: WriteSize = WriteSize(rows: 128, bytes: 48 << 10)
+    static let smallWrite: WriteSize = WriteSize(
+        rows: RuleLimits.smallWriteRecordsMax, bytes: 48 << 10)
     /// Jobs that wait for the writer. Further jobs are refused.
     static let jobsWaiting = 8192
     /// Entries in each in-memory cache of certificates, names or log metadata.

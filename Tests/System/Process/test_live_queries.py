@@ -264,6 +264,17 @@ class Subscribers(Fixture):
         for live in clients[1::2]:
             live.compare()
 
+    def test_an_expired_token_gets_no_further_result(self):
+        token = {"name": "till", "allow": ["items:r"], "expires_ms": int(1000 * time.time()) + 5000}
+        headers = {"Authorization": "Bearer " + self.server.admin("POST", "/v1/tokens", token).json()["secret"]}
+        till = Live(self, self.server, "/v1/records/items?n=eq.1", headers=headers)
+        self.write("PUT", "items/a", {"n": 1})
+        till.expect("a")
+        eventually(lambda: self.server.http(*till.request, headers).status == 401, "the token to expire")
+        self.write("PUT", "items/b", {"n": 1})
+        till.expect_end()
+        till.expect("a")
+
     @staticmethod
     def numbers(live):
         return [record["value"]["a"] for record in live.result["records"]]

@@ -97,3 +97,29 @@ import Testing
         expect([500, 3, 4])
     }
 }
+
+@Suite struct `A store with waiting batches` {
+    @Test func `commits a small write first, and each batch by itself`() async throws {
+        let mesh = try TestMesh()
+        let store: Store = try await mesh.centre(["prices": .prices])
+        let scope = Scope(namespace: "prices", audience: .site("s1"))
+        let requests: [WriteRequest] = try [2, 200, 201, 1].map { count in
+            WriteRequest(
+                scope: scope,
+                writes: try (0..<count).map {
+                    Write(
+                        .put, try RecordKey("\(count)/\($0)"), contentType: "text/plain",
+                        body: [0x31])
+                })
+        }
+        // The writer is busy while it completes a job, so the other requests wait together.
+        store.writer.write(requests[0]) { _ in
+            for request in requests.dropFirst() { store.writer.write(request) { _ in } }
+        }
+        store.writer.waitUntilIdle()
+        let log: StreamChunk = try store.reader.streams.next(
+            .tail(scope, store.reader.author, after: 0))
+        let counts: [Int] = log.messages.flatMap(\.commits).map(\.records.count)
+        #expect(counts == [2, 1, 200, 201])
+    }
+}

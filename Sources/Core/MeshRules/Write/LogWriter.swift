@@ -72,13 +72,15 @@ struct LogWriter {
 
     // MARK: Appending
 
-    /// Signs the scope's draft if the records that follow cannot all join it.
+    /// Signs the scope's draft if the records that follow cannot all join it, or are bulk. A peer
+    /// stores a commit in one transaction, so merged batches would delay its small writes.
     mutating func reserve(
         records: Int, bytes: Int, of scope: Scope, under policy: PolicyID, in work: inout Workspace
     ) {
         guard let index = draftIndex(of: scope),
             drafts[index].policy != policy || drafts[index].log.author != author.current
                 || !drafts[index].hasCapacity(records: records, bytes: bytes)
+                || records > RuleLimits.smallWriteRecordsMax
         else { return }
         let draft: CommitDraft = drafts.remove(at: index)
         sign(draft, in: &work)
