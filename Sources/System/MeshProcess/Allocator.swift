@@ -14,10 +14,13 @@ package enum Allocator {
     private static let mmapThreshold: CInt = -3
     private static let arenaMax: CInt = -8
 
-    /// Larger blocks use `mmap`, and return to the system as soon as they are freed.
-    private static let largeByteCount: CInt = 128 << 10
+    /// Larger blocks use `mmap`, and return to the system as soon as they are freed. Link messages
+    /// and batches are smaller, because each new mapping costs a fault for every page.
+    private static let largeByteCount: CInt = 2 << 20
     /// A heap keeps this much free. With less, each large batch faults its memory in again.
     private static let spareByteCount: CInt = 2 << 20
+    /// A heap shrinks once this much is free at its end.
+    private static let trimByteCount: CInt = 16 << 20
 
     /// Call this before any other thread starts.
     package static func configure() {
@@ -25,7 +28,7 @@ package enum Allocator {
         guard let option = function("mallopt", as: Option.self) else { return }
         _ = option(mmapThreshold, largeByteCount)
         _ = option(topPad, spareByteCount)
-        _ = option(trimThreshold, 2 * spareByteCount)
+        _ = option(trimThreshold, trimByteCount)
         _ = option(arenaMax, CInt(clamping: ProcessInfo.processInfo.activeProcessorCount))
     }
 
