@@ -110,11 +110,13 @@ def rate_and_cpu(load: Load, server: Process, port: int, connections: int, secon
     return result.rate, 1000 * (cpu_seconds(server.pid) - before) / result.operations
 
 
-def product_rows(folder: Path, count: int) -> Path:
+def product_rows(folder: Path, count: int, lowest_price: int = 0) -> Path:
     """A CSV file with five columns, of which `sku` is the key."""
     path = folder / "rows.csv"
     with open(path, "w") as file:
         file.write("sku,name,price,stock,text\n")
         for n in range(count):
-            file.write(f'{n:08d},"Jeans, size {n % 60}",{n % 9000},{n % 50},{"long words about it " * 9}\n')
+            file.write(
+                f'{n:08d},"Jeans, size {n % 60}",{lowest_price + n % 9000},{n % 50},{"long words about it " * 9}\n'
+            )
     return path

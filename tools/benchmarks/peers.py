@@ -5,6 +5,7 @@ import getpass
 import json
 import os
 import subprocess
+from collections.abc import Sequence
 from contextlib import closing
 from functools import cache
 from pathlib import Path
@@ -52,7 +53,7 @@ def create_stream(port: int, name: str, **settings: object) -> Any:
 class JetStream:
     """One file stream for the subjects `rec.>`, with a server for each replica. `port` is its leader's."""
 
-    def __init__(self, sandbox: Sandbox, replicas: int = 1, fsync: bool = True) -> None:
+    def __init__(self, sandbox: Sandbox, replicas: int = 1, fsync: bool = True, wrapper: Sequence[str] = ()) -> None:
         routes = {free_port(): f"127.0.0.1:{free_port()}" for _ in range(replicas)}
         self.processes = []
         for port, route in routes.items():
@@ -64,7 +65,8 @@ class JetStream:
                 text += f'cluster {{ name: site, listen: "{route}", routes: {urls} }}\n'
             config = folder.with_suffix(".conf")
             config.write_text(text)
-            self.processes.append(sandbox.spawn(nats_program(), "-c", config, log=folder.with_suffix(".log")))
+            command = [*wrapper, str(nats_program()), "-c", str(config)]
+            self.processes.append(sandbox.spawn(*command, log=folder.with_suffix(".log")))
         stream = create_stream(port, "REC", subjects=["rec.>"], num_replicas=replicas)
         self.port = int(stream["cluster"]["leader"]) if replicas > 1 else port
 

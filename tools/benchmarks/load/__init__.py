@@ -45,7 +45,7 @@ class Result:
 class Load:
     """A request to repeat. In `request` and `expect`, these placeholders become ten digits:
 
-    {sequence}  a number that no other request of this Python process has
+    {sequence}  a number that no other request of this run or of a finished one has
     {keyindex}  each number below `keys` in turn, in scattered order
     {clientid}  the connection's number
     {hexnoise}  a random hexadecimal number
@@ -58,25 +58,48 @@ class Load:
     """The length of every HTTP response body, or 0 for any."""
     keys: int = KEYS
     interval: float = 0
-    """Seconds from one request to the next, or 0 for no pause."""
+    """Seconds from one request to the next, or 0 for no pause. An overdue request counts its delay as latency."""
     protocol: Literal["http", "nats"] = "http"
-
-    _sent: ClassVar[int] = 0
 
     def run(
         self, port: int, connections: int = 1, *, seconds: float = 0, requests: int = 0, wrapper: Sequence[str] = ()
     ) -> Result:
         """Load a loopback port for a time or a number of requests. `wrapper` may enter a network namespace."""
-        options = asdict(self) | {"port": port, "connections": connections, "first": Load._sent}
+        return self.start(port, connections, seconds=seconds, requests=requests, wrapper=wrapper).result()
+
+    def start(
+        self, port: int, connections: int = 1, *, seconds: float = 0, requests: int = 0, wrapper: Sequence[str] = ()
+    ) -> "Run":
+        options = asdict(self) | {"port": port, "connections": connections, "first": Run.sent}
         options |= {"seconds": seconds, "requests": requests}
         program = compiled(Path(__file__).with_name("load.c"))
-        arguments = [f"{name}={value}" for name, value in options.items()]
-        process = subprocess.run([*wrapper, program, *arguments], capture_output=True, errors="replace")
-        if process.returncode != 0:
-            raise RuntimeError(f"{self.request.splitlines()[0]}: {process.stderr}")
-        result = Result(**json.loads(process.stdout))
-        Load._sent += result.operations
+        command = [*wrapper, str(program), *(f"{name}={value}" for name, value in options.items())]
+        return Run(self, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, errors="replace"))
+
+
+@dataclass(frozen=True)
+class Run:
+    load: Load
+    process: subprocess.Popen[str]
+
+    sent: ClassVar[int] = 0
+
+    def stop(self) -> None:
+        """Requests that are in flight or overdue still complete."""
+        self.process.terminate()
+
+    def result(self) -> Result:
+        output, errors = self.process.communicate()
+        if self.process.returncode != 0:
+            raise RuntimeError(f"{self.load.request.splitlines()[0]}: {errors}")
+        result = Result(**json.loads(output))
+        Run.sent += result.operations
         return result
+
+
+def slow_disk_wrapper() -> list[str]:
+    """A command that runs a program with the syncs of a shop's disk, which take 5 ms."""
+    return [str(compiled(Path(__file__).with_name("slowdisk.c"))), "5000"]
 
 
 def get(path: str, expect: str = "", length: int = 0, keys: int = KEYS) -> Load:

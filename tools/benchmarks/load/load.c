@@ -9,7 +9,9 @@
 #include <arpa/inet.h>
 #include <err.h>
 #include <errno.h>
+#include <math.h>
 #include <netinet/tcp.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -194,8 +196,17 @@ static void sleep_until(double deadline) {
     while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &time, NULL) == EINTR) {}
 }
 
+static _Atomic double stopped_at = INFINITY;
+
+static void stop(int signal) {
+    (void)signal;
+    stopped_at = now();
+}
+
 static bool has_more(double start) {
-    return options.requests ? sent < options.requests : now() - start < options.seconds;
+    double due = options.interval > 0 ? start + sent * options.interval : now();
+    if (due > stopped_at) return false;
+    return options.requests ? sent < options.requests : due - start < options.seconds;
 }
 
 // Returns the elapsed seconds.
@@ -218,9 +229,13 @@ static double run(void) {
             Connection *connection = events[index].data.ptr;
             if (!receive(connection)) continue;
             record_latency(now() - connection->sent_at);
-            if (options.interval > 0) sleep_until(start + sent * options.interval);
+            double due = start + sent * options.interval;
+            bool is_overdue = options.interval > 0 && due < now();
+            if (options.interval > 0) sleep_until(due);
             if (has_more(start)) send_request(connection);
             else close(connection->socket);
+            // A stall would otherwise count as one slow request (coordinated omission).
+            if (is_overdue) connection->sent_at = due;
         }
     }
     free(connections);
@@ -268,6 +283,7 @@ static int compare(const void *left, const void *right) {
 int main(int count, char **arguments) {
     (void)count;
     read_options(arguments);
+    signal(SIGTERM, stop);
     srandom(options.first);
     double seconds = run();
     if (completed == 0) errx(64, "seconds or requests must be positive");

@@ -19,6 +19,7 @@ from .rounds import Comparison, Factory, Plan, Report
 from .spaced import spaced_orders
 from .subjects import Nats, Site, StaticFiles, Subject
 from .subscribers import subscribers
+from .tills import tills_beside_bulk
 
 COLD_KEYS = int(os.environ.get("BENCH_KEYS", "200000"))
 PRODUCTS = int(os.environ.get("BENCH_PRODUCTS", "50000"))
@@ -30,10 +31,10 @@ NATS_KEYED = publish("rec.k{keyindex}", idempotent=True)
 NATS_ORDER = publish("rec.o{sequence}", idempotent=True)
 
 
-def writes(ours: Load, theirs: Load, connections: int, copies: int = 1) -> Comparison:
+def writes(ours: Load, theirs: Load, connections: int, copies: int = 1, slow_disk: bool = False) -> Comparison:
     return Comparison(
-        lambda bed: Site(bed, ours, connections, servers=copies),
-        {"nats": lambda bed: Nats(bed, theirs, connections, replicas=copies)},
+        lambda bed: Site(bed, ours, connections, copies, slow_disk),
+        {"nats": lambda bed: Nats(bed, theirs, connections, copies, slow_disk)},
     )
 
 
@@ -96,6 +97,11 @@ def installed_size(plan: Plan) -> Report:
 
 
 GROUPS: dict[str, dict[str, Callable[[Plan], Report]]] = {
+    "shop": {
+        "put-5ms": writes(PUT, PUBLISH, 1, slow_disk=True),
+        "till-5ms": writes(TILL, NATS_ORDER, 1, copies=2, slow_disk=True),
+        "tills": tills_beside_bulk,
+    },
     "goals": {
         "put-1": writes(PUT, PUBLISH, 1),
         "put-64": writes(PUT, PUBLISH, 64),

@@ -8,7 +8,7 @@ from itertools import islice
 
 from benchbed import Bed
 from harness import Response, Server, eventually
-from load import KEYS, Load, Result
+from load import KEYS, Load, Result, slow_disk_wrapper
 from peers import JetStream, Nginx, event_loops
 
 from .meters import AllocationCounter
@@ -47,12 +47,16 @@ class Subject(ABC):
 class Site(Subject):
     """Linked Holdfast servers of one site. The first gets the load."""
 
-    def __init__(self, bed: Bed, load: Load, connections: int = 1, servers: int = 1) -> None:
+    def __init__(self, bed: Bed, load: Load, connections: int = 1, servers: int = 1, slow_disk: bool = False) -> None:
         self.bed, self.load, self.connections = bed, load, connections
         if not load.request.startswith("GET"):
             self.least_syncs = (2 if "ack=site:2" in load.request else 1) / connections
         self.servers = [bed.mesh.join(f"s{number}", central=number == 0) for number in range(servers)]
         self.first: Server = self.servers[0]
+        if slow_disk:
+            self.least_syncs = 0  # The kernel does not count the syncs that the model intercepts.
+            for server in self.servers:
+                server.wrapper = slow_disk_wrapper()
         self.start()
         for name, merge in NAMESPACES.items():
             bed.mesh.namespace(self.first, name, merge)
@@ -97,9 +101,11 @@ class Site(Subject):
 
 
 class Nats(Subject):
-    def __init__(self, bed: Bed, load: Load, connections: int = 1, replicas: int = 1) -> None:
-        self.stream, self.load, self.connections = JetStream(bed, replicas), load, connections
-        self.least_syncs = replicas / connections
+    def __init__(self, bed: Bed, load: Load, connections: int = 1, replicas: int = 1, slow_disk: bool = False) -> None:
+        self.stream: JetStream = JetStream(bed, replicas, wrapper=slow_disk_wrapper() if slow_disk else ())
+        self.load: Load = load
+        self.connections: int = connections
+        self.least_syncs = 0 if slow_disk else replicas / connections
 
     def pids(self) -> list[int]:
         return [process.pid for process in self.stream.processes]
