@@ -25,18 +25,16 @@ from harness import TOP
 from peers import nats_program
 
 PROGRAMS = ["meshd", "meshctl", "meshbench", "meshbridge", "meshsim"]
-PLAIN = """query pages backup idle start reconcile restarts fleet fill feeds consumer bridge console centre flat
-    mesh membership files""".split()
+PLAIN = "deltas query backup idle start reconcile fleet fill feeds bridge console centre mesh membership files".split()
 TEN_YEARS = 'nice -n 19 "$BENCH_BIN/meshsim" --years 10'
 
 # These measure time, and run one after another.
 TIMED = {
-    "goals": "tools/bench speed goals more",
+    "goals": "tools/bench speed shop goals more bulk",
     "growth": "tools/bench speed growth --seconds 4",
     "growth-restarts": "tools/bench speed restarts --seconds 4",
     **{name: f"tools/bench {name}" for name in PLAIN},
     "import": "tools/bench import csv xlsx",
-    "orders": "tools/bench orders tombstones",
     "content": "tools/bench content serve lan rollout",
     # The page does not use this step's idle figures, for which one second is too short.
     "big": "env BENCH_SECONDS=1 tools/bench big",

@@ -13,7 +13,6 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness import TOP, Mesh, Sandbox, Server
-from load import Load
 
 BIN: Path = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
 TICK: int = os.sysconf("SC_CLK_TCK")
@@ -101,13 +100,6 @@ def wait_for(url: str, process: Process, log: Path) -> None:
         except OSError:
             time.sleep(0.05)
     sys.exit(f"nothing answers at {url}")
-
-
-def rate_and_cpu(load: Load, server: Process, port: int, connections: int, seconds: float) -> tuple[float, float]:
-    """Requests per second, and the server's CPU milliseconds for each."""
-    before = cpu_seconds(server.pid)
-    result = load.run(port, connections, seconds=seconds)
-    return result.rate, 1000 * (cpu_seconds(server.pid) - before) / result.operations
 
 
 def product_rows(folder: Path, count: int, lowest_price: int = 0) -> Path:

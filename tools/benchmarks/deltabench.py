@@ -10,6 +10,7 @@ The last line is one JSON object.
 
 import json
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -18,7 +19,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 from benchbed import Bed, product_rows, say
-from flatbench import bytes_per_link, link_bytes
 from harness import Server, eventually
 
 FILES = 5000
@@ -55,6 +55,17 @@ __attribute__((constructor)) static void greet(void) { time_t now = time(0); pri
 Figures = dict[str, float]
 
 
+def link_bytes(server: Server) -> dict[tuple[str, str], int]:
+    """The bytes that each link has carried, by its two addresses."""
+    listing = subprocess.run(["ss", "-tinpHO", "state", "established"], capture_output=True, text=True, check=True)
+    links = {}
+    for line in listing.stdout.splitlines():
+        local, remote = line.split()[2:4]
+        if f"pid={server.process.pid}," in line and not local.endswith(f":{server.http_port}"):
+            links[local, remote] = sum(map(int, re.findall(r"bytes_(?:acked|received):(\d+)", line)))
+    return links
+
+
 class Link:
     """A centre and one shop."""
 
@@ -70,7 +81,10 @@ class Link:
         before = link_bytes(self.shop)
         update()
         time.sleep(SETTLE_SECONDS)
-        return round(bytes_per_link(self.shop, before))
+        after = link_bytes(self.shop)
+        if not after or after.keys() != before.keys():
+            sys.exit(f"the link changed during the measurement: {self.shop.log.read_text()[-2000:]}")
+        return sum(after.values()) - sum(before.values())
 
     def publish(self, channel: str, folder: Path) -> None:
         release = self.centre.ctl("content", "publish", channel, folder, "--keys=keys").stdout.split()[-1]

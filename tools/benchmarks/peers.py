@@ -53,13 +53,13 @@ def create_stream(port: int, name: str, **settings: object) -> Any:
 class JetStream:
     """One file stream for the subjects `rec.>`, with a server for each replica. `port` is its leader's."""
 
-    def __init__(self, sandbox: Sandbox, replicas: int = 1, fsync: bool = True, wrapper: Sequence[str] = ()) -> None:
+    def __init__(self, sandbox: Sandbox, replicas: int = 1, wrapper: Sequence[str] = ()) -> None:
         routes = {free_port(): f"127.0.0.1:{free_port()}" for _ in range(replicas)}
         self.processes = []
         for port, route in routes.items():
             folder = sandbox.path / f"nats-{port}"
             text = f'server_name: "{port}"\nlisten: "127.0.0.1:{port}"\n'
-            text += f'jetstream {{ store_dir: "{folder}"\n{FSYNC if fsync else ""} }}\n'
+            text += f'jetstream {{ store_dir: "{folder}"\n{FSYNC} }}\n'
             if replicas > 1:
                 urls = json.dumps([f"nats://{other}" for other in routes.values()])
                 text += f'cluster {{ name: site, listen: "{route}", routes: {urls} }}\n'

@@ -54,10 +54,8 @@ struct BenchFixture {
             nodeKey: node, linkKey: link, secrets: MeshSecrets(secret), seeds: [])
     }
 
-    func store(
-        _ path: String, _ identity: DataDirectory.Identity, storageKey: StorageCipher? = nil
-    ) throws -> Store {
-        try Store(path: path, identity: identity, lock: nil, cipher: storageKey) {
+    func store(_ path: String, _ identity: DataDirectory.Identity) throws -> Store {
+        try Store(path: path, identity: identity, lock: nil, cipher: nil) {
             UInt64(Date().timeIntervalSince1970 * 1000)
         }
     }

@@ -12,10 +12,6 @@ struct Main {
         let results: [String: Any]
         switch arguments.first {
         case "reconcile": results = try await ReconcileBench.run()
-        case "logs": results = try await LogsBench.run()
-        case "restarts": results = try await RestartBench.run()
-        case "write": results = try await WriteBench.run()
-        case "apply": results = try await ApplyBench.run()
         case "start": results = try await StartBench.run(program: arguments.dropFirst().first ?? "")
         case "chunk": results = try ChunkBench.run()
         case "idle": results = try StartBench.idle(program: arguments.dropFirst().first ?? "")
@@ -36,7 +32,7 @@ struct Main {
         default:
             FileHandle.standardError.write(
                 Data(
-                    "bench reconcile|logs|restarts|write|apply|start|idle|fleet|chunk|crowd|enrol\n"
+                    "bench reconcile|start|idle|fleet|chunk|crowd|enrol\n"
                         .utf8))
             exit(64)
         }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Subjects with a fixed amount of work per round: an import, reads of a whole namespace, and filling a new server."""
 
+import ctypes.util
 import os
 import signal
 import time
@@ -9,12 +10,14 @@ from abc import abstractmethod
 from benchbed import Bed, product_rows
 from harness import Server, eventually
 from load import Result, get, write
-from orderbench import ORDERS, signature_seconds
 
 from .meters import AllocationCounter
 from .subjects import Site, Subject
 
 ROWS = int(os.environ.get("BENCH_ROWS", "100000"))
+ORDERS: int = int(os.environ.get("BENCH_ORDERS", "10000"))
+SIGNED_BYTES: int = 225
+"""A commit's header with its label, mesh and length."""
 LAST_ORDER = "/v1/records/orders/last"
 
 
@@ -201,4 +204,14 @@ class Fill(Job):
 
 class SignatureChecks(Job):
     def run(self, seconds: float) -> Result:
-        return Result(ORDERS, signature_seconds())
+        sodium = ctypes.CDLL(ctypes.util.find_library("sodium"))
+        public, secret, signature = (ctypes.create_string_buffer(size) for size in (32, 64, 64))
+        message = os.urandom(SIGNED_BYTES)
+        length = ctypes.c_ulonglong(SIGNED_BYTES)
+        sodium.sodium_init()
+        sodium.crypto_sign_keypair(public, secret)
+        sodium.crypto_sign_detached(signature, None, message, length, secret)
+        before = time.process_time()
+        if any(sodium.crypto_sign_verify_detached(signature, message, length, public) for _ in range(ORDERS)):
+            raise RuntimeError("libsodium rejected its own signature")
+        return Result(ORDERS, time.process_time() - before)
