@@ -10,12 +10,22 @@ import Testing
 /// A centre (server 0) with two releases of a bundle, and shops that have the first. The second
 /// has another name and differs in every chunk, and its patch has three parts.
 private struct Rebuild {
-    static let before: [UInt8] = randomBytes(300_000, seed: 1)
-    static let after: [UInt8] = {
-        var bytes: [UInt8] = before
-        for index in stride(from: 0, to: bytes.count, by: 5_000) { bytes[index] ^= 1 }
-        return bytes + randomBytes(80_000, seed: 2)
-    }()
+    private typealias Published = (manifest: Digest, store: MemoryContentStore)
+
+    /// All tests share the releases, because chunking is slow in a debug build.
+    private static let releases: Result<(Published, Published), any Error> = Result {
+        var store = MemoryContentStore()
+        var bundle: [UInt8] = randomBytes(300_000, seed: 1)
+        var files: [String: [UInt8]] = ["main.3f9a1c7e.js": bundle]
+        for number in 0..<100 as Range<UInt8> { files["page\(number)"] = [number] }
+        let old: Digest = try store.publish(files)
+        let first: Published = (old, store)
+        for index in stride(from: 0, to: bundle.count, by: 5_000) { bundle[index] ^= 1 }
+        files["main.3f9a1c7e.js"] = nil
+        files["main.90be44d1.js"] = bundle + randomBytes(80_000, seed: 2)
+        let new: Digest = try store.publish(files)
+        return (first, (new, store))
+    }
     /// The 80,000 new bytes, and an allowance for the edits, the manifest and the requests.
     static let wanBytesMax: Int = 83_000
 
@@ -26,18 +36,15 @@ private struct Rebuild {
     init(shops: Int = 1, oldAudience: Audience = .all) throws {
         world = try ContentWorld()
         _ = world.add("hq", central: true)
-        var files: [String: [UInt8]] = ["main.3f9a1c7e.js": Self.before]
-        for number in 0..<100 as Range<UInt8> { files["page\(number)"] = [number] }
-        old = try world.servers[0].store.publish(files)
-        let store: MemoryContentStore = world.servers[0].store
-        files["main.3f9a1c7e.js"] = nil
-        files["main.90be44d1.js"] = Self.after
-        new = try world.servers[0].store.publish(files)
+        let (first, second) = try Self.releases.get()
+        old = first.manifest
+        new = second.manifest
+        world.servers[0].store = second.store
         world.offer(0, old, audience: oldAudience)
         world.offer(0, new)
         for shop in 1...shops {
             _ = world.add("s\(shop)")
-            world.servers[shop].store = store
+            world.servers[shop].store = first.store
             world.download(shop, new, old: old)
         }
     }
