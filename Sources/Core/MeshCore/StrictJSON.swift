@@ -100,19 +100,34 @@ package struct StrictJSON {
 
     /// The member names seen so far in one object, for detecting duplicates.
     package struct Members {
-        fileprivate var names: [ArraySlice<UInt8>] = []
-        fileprivate var nameSet: Set<ArraySlice<UInt8>> = []
+        /// Where the first few names are in the input. Most objects therefore need no allocation.
+        private var starts: SIMD8<Int> = .zero
+        private var lengths: SIMD8<Int> = .zero
+        private var count: Int = 0
+        /// All names, once there are more or one has an escape.
+        private var names: Set<ArraySlice<UInt8>>?
 
-        fileprivate mutating func insert(_ name: ArraySlice<UInt8>) -> Bool {
-            // For a few names, a linear search is cheaper than a set.
-            if names.count < 8 {
-                if names.contains(name) { return false }
-                if names.isEmpty { names.reserveCapacity(8) }
-                names.append(name)
-                return true
+        fileprivate var isEmpty: Bool { count == 0 && names == nil }
+
+        fileprivate mutating func insert(_ range: Range<Int>, of bytes: [UInt8]) -> Bool {
+            guard names == nil, count < starts.scalarCount else {
+                return insert(bytes[range], of: bytes)
             }
-            if nameSet.isEmpty { nameSet = Set(names) }
-            return nameSet.insert(name).inserted
+            for index in 0..<count where lengths[index] == range.count {
+                let distance: Int = range.lowerBound - starts[index]
+                if range.allSatisfy({ bytes[$0] == bytes[$0 - distance] }) { return false }
+            }
+            starts[count] = range.lowerBound
+            lengths[count] = range.count
+            count += 1
+            return true
+        }
+
+        fileprivate mutating func insert(_ name: ArraySlice<UInt8>, of bytes: [UInt8]) -> Bool {
+            if names == nil {
+                names = Set((0..<count).map { bytes[starts[$0]...].prefix(lengths[$0]) })
+            }
+            return names?.insert(name).inserted == true
         }
     }
 
@@ -125,29 +140,31 @@ package struct StrictJSON {
 
     /// Reads the next member's name and stops before its value; nil at the end of the object.
     package mutating func nextMember(_ members: inout Members) throws(Failure) -> String? {
-        try nextName(&members).map { String(decoding: $0, as: UTF8.self) }
+        try nextName(&members).map { decode($0) }
     }
 
-    private mutating func nextName(_ members: inout Members) throws(Failure) -> ArraySlice<UInt8>? {
+    private mutating func nextName(_ members: inout Members) throws(Failure) -> Text? {
         skipSpace()
-        if next == UInt8(ascii: "}"), members.names.isEmpty { return endObject() }
-        if !members.names.isEmpty {
-            if next == UInt8(ascii: "}") { return endObject() }
+        if next == UInt8(ascii: "}") {
+            offset += 1
+            depth -= 1
+            return nil
+        }
+        if !members.isEmpty {
             try expect(UInt8(ascii: ","))
             skipSpace()
         }
-        let name: ArraySlice<UInt8> = try stringSlice()
-        guard members.insert(name) else { throw failure("duplicate key") }
+        let name: Text = try scanString()
+        let isNew: Bool =
+            switch name {
+            case .plain(let range): members.insert(range, of: bytes)
+            case .unescaped(let text): members.insert(text[...], of: bytes)
+            }
+        guard isNew else { throw failure("duplicate key") }
         skipSpace()
         try expect(UInt8(ascii: ":"))
         skipSpace()
         return name
-    }
-
-    private mutating func endObject() -> ArraySlice<UInt8>? {
-        offset += 1
-        depth -= 1
-        return nil
     }
 
     package struct Elements { fileprivate var count = 0 }
@@ -187,7 +204,9 @@ package struct StrictJSON {
 
     /// The kind of the next value according to its first byte. The value may still be malformed.
     package var kind: Kind {
-        let first = bytes[offset...].first { !Self.isSpace($0) }
+        let first: UInt8? = bytes.withUnsafeBufferPointer { all in
+            all[offset...].first { !Self.isSpace($0) }
+        }
         return switch first {
         case UInt8(ascii: "{"): .object
         case UInt8(ascii: "["): .array
@@ -214,7 +233,8 @@ package struct StrictJSON {
     }
 
     package mutating func text() throws(Failure) -> String {
-        String(decoding: try stringSlice(), as: UTF8.self)
+        let text: Text = try scanString()
+        return decode(text)
     }
 
     /// Validates the next value and returns its source bytes.
@@ -234,7 +254,7 @@ package struct StrictJSON {
         case UInt8(ascii: "["):
             var elements = try beginArray()
             while try nextElement(&elements) { try skipValue() }
-        case UInt8(ascii: "\""): _ = try stringSlice()
+        case UInt8(ascii: "\""): _ = try scanString()
         case UInt8(ascii: "t"): try literal("true")
         case UInt8(ascii: "f"): try literal("false")
         case UInt8(ascii: "n"): try literal("null")
@@ -247,10 +267,28 @@ package struct StrictJSON {
     }
 
     /// Reads a string and resolves its escapes, so that two spellings of one key compare equal.
-    package mutating func string() throws(Failure) -> [UInt8] { Array(try stringSlice()) }
+    package mutating func string() throws(Failure) -> [UInt8] {
+        switch try scanString() {
+        case .plain(let range): Array(bytes[range])
+        case .unescaped(let text): text
+        }
+    }
 
-    /// Only a string with escapes is copied.
-    private mutating func stringSlice() throws(Failure) -> ArraySlice<UInt8> {
+    /// The content of a string. Only a string with escapes is copied out of the input.
+    private enum Text {
+        case plain(Range<Int>)
+        case unescaped([UInt8])
+    }
+
+    private func decode(_ text: Text) -> String {
+        switch text {
+        case .plain(let range):
+            bytes.withUnsafeBufferPointer { String(decoding: $0[range], as: UTF8.self) }
+        case .unescaped(let text): String(decoding: text, as: UTF8.self)
+        }
+    }
+
+    private mutating func scanString() throws(Failure) -> Text {
         try expect(UInt8(ascii: "\""))
         var text: [UInt8] = []
         while true {
@@ -260,7 +298,7 @@ package struct StrictJSON {
             guard byte >= 0x20 else { throw failure("unescaped control character in a string") }
             offset += 1
             if byte == UInt8(ascii: "\"") {
-                return text.isEmpty ? bytes[plain] : (text + bytes[plain])[...]
+                return text.isEmpty ? .plain(plain) : .unescaped(text + bytes[plain])
             }
             text += bytes[plain]
             try escape(&text)

@@ -83,6 +83,7 @@ struct HTTPMessageTests {
         arguments: [
             #"{"a":1,"a":2}"#, #"{"a":1,}"#, "[1,]", "[1 2]", "{\"a\" 1}", "01", "1.", "1e", "nul",
             "\"\u{1}\"", #""\x""#, #""\ud800""#, "[", "{", "\"", "", "1 1", "1e999",
+            #"{"a":1,"\u0061":2}"#, #"{"\u0061":1,"a":2}"#, #"{"":1,"":2}"#,
             String(repeating: "[", count: 33) + String(repeating: "]", count: 33),
         ])
     func refusesBrokenJSON(text: String) {

@@ -33,7 +33,7 @@ struct RowBatch: Sendable {
         records.append(record)
     }
 
-    private static func size(of record: ImportRecord) -> Int {
+    static func size(of record: ImportRecord) -> Int {
         switch record.value {
         case .json(let bytes), .exported(let bytes): record.key.count + bytes.count + overhead
         case .count: record.key.count + overhead
@@ -168,6 +168,7 @@ struct BatchWriter: Sendable {
 
     private func puts(_ rows: Rows) -> [UInt8] {
         var writes: [UInt8] = []
+        writes.reserveCapacity(rows.reduce(0) { $0 + RowBatch.size(of: $1) })
         for row in rows {
             begin("put", of: row, in: &writes)
             if case .json(let json) = row.value {
@@ -200,6 +201,7 @@ struct BatchWriter: Sendable {
             JSONText.append(Array(site.utf8), to: &body)
         }
         body += ",\"writes\":[".utf8
+        body.reserveCapacity(body.count + writes.count + 2)
         body += writes
         body += "]}".utf8
         return try await retryingWhileBusy {
