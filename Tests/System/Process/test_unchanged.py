@@ -78,5 +78,5 @@ def test_an_import_rewrites_unchanged_rows_only_on_request(centre):
         return centre.get("menu/a").headers["ETag"]
 
     first = tag_after_import()
-    assert tag_after_import(notice="0 new, 0 changed, 1 unchanged\n") == first
+    assert tag_after_import(notice="meshctl: 0 new, 0 changed, 1 unchanged\n") == first
     assert tag_after_import("--rewrite") != first
