@@ -315,9 +315,9 @@ package struct Engine {
         let (message, link) = (request.message, links[id])
         gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.didStore(message, outcome: outcome, from: id, links: links, now: now, &out)
-        acks.responder.didStore(
-            message, outcome: outcome, isFromAuthor: link?.node == message.author.node,
-            isDraining: departure.isDraining, &out)
+        acks.didStore(
+            message, outcome: outcome, from: link, isDraining: departure.isDraining, links: links,
+            replicator: &replicator, &out)
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
         delivery.didStore(message.log, outcome, from: id, links: links, now: now)
         let isFinished: Bool = replicator.finishIngest(

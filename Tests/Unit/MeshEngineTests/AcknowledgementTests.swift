@@ -436,6 +436,23 @@ extension [Effect] {
         #expect(harness.engine.counters[.ackRequestsOverLimit] == 1)
     }
 
+    @Test func `makes the gateway fetch a commit from its author for the centre`() {
+        var harness = EngineHarness(gateway.certificate, key: gateway.nodeKey)
+        let (uplink, _) = harness.link(centre.certificate, dialled: true)
+        let (id, _) = harness.link(own.certificate, dialled: false)
+        _ = harness.step(.message(id, ackRequest(ownCommit.log, 1, .centre)))
+        let want: LinkMessage = .wantCommit(ownCommit.log, 1)
+        let effects = harness.step(.message(uplink, want.encoded))
+        #expect(effects.sent.contains { $0.id == id && $0.message == want })
+        let fill = CommitsMessage(
+            scope: ownCommit.scope, author: ownCommit.author, after: 0, through: 0,
+            commits: ownCommit.commits)
+        for expectedCount in [1, 0] {
+            _ = harness.step(.streamRead(uplink, [], rest: nil))
+            #expect(harness.ingest(id, fill, IngestOutcome()).streams.count == expectedCount)
+        }
+    }
+
     @Test func `of the centre is relayed by the gateway`() throws {
         var harness = EngineHarness(gateway.certificate, key: gateway.nodeKey)
         let (uplink, _) = harness.link(centre.certificate, dialled: true)

@@ -15,14 +15,19 @@ struct AckExchange {
         let link: LinkID
         let log: LogName
         let sequence: UInt64
+
+        var stream: StreamRequest { .wholeCommit(log.scope, log.author, containing: sequence) }
     }
 
     /// A replica keeps asking while a commit crosses a slow link.
     private static let resendInterval: Duration = .seconds(30)
+    private static let forwardedMax: Int = 256
 
     var requester: Acknowledger
     var responder: AckResponder
     private var resentAt: BoundedCache<Resend, Instant> = BoundedCache(capacity: 1024)
+    /// The centre's latest requests that this gateway has passed on to their commits' authors.
+    private var forwarded: [Resend] = []
 
     init(own: Certificate, identity: Membership.Identity) {
         requester = Acknowledger(own: own, mesh: identity.mesh)
@@ -53,6 +58,25 @@ struct AckExchange {
         }
     }
 
+    /// Acknowledges a peer's stored commits, and passes on those that the centre has asked for.
+    mutating func didStore(
+        _ message: CommitsMessage, outcome: IngestOutcome, from sender: Link?, isDraining: Bool,
+        links: LinkTable, replicator: inout Replicator, _ out: inout Output
+    ) {
+        let isFromAuthor: Bool = sender?.node == message.author.node
+        responder.didStore(
+            message, outcome: outcome, isFromAuthor: isFromAuthor, isDraining: isDraining, &out)
+        guard isFromAuthor, !message.advancesLog else { return }
+        let arrived: [Resend] = forwarded.filter { resend in
+            resend.log == message.log
+                && message.commits.contains { $0.header.range.contains(resend.sequence) }
+        }
+        forwarded.removeAll { arrived.contains($0) }
+        for resend in arrived {
+            if let link = links[resend.link] { replicator.stream([resend.stream], to: link, &out) }
+        }
+    }
+
     /// Sends a whole commit, but only while a write waits for it: peers may not browse old values.
     private mutating func resend(
         _ log: LogName, at sequence: UInt64, to link: Link, replicator: inout Replicator,
@@ -65,9 +89,10 @@ struct AckExchange {
         let resend: Resend = Resend(link: link.id, log: log, sequence: sequence)
         if let last = resentAt[resend], now.since(last) < Self.resendInterval { return }
         resentAt[resend] = now
-        replicator.stream(
-            [.wholeCommit(log.scope, log.author, containing: sequence)], to: link, &out)
-        // This gateway may lack the records too. It then has them for the next attempt.
+        replicator.stream([resend.stream], to: link, &out)
+        if relayedFor.isEmpty { return }
+        // This gateway may lack records too, so `didStore` follows up with the author's copy.
+        forwarded = forwarded.filter { $0 != resend }.suffix(Self.forwardedMax - 1) + [resend]
         for id in relayedFor { out.send(.wantCommit(log, sequence), to: id) }
     }
 }
