@@ -27,9 +27,10 @@ INDEX = {"fields": ["a", "n:number", "t:text", "sku:text", "parts[].a", "parts[]
 
 
 class Stream:
-    def __init__(self, test, server, path, body=None, headers=None):
+    def __init__(self, test, server, path, body=None, headers=None, sock=None):
         self.server, self.request = server, ("GET" if body is None else "POST", path, body)
         self.connection = http.client.HTTPConnection("127.0.0.1", server.http_port, timeout=30)
+        self.connection.sock = sock
         test.addCleanup(self.connection.close)
         fields = {"Accept": "application/x-ndjson", "Content-Type": "application/json"} | (headers or {})
         self.connection.request(self.request[0], path, None if body is None else json.dumps(body), fields)
@@ -40,8 +41,8 @@ class Stream:
 class Live(Stream):
     """Applies the events as the manual says."""
 
-    def __init__(self, test, server, path, body=None, headers=None):
-        super().__init__(test, server, path, body, {"Accept": "text/event-stream"} | (headers or {}))
+    def __init__(self, test, server, path, body=None, headers=None, sock=None):
+        super().__init__(test, server, path, body, {"Accept": "text/event-stream"} | (headers or {}), sock)
         self.result, self.edits = {}, []
         self.step()
 
@@ -238,18 +239,21 @@ class Runs(Fixture):
 
 class Subscribers(Fixture):
     def test_a_stalled_client_delays_nobody_and_skips_results(self):
-        stalled, other = (self.live("items?n=eq.1") for _ in range(2))
-        stalled.connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
-        # Together, these results exceed the kernel's buffers.
-        for number in range(100):
+        # A Unix socket buffers only a few of these results, where TCP would take megabytes.
+        sock = socket.socket(socket.AF_UNIX)
+        sock.settimeout(30)
+        sock.connect(str(self.server.data / "admin.sock"))
+        stalled = Live(self, self.server, "/v1/records/items?n=eq.1", sock=sock)
+        other = self.live("items?n=eq.1")
+        for number in range(20):
             self.write("PUT", "items/a", {"n": 1, "a": number, "padding": "x" * 64_000})
             other.until(lambda number=number: self.numbers(other) == [number], number)
         seen = []
-        while 99 not in seen:
+        while 19 not in seen:
             self.assertTrue(stalled.step())
             seen += self.numbers(stalled)
         self.assertEqual(seen, sorted(seen))
-        self.assertLess(len(set(seen)), 100)
+        self.assertLess(len(set(seen)), 20)
         self.write("DELETE", "items/a")
         stalled.expect()
 

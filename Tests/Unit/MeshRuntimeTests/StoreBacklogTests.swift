@@ -12,6 +12,7 @@ import Testing
 /// A message is identified by its number of records, and a request by 0.
 @Suite struct `The backlog of store requests` {
     private let mesh: TestMesh
+    private var peers: [String: PeerWriter] = [:]
     private var backlog: StoreBacklog = StoreBacklog()
 
     init() throws { mesh = try TestMesh() }
@@ -20,7 +21,8 @@ import Testing
         _ counts: Int..., in namespace: String, by author: String = "peer",
         on link: LinkID = LinkID(1), times: Int = 1
     ) throws {
-        let peer = PeerWriter(mesh.identity(author))
+        let peer: PeerWriter = peers[author] ?? PeerWriter(mesh.identity(author))
+        peers[author] = peer
         let scope = Scope(namespace: namespace, audience: .site("s1"))
         for count in counts {
             let message = peer.message(scope, Array(repeating: try peer.record("k"), count: count))
