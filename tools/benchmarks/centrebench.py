@@ -180,7 +180,6 @@ def idle(subject: Subject, seconds: int) -> Figures:
 def deliver(subject: Subject, crowd: Crowd, command: str, orders: int) -> Figures:
     """Measure a command of the crowd, which must add exactly this many records to the centre."""
     before = {name: subject.metric(name) for name in (INGESTED, TRANSACTIONS, "store_bytes")}
-    links = subject.server.log.read_text().count("Link up")
     cpu = subject.cpu_seconds()
     crowd_cpu = crowd.host.cpu_seconds()
     began = time.monotonic()
@@ -193,7 +192,6 @@ def deliver(subject: Subject, crowd: Crowd, command: str, orders: int) -> Figure
         "cpu_us_per_order": round(1e6 * (subject.cpu_seconds() - cpu) / orders),
         "crowd_cores": round((crowd.host.cpu_seconds() - crowd_cpu) / elapsed, 2),
         "peak_mib": subject.peak_mib(),
-        "new_links": subject.server.log.read_text().count("Link up") - links,
     }
     added = {name: subject.metric(name) - value for name, value in before.items()}
     assert added[INGESTED] == orders, f"the centre stored {added[INGESTED]} of {orders} orders"
