@@ -171,7 +171,7 @@ def join_crowd(mesh: Mesh, hq: Server, sites: int) -> Iterator[Crowd]:
 
 
 def idle(subject: Subject, seconds: int) -> Figures:
-    time.sleep(seconds)
+    time.sleep(75)  # Links back off after a quiet minute.
     cpu = subject.cpu_seconds()
     time.sleep(seconds)
     return {"core_percent": round(100 * (subject.cpu_seconds() - cpu) / seconds, 1), "peak_mib": subject.peak_mib()}
@@ -228,7 +228,7 @@ def parse() -> argparse.Namespace:
     add("--stores", nargs="+", choices=STORES, default=STORES)
     add("--orders", type=int, default=40_000, help="of all sites together (%(default)s)")
     add("--backlog", type=int, default=50_000, help="the offline orders of all sites together (%(default)s)")
-    add("--idle", type=int, default=15, help="seconds to settle, and then to measure (%(default)s); 0 skips it")
+    add("--idle", type=int, default=30, help="seconds to measure (%(default)s); 0 skips it")
     add("--bulk", type=int, default=200_000, help="records (%(default)s); 0 skips it")
     return parser.parse_args()
 
