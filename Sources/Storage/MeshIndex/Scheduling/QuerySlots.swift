@@ -24,15 +24,20 @@ struct QuerySlots: Sendable {
     private static let waitMax: Duration = .seconds(30)
 
     private let slots: [AsyncSemaphore] = tiers.map { AsyncSemaphore(permits: $0.slots) }
+    private let now: @Sendable () -> ContinuousClock.Instant
+
+    init(now: @escaping @Sendable () -> ContinuousClock.Instant = { ContinuousClock.now }) {
+        self.now = now
+    }
 
     func run<Value>(_ query: (@escaping Allowance) async throws -> Value) async throws -> Value {
-        let deadline: ContinuousClock.Instant = .now + Self.waitMax
+        let deadline: ContinuousClock.Instant = now() + Self.waitMax
         var tier: Int = 0
         while true {
             await slots[tier].acquire()
             let held: Mutex<(tier: Int, isStopped: Bool)> = Mutex((tier, false))
             defer { slots[held.withLock { $0.tier }].release() }
-            guard ContinuousClock.now < deadline else { throw QueryQueueTimeout() }
+            guard now() < deadline else { throw QueryQueueTimeout() }
             do {
                 return try await query { used in
                     held.withLock { held in
