@@ -41,9 +41,13 @@ def test_a_restarted_shop_indexes_replicated_records_without_a_query(mesh):
     shop.start()
     eventually(lambda: rows_on_disk(shop, "products") == 701, "the shop's index")
 
+    def is_dropped_after_a_write():
+        # Only a background update drops an index, and the retention job may apply a write first.
+        write(centre, "products", ["last"])
+        return rows_on_disk(centre, "products") is None
+
     assert centre.admin("DELETE", "/v1/indexes/products").status < 300
-    write(centre, "products", ["last"])
-    eventually(lambda: rows_on_disk(centre, "products") is None, "the unused index to be dropped")
+    eventually(is_dropped_after_a_write, "the unused index to be dropped")
 
 
 def test_a_facet_of_all_rows_equals_that_of_a_selection(mesh):
