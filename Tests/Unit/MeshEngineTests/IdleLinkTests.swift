@@ -185,6 +185,22 @@ private final class End {
         #expect(centre.peerReport?.report.content.healthCodes == [.expiryFailed])
     }
 
+    @Test func `does not skip the report of a renewed certificate`() {
+        var throttle: ReportThrottle = ReportThrottle()
+        var content: ServerReport.Content = ServerReport.Content()
+        var now: Instant = Instant(nanoseconds: 0)
+        let steps: [(UInt64, ReportThrottle.Decision)] = [(1, .send), (2, .send), (2, .skip)]
+        for (expiry, expected) in steps {
+            content.certificateExpiry = expiry
+            now = now.advanced(by: .seconds(30))
+            let report: ServerReport = ServerReport(
+                key: EngineHarness.key, mesh: EngineHarness.mesh,
+                version: .init(incarnation: 1, counter: 1), content)
+            let decision = throttle.decide(report, issuedAt: now, pace: .idle, isToSite: false)
+            #expect(decision == expected)
+        }
+    }
+
     @Test func `compares soon after records were stored that broadcast does not pass on`() throws {
         settle()
         wait(20)

@@ -28,7 +28,9 @@ struct ReportThrottle {
         if isToSite { passed[report.node]?.content.issues = report.content.issues }
         var decision: Decision = .send
         if let last = passed[report.node], !last.content.differsUrgently(from: report.content) {
-            let isQuiet: Bool = last.content.hasSameCounts(as: report.content)
+            let isQuiet: Bool =
+                last.content.hasSameCounts(as: report.content)
+                && last.content.certificateExpiry == report.content.certificateExpiry
             decision = Self.decide(gap: issuedAt.since(last.at), isQuiet: isQuiet, pace: pace)
         }
         if decision != .skip { passed[report.node] = (report.content, issuedAt) }
