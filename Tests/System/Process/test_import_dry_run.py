@@ -4,7 +4,6 @@
 import itertools
 import json
 import random
-import re
 import unittest
 
 from harness import Mesh, Sandbox
@@ -111,7 +110,6 @@ class ImportDryRun(unittest.TestCase):
         self.assertEqual(stored(name), before)
         real = run_import(name, text, *flags)
         said = real.stderr.splitlines()[: -1 if real.returncode else None]
-        said = [line for line in said if not re.fullmatch(r"meshctl: \d+ new, \d+ changed, \d+ unchanged", line)]
         self.assertEqual((dry.returncode, dry.stderr.splitlines()), (real.returncode, said))
         return real
 

@@ -72,11 +72,11 @@ def test_an_import_counts_new_changed_and_unchanged_rows(centre, merge):
 def test_an_import_rewrites_unchanged_rows_only_on_request(centre):
     (centre.sandbox.path / "rows.csv").write_text("sku,name\na,tea\n")
 
-    def tag_after_import(*flags, notice=""):
+    def tag_after_import(*flags):
         result = centre.ctl("import", "menu", "rows.csv", "--key=sku", *flags)
-        assert (result.stdout, result.stderr) == ("1 records\n", notice)
+        assert (result.stdout, result.stderr) == ("1 records\n", "")
         return centre.get("menu/a").headers["ETag"]
 
     first = tag_after_import()
-    assert tag_after_import(notice="meshctl: 0 new, 0 changed, 1 unchanged\n") == first
+    assert tag_after_import() == first
     assert tag_after_import("--rewrite") != first

@@ -208,14 +208,8 @@ struct Import: AsyncParsableCommand {
     private func report(_ counts: WriteCounts, of rowCount: Int) {
         Console.line("\(rowCount) records")
         // An older server or shard reports no counts.
-        guard rowCount > 0, counts.total == rowCount else { return }
-        let summary: String =
-            "\(counts.new) new, \(counts.changed) changed, \(counts.unchanged) unchanged"
-        if Console.isTerminal {
-            Console.line(summary)
-        } else if counts.unchanged > 0 {
-            Console.report(summary)
-        }
+        guard Console.isTerminal, rowCount > 0, counts.total == rowCount else { return }
+        Console.line("\(counts.new) new, \(counts.changed) changed, \(counts.unchanged) unchanged")
     }
 
     private func preview(_ source: ImportSource, _ scan: FileScan, isPerSite: Bool) {
