@@ -96,7 +96,7 @@ class Scans(unittest.TestCase):
     def test_an_erasure_cancels_paused_scans(self):
         # Large values make a request read few keys.
         self.create("guests", {"alice": {"name": "Alice"}})
-        for n in range(100):
+        for n in range(150):
             self.write("guests", {f"k{n}": {"name": "Zoe", "note": "x" * 60_000}})
         query = {"order": "name", "limit": 1}
         token = self.get("guests", **query)["scan"]["resume"]
