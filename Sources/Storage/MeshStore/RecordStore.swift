@@ -46,7 +46,7 @@ package protocol RecordStore: Sendable {
     func save(_ certificate: Certificate) throws
 
     /// Performs the work that a transaction has deferred until after its jobs were completed.
-    func runDeferredWork() throws
+    func runDeferredWork(isContended: Bool) throws
 
     func close()
 }
@@ -54,7 +54,7 @@ package protocol RecordStore: Sendable {
 extension RecordStore {
     package func prepareDigests(ofSites sites: Set<String>) {}
 
-    package func runDeferredWork() {}
+    package func runDeferredWork(isContended: Bool) {}
 }
 
 /// Upkeep of a record store that owns its database files. A database server does this itself.

@@ -40,8 +40,6 @@ package enum StoreLimits {
     static let statesPerConflictScan = 500
     /// Bytes of values in a page of changes.
     package static let pageBytes = 1 << 20
-    /// Changed Merkle tree leaves above which the digests are updated in the background.
-    package static let dirtyLeaves = 512
     /// Feed epochs that are remembered, one per start. Older cursors cannot resume.
     package static let epochs = 1024
     /// Certificates that are held in memory while the disk is full.
@@ -52,6 +50,10 @@ package enum StoreLimits {
     package static let localRowsPerPrefix = 64
     /// Servers whose planned revocations are held in memory until they are signed.
     static let revocationPlans = 64
+
+    /// The digests are updated once more Merkle tree leaves than this have changed. Writes wait for
+    /// that, so beside small ones it happens in shorter steps.
+    package static func dirtyLeaves(isContended: Bool) -> Int { isContended ? 128 : 512 }
 
     /// A transaction cannot be interrupted, so beside small writes its work should take about as
     /// long as a sync. Otherwise the pages that it changes should fit into the database's cache.

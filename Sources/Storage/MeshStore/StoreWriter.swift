@@ -169,6 +169,7 @@ package final class StoreWriter: Sendable {
                 for job in runningJobs { job.fail(error) }
                 observersIfStopped?.failed(error)
             }
+            self.queue.awaitAnticipatedWrite()
             self.performNext()
         }
     }
@@ -211,7 +212,7 @@ package final class StoreWriter: Sendable {
         // The jobs are answered, so only the observers learn of these errors.
         do {
             try permanentRecordsUpdate.flatMap { _ in purgeUpdate }.get()
-            try reader.records.runDeferredWork()
+            try reader.records.runDeferredWork(isContended: isContended)
         } catch {
             let error = StoreError(error)
             stopUnlessTransient(error)?.failed(error)

@@ -9,13 +9,15 @@ internal import MeshTrust
 ///
 /// Jobs run in order of arrival, except that small writes overtake while bulk is waiting. That is
 /// safe because no overtaken job has been answered, so the write could as well have arrived first.
-/// Maintenance never overtakes, and can therefore serve as a barrier. At least every second
-/// transaction starts at the front of the queue, so nothing starves.
+/// Maintenance never overtakes, and can therefore serve as a barrier. After `overtakesMax`
+/// transactions, one starts at the front of the queue, so nothing starves.
 struct WriterBacklog {
     struct Entry {
         let job: StoreJob
         /// This is nil unless the job is bulk.
         fileprivate let bulk: WriteSize?
+
+        var isSmallWrite: Bool { bulk == nil && job.isApplicationWrite }
 
         init(_ job: StoreJob) {
             let size: WriteSize =
@@ -29,13 +31,16 @@ struct WriterBacklog {
         }
     }
 
+    /// This many small transactions take about as long as one of bulk on a disk with 5 ms syncs.
+    static let overtakesMax: Int = 8
     /// Transactions stay short for this long after a small write, because another is likely.
     private static let contentionMilliseconds: UInt64 = 10_000
     /// A trim counts towards a transaction's bulk, but is not worth an extra sync to overtake.
     private static let trimSize: WriteSize = WriteSize(rows: Trim.rowsMax, bytes: 0)
 
     private var entries: [Entry] = []
-    private var hasOvertaken: Bool = false
+    private var overtakes: Int = 0
+    private var tookSmallWrite: Bool = false
     private var hasNewSmallWrite: Bool = false
     private var lastSmallWrite: UInt64?
 
@@ -43,6 +48,15 @@ struct WriterBacklog {
 
     /// Whether applications have made small writes lately.
     var isContended: Bool { hasNewSmallWrite || lastSmallWrite != nil }
+
+    /// Whether bulk should wait a moment for the client that has just been answered. A client that
+    /// sends its writes one after another would otherwise get only one in between two batches.
+    var anticipatesSmallWrite: Bool {
+        tookSmallWrite && overtakes < Self.overtakesMax && hasBulk
+            && !entries.contains(where: \.isSmallWrite)
+    }
+
+    private var hasBulk: Bool { entries.contains { $0.bulk != nil } }
 
     mutating func noteSmallWrite() { hasNewSmallWrite = true }
 
@@ -55,7 +69,7 @@ struct WriterBacklog {
     }
 
     mutating func add(_ entry: Entry) {
-        if entry.bulk == nil, entry.job.isApplicationWrite { noteSmallWrite() }
+        if entry.isSmallWrite { noteSmallWrite() }
         // Every transaction asks for a trim until one has run.
         if entry.job.isTrim, entries.contains(where: \.job.isTrim) { return }
         entries.append(entry)
@@ -64,33 +78,39 @@ struct WriterBacklog {
     mutating func takeAll() -> [StoreJob] { exchange(&entries, with: []).map(\.job) }
 
     mutating func takeTransaction() -> [StoreJob] {
-        let mayOvertake: Bool = !exchange(&hasOvertaken, with: false)
-        guard entries.contains(where: { $0.bulk != nil }) else { return takeFront() }
-        if mayOvertake {
-            let small: [StoreJob] = takeSmall(atMost: StoreLimits.jobsPerTransaction)
-            hasOvertaken = !small.isEmpty
-            if hasOvertaken { return small }
+        let taken: [Entry] = takeEntries()
+        tookSmallWrite = taken.contains(where: \.isSmallWrite)
+        return taken.map(\.job)
+    }
+
+    private mutating func takeEntries() -> [Entry] {
+        if hasBulk, overtakes < Self.overtakesMax {
+            let small: [Entry] = takeSmall(atMost: StoreLimits.jobsPerTransaction)
+            overtakes += 1
+            if !small.isEmpty { return small }
         }
+        overtakes = 0
+        guard hasBulk else { return takeFront() }
         // Small writes have to wait for this transaction anyway, so they share its sync.
-        let front: [StoreJob] = takeFront()
+        let front: [Entry] = takeFront()
         return front + takeSmall(atMost: StoreLimits.jobsPerTransaction - front.count)
     }
 
-    private mutating func takeFront() -> [StoreJob] {
+    private mutating func takeFront() -> [Entry] {
         let limit: WriteSize = StoreLimits.bulkPerTransaction(isContended: isContended)
         var total: WriteSize = .zero
-        let jobs: [StoreJob] = entries.prefix(StoreLimits.jobsPerTransaction)
+        let front: ArraySlice<Entry> = entries.prefix(StoreLimits.jobsPerTransaction)
             .prefix { entry in
                 let size: WriteSize? = entry.job.isTrim ? Self.trimSize : entry.bulk
                 return size.map { total.add($0, within: limit) } ?? true
             }
-            .map(\.job)
-        entries.removeFirst(jobs.count)
-        return jobs
+        let taken: [Entry] = Array(front)
+        entries.removeFirst(taken.count)
+        return taken
     }
 
-    private mutating func takeSmall(atMost countMax: Int) -> [StoreJob] {
-        var taken: [StoreJob] = []
+    private mutating func takeSmall(atMost countMax: Int) -> [Entry] {
+        var taken: [Entry] = []
         var areIngestsHeld: Bool = false
         for entry in exchange(&entries, with: []) {
             let mayOvertake: Bool =
@@ -100,7 +120,7 @@ struct WriterBacklog {
                 default: entry.job.isApplicationWrite
                 }
             if mayOvertake, entry.bulk == nil, taken.count < countMax {
-                taken.append(entry.job)
+                taken.append(entry)
             } else {
                 entries.append(entry)
                 if entry.job.precedesLaterIngests { areIngestsHeld = true }

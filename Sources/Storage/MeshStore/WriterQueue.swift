@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Dispatch
 internal import Synchronization
 
 /// Holds the writer's jobs from their admission until they are answered.
@@ -28,11 +29,16 @@ final class WriterQueue: Sendable {
         var isBusy: Bool = false
         var idleCallbacks: [@Sendable () -> Void] = []
         var startWriter: @Sendable () -> Void = {}
+        /// The next small write signals this. The writer may have stopped waiting by then.
+        var anticipation: DispatchSemaphore?
 
         func refusal(isLocalWrite: Bool) -> StoreError? {
             suspension ?? (isClosed ? .closed : isLocalWrite && isLeaving ? .leaving : nil)
         }
     }
+
+    /// A client on the LAN needs about this long to send its next request.
+    private static let anticipationMilliseconds: Int = 5
 
     private let state: Mutex<State> = Mutex(State())
     /// The store, if it is in a database server. Jobs fail while that store is unavailable.
@@ -71,6 +77,7 @@ final class WriterQueue: Sendable {
             if let error = state.refusal(isLocalWrite: job.isLocalWrite) { return error }
             guard state.waiting.count < StoreLimits.jobsWaiting else { return .busy }
             state.waiting.add(entry)
+            if entry.isSmallWrite { state.anticipation.take()?.signal() }
             if !state.isBusy { start = state.startWriter }
             state.isBusy = true
             return nil
@@ -80,6 +87,15 @@ final class WriterQueue: Sendable {
             job.fail(refusal)
         }
         start?()
+    }
+
+    /// Blocks the writer's thread for a moment if `WriterBacklog.anticipatesSmallWrite`.
+    func awaitAnticipatedWrite() {
+        let arrival: DispatchSemaphore? = state.withLock {
+            $0.anticipation = $0.waiting.anticipatesSmallWrite ? DispatchSemaphore(value: 0) : nil
+            return $0.anticipation
+        }
+        _ = arrival?.wait(timeout: .now() + .milliseconds(Self.anticipationMilliseconds))
     }
 
     func next() -> Step {

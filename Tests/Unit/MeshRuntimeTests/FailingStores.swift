@@ -60,7 +60,9 @@ struct FailingRecords: RecordStore {
         try fault.unlessDue { try base.save(certificate) }
     }
 
-    func runDeferredWork() throws { try base.runDeferredWork() }
+    func runDeferredWork(isContended: Bool) throws {
+        try base.runDeferredWork(isContended: isContended)
+    }
 
     func close() {}
 }

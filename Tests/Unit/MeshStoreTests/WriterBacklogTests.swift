@@ -49,10 +49,28 @@ import Testing
     @Test mutating func `puts small writes first without starving the batches`() throws {
         try write(500, 1000, 502, 1, 2)
         expect([1, 2])
+        for _ in 1..<WriterBacklog.overtakesMax {
+            #expect(backlog.anticipatesSmallWrite)
+            try write(1)
+            expect([1])
+        }
+        #expect(!backlog.anticipatesSmallWrite)
         try write(3)
         expect([500, 3])
         try write(4)
         expect([4], [1000], [502], [])
+    }
+
+    @Test mutating func `holds bulk back only for a client that was just answered`() throws {
+        try write(1)
+        expect([1])
+        #expect(!backlog.anticipatesSmallWrite)
+        try write(500, 501)
+        #expect(backlog.anticipatesSmallWrite)
+        try write(2)
+        #expect(!backlog.anticipatesSmallWrite)
+        expect([2], [500])
+        #expect(!backlog.anticipatesSmallWrite)
     }
 
     @Test(arguments: [60_000, 1000] as [UInt64])

@@ -250,7 +250,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         }
     }
 
-    package func runDeferredWork() throws {
+    package func runDeferredWork(isContended: Bool) throws {
         if digests.dirtyLeaves > Self.dirtyLeavesMax { try refreshDigests(of: digests.staleScopes) }
     }
 

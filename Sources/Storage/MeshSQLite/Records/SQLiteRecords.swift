@@ -403,8 +403,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     /// Refreshes the digests early if so many leaves are dirty that anti-entropy would stall.
-    package func runDeferredWork() throws {
+    package func runDeferredWork(isContended: Bool) throws {
         let dirty = writer.withLock { $0.changes?.dirtyLeaves.count ?? 0 }
-        if dirty > StoreLimits.dirtyLeaves { try readDigests { _ in } }
+        if dirty > StoreLimits.dirtyLeaves(isContended: isContended) { try readDigests { _ in } }
     }
 }
