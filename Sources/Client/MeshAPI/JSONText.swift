@@ -10,23 +10,41 @@ public enum JSONText {
     }
 
     static func append(_ text: UnsafeBufferPointer<UInt8>, to json: inout [UInt8]) {
-        let escapeCount: Int = text.reduce(0) { $0 &+ (isEscaped($1) ? 1 : 0) }
         json.append(UInt8(ascii: "\""))
-        if escapeCount == 0 {
+        if endOfPlainText(in: text, from: 0) == text.count {
             json += text
         } else {
-            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: text.count + 5 * escapeCount) {
+            withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 6 * text.count) {
                 json += escape(text, into: $0)
             }
         }
         json.append(UInt8(ascii: "\""))
     }
 
+    /// The offset of the next quote, backslash or control character, or else of the end.
+    package static func endOfPlainText(in text: UnsafeBufferPointer<UInt8>, from start: Int) -> Int
+    {
+        let raw = UnsafeRawBufferPointer(text)
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        var offset: Int = start
+        while offset + 8 <= raw.count {
+            let word: UInt64 = raw.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+                .littleEndian
+            // A matching byte underflows, which sets its top bit. XOR 2 moves the quote to 0x20.
+            let quotesAndControls: UInt64 = (word ^ (ones * 2)) &- ones * 0x21
+            let backslashes: UInt64 = (word ^ (ones * 0x5c)) &- ones
+            let matches: UInt64 = (quotesAndControls | backslashes) & ~word & (ones * 0x80)
+            if matches != 0 { return offset + matches.trailingZeroBitCount / 8 }
+            offset += 8
+        }
+        return text[offset...].firstIndex(where: isEscaped) ?? text.count
+    }
+
     private static func isEscaped(_ byte: UInt8) -> Bool {
         byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\")
     }
 
-    /// - Parameter buffer: has six bytes for each byte that is escaped, and one for each other.
+    /// - Parameter buffer: has six bytes for each byte of the text.
     private static func escape(
         _ text: UnsafeBufferPointer<UInt8>, into buffer: UnsafeMutableBufferPointer<UInt8>
     ) -> UnsafeBufferPointer<UInt8> {

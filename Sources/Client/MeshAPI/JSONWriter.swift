@@ -100,13 +100,21 @@ public struct JSONWriter: Sendable {
         for index in start..<bytes.count where bytes[index] < 0x20 { bytes[index] = 0x20 }
     }
 
-    mutating func number(_ value: some BinaryInteger) { bytes += String(value).utf8 }
+    mutating func number(_ value: some BinaryInteger) {
+        if value < 0 { bytes.append(UInt8(ascii: "-")) }
+        appendDigits(of: value.magnitude)
+    }
 
     mutating func null() { bytes += Array("null".utf8) }
 
     mutating func string(_ value: String) {
         var value = value
         value.withUTF8 { JSONText.append($0, to: &bytes) }
+    }
+
+    private mutating func appendDigits(of value: some BinaryInteger) {
+        if value >= 10 { appendDigits(of: value / 10) }
+        bytes.append(UInt8(ascii: "0") + UInt8(value % 10))
     }
 
     private mutating func begin(_ name: StaticString) {

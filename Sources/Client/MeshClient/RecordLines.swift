@@ -115,12 +115,11 @@ private struct CompactJSON {
     }
 
     private func closingQuote() throws -> Int {
-        var isEscaped: Bool = false
-        for index in (offset + 1)..<bytes.count {
-            let byte: UInt8 = bytes[index]
-            if byte < 0x20 { break }
-            if byte == UInt8(ascii: "\""), !isEscaped { return index }
-            isEscaped = byte == UInt8(ascii: "\\") && !isEscaped
+        var index: Int = JSONText.endOfPlainText(in: bytes, from: offset + 1)
+        while index < bytes.count, bytes[index] >= 0x20 {
+            if bytes[index] == UInt8(ascii: "\"") { return index }
+            guard index + 1 < bytes.count, bytes[index + 1] >= 0x20 else { break }
+            index = JSONText.endOfPlainText(in: bytes, from: index + 2)
         }
         throw Self.failure
     }

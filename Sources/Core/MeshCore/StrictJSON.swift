@@ -307,8 +307,19 @@ package struct StrictJSON {
 
     /// The offset of the next quote, backslash or control character, or else of the end.
     private var endOfPlainText: Int {
-        bytes.withUnsafeBufferPointer { all in
-            all[offset...].firstIndex { $0 < 0x20 || $0 == 0x22 || $0 == 0x5c } ?? all.count
+        bytes.withUnsafeBytes { all in
+            var start: Int = offset
+            let ones: UInt64 = 0x0101_0101_0101_0101
+            while start + 8 <= all.count {
+                let word = all.loadUnaligned(fromByteOffset: start, as: UInt64.self).littleEndian
+                // A matching byte underflows, which sets its top bit. XOR 2 makes a quote 0x20.
+                let quotesAndControls: UInt64 = (word ^ (ones * 2)) &- ones * 0x21
+                let backslashes: UInt64 = (word ^ (ones * 0x5c)) &- ones
+                let matches: UInt64 = (quotesAndControls | backslashes) & ~word & (ones * 0x80)
+                if matches != 0 { return start + matches.trailingZeroBitCount / 8 }
+                start += 8
+            }
+            return all[start...].firstIndex { $0 < 0x20 || $0 == 0x22 || $0 == 0x5c } ?? all.count
         }
     }
 

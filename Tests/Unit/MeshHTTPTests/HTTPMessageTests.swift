@@ -43,6 +43,23 @@ struct HTTPMessageTests {
         #expect(writer.bytes == Array(try MeshJSON.encode(written)))
     }
 
+    @Test func `writes and parses each character at each offset of a block`() throws {
+        for code in UInt8.min...UInt8.max {
+            for offset in 0...17 {
+                var scalars: [Unicode.Scalar] = Array(repeating: "#", count: 17)
+                scalars.insert(Unicode.Scalar(code), at: offset)
+                let text = String(String.UnicodeScalarView(scalars))
+                var json: [UInt8] = []
+                JSONText.append(Array(text.utf8), to: &json)
+                #expect(json == Array(try MeshJSON.encode(text)))
+                var parser = try StrictJSON(json)
+                #expect(try parser.text() == text)
+                let isPlain: Bool = json.count == text.utf8.count + 2
+                #expect(((try? StrictJSON.check(Array("\"\(text)\"".utf8))) != nil) == isPlain)
+            }
+        }
+    }
+
     @Test(
         "JSONWriter matches the Codable encoding of peers and sites",
         arguments: [nil, 0.0, 3, -0.25, 1e-7, 12_345_678.9, 1e300])
