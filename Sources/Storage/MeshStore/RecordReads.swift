@@ -185,9 +185,10 @@ extension StoreReader {
     /// Keys that have live versions, including tombstones, in key order.
     package func states(_ scope: Scope, after: RecordKey?, limit: Int) throws -> [KeyState] {
         try read { snapshot in
-            try snapshot.keys(in: scope, from: after?.utf8 ?? [], including: false, limit: limit)
-                .compactMap { try? RecordKey(validating: $0) }
-                .compactMap { try snapshot.state(of: KeyName(scope: scope, key: $0)) }
+            try snapshot.states(in: scope, from: after?.utf8 ?? [], including: false, limit: limit)
+                .compactMap { _, versions in
+                    versions.first.map { KeyState($0.version.record.key, positioned: versions) }
+                }
         }
     }
 
