@@ -64,7 +64,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
 
 extension Bytes32: CustomStringConvertible {
     /// Lower-case hexadecimal, 64 characters.
-    public var description: String { Hex.encode(array) }
+    public var description: String { withUnsafeBytes { Hex.encode($0) } }
 }
 
 /// A typed wrapper around 32 bytes, which keeps hashes and different kinds of ID apart.

@@ -39,8 +39,9 @@ public struct WireReader {
     /// Reads `count` bytes.
     public mutating func take(_ count: Int) throws(WireError) -> [UInt8] {
         guard count >= 0, count <= left else { throw .truncated(wanted: count, left: left) }
-        defer { offset += count }
-        return Array(bytes[offset..<offset + count])
+        let range: Range<Int> = offset..<offset + count
+        offset += count
+        return bytes.withUnsafeBufferPointer { Array(UnsafeBufferPointer(rebasing: $0[range])) }
     }
 
     /// One byte.

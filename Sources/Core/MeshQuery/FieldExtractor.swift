@@ -47,7 +47,8 @@ package struct FieldExtractor: Sendable {
     /// `_value`, then the fields outside lists.
     package let fields: [IndexDefinition.Field]
     package let lists: [List]
-    private let textCount: Int
+    /// The result for a record that has none of the fields.
+    private let empty: ExtractedFields
     private var root = Node()
 
     package init(_ definition: IndexDefinition) {
@@ -55,7 +56,10 @@ package struct FieldExtractor: Sendable {
         lists = definition.fields.compactMap(\.path.list).distinct.map { path in
             List(path: path, fields: definition.fields.filter { $0.path.list == path })
         }
-        textCount = definition.texts.count
+        empty = ExtractedFields(
+            fields: Array(repeating: Cell(.null, .missing), count: fields.count),
+            elements: Array(repeating: [], count: lists.count),
+            texts: Array(repeating: "", count: definition.texts.count))
         for (index, field) in fields.enumerated() {
             // A counter is an object with the member `value`.
             root.update(index == 0 ? ["value"] : field.path.names) { $0.fields.append(index) }
@@ -75,10 +79,6 @@ package struct FieldExtractor: Sendable {
 
     /// If the bytes are not valid JSON, all fields are reported as missing.
     package func extract(_ bytes: [UInt8]) -> ExtractedFields {
-        let empty = ExtractedFields(
-            fields: Array(repeating: Cell(.null, .missing), count: fields.count),
-            elements: Array(repeating: [], count: lists.count),
-            texts: Array(repeating: "", count: textCount))
         var found = empty
         do {
             var json = try StrictJSON(bytes)

@@ -14,6 +14,7 @@ package struct Record: Hashable, Sendable {
     package static let byteCountMax =
         bodyBytesMax + 50 * Context.entriesMax + Extensions.countMax
         * (Extensions.fieldBytesMax + 3) + 2048
+    private static let jsonType: [UInt8] = Array("application/json".utf8)
 
     package enum Kind: UInt8, Sendable {
         case put = 1
@@ -82,7 +83,9 @@ package struct Record: Hashable, Sendable {
         guard type.count <= Self.contentTypeBytesMax,
             type.allSatisfy({ (0x20...0x7e).contains($0) })
         else { throw .invalid("content type") }
-        contentType = String(decoding: type, as: UTF8.self)
+        // The usual type is too long for an inline string, and a literal needs no allocation.
+        contentType =
+            type == Self.jsonType ? "application/json" : String(decoding: type, as: UTF8.self)
         body = try reader.long("body", limit: Self.bodyBytesMax)
         if kind == .delete, !body.isEmpty { throw .invalid("body of a deletion") }
         extensions = try Extensions(from: &reader)

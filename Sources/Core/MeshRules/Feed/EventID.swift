@@ -67,6 +67,6 @@ package enum EventID {
         writer.u8(kind.rawValue)
         writer.scope(scope)
         fields(&writer)
-        return Hex.encode(Blake2b.hash(writer.bytes).array.prefix(16))
+        return Blake2b.hash(writer.bytes).withUnsafeBytes { Hex.encode($0.prefix(16)) }
     }
 }

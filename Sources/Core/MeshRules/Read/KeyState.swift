@@ -4,13 +4,22 @@ package import MeshCore
 package import MeshReplication
 
 /// One version of a key, as readers see it.
-package struct StoredVersion: Sendable {
+///
+/// This and `KeyState` are immutable classes, because each copy of a struct retains all its arrays.
+package final class StoredVersion: Sendable {
     package let dot: Dot
     package let record: MeshReplication.Record
     /// The position in this node's change feed.
     package let position: FeedPosition
     /// The merge kind of the policy under which it was written.
     package let merge: MergeKind
+
+    init(dot: Dot, record: MeshReplication.Record, position: FeedPosition, merge: MergeKind) {
+        self.dot = dot
+        self.record = record
+        self.position = position
+        self.merge = merge
+    }
 
     /// The display order of a key's versions.
     func precedes(_ other: StoredVersion) -> Bool {
@@ -19,10 +28,8 @@ package struct StoredVersion: Sendable {
             ? position < other.position
             : (record.stamp, dot) > (other.record.stamp, other.dot)
     }
-}
 
-extension StoredVersion {
-    package init(_ version: RecordVersion, at position: FeedPosition) {
+    package convenience init(_ version: RecordVersion, at position: FeedPosition) {
         self.init(
             dot: version.dot, record: version.record, position: position, merge: version.merge)
     }
@@ -53,7 +60,7 @@ extension MergeKind {
 }
 
 /// The live versions of a key, merged and ordered for readers. The first is the key's value.
-package struct KeyState: Sendable {
+package final class KeyState: Sendable {
     package let key: RecordKey
     /// The merged versions in display order, including tombstones.
     package let versions: [StoredVersion]
@@ -178,7 +185,7 @@ package struct KeyState: Sendable {
         version.merge == .log ? shown(for: version) : versions.first ?? version
     }
 
-    package init(
+    package convenience init(
         _ key: RecordKey, positioned versions: [(version: RecordVersion, position: FeedPosition)]
     ) {
         self.init(key, versions.map { StoredVersion($0.version, at: $0.position) })
@@ -211,6 +218,7 @@ package struct KeyState: Sendable {
     /// What a listing shows: the key's value, or all its log entries, which are equally valid.
     package var listed: [StoredVersion] {
         guard let value else { return [] }
+        if versions.count == 1 { return versions }
         return value.merge == .log ? versions.filter { $0.record.kind == .put } : [value]
     }
 }

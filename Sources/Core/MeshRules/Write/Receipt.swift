@@ -79,6 +79,6 @@ package enum EntityTag {
             writer.author(dot.author)
             writer.u64(dot.sequence)
         }
-        return Hex.encode(Blake2b.hash(writer.bytes).array.prefix(12))
+        return Blake2b.hash(writer.bytes).withUnsafeBytes { Hex.encode($0.prefix(12)) }
     }
 }

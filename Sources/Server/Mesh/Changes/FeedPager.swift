@@ -19,24 +19,14 @@ package struct FeedPager: Sendable {
     package mutating func next() throws -> (events: [FeedEvent], isCaughtUp: Bool) {
         do {
             let page = try connection.nextPage()
-            return (page.items.map { event(for: $0) }, page.isCaughtUp)
+            let purges: PurgeState? = wantsErasures ? purging : nil
+            let events = page.items.map { [mesh] in FeedEvent($0, mesh: mesh, purging: purges) }
+            return (events, page.isCaughtUp)
         } catch PagedFeed.Interruption.outrun {
             throw MeshError(.busy, "records were purged while the feed was behind; resume the feed")
         } catch is PagedFeed.Interruption {
             throw MeshError(.busy, "the server is repairing its database; resume the feed")
         }
-    }
-
-    private func event(for item: FeedItem) -> FeedEvent {
-        var event = FeedEvent(item, mesh: mesh)
-        if wantsErasures, case .removal(let key, .erased) = item.kind,
-            let bounds = purging.erasures[item.scope]?.bounds(of: key)
-        {
-            event.erased = ErasedRecords(
-                [Erasure.Target(key: key, in: item.scope, mesh: mesh)], in: item.scope,
-                upTo: bounds, mesh: mesh)
-        }
-        return event
     }
 
     /// Returns, by scope, how many log entries have expired unread since the last call.
@@ -81,7 +71,8 @@ extension ErasedRecords {
 }
 
 extension FeedEvent {
-    fileprivate init(_ item: FeedItem, mesh: MeshID) {
+    /// - Parameter purging: is nil unless the consumer wants erasures.
+    fileprivate init(_ item: FeedItem, mesh: MeshID, purging: PurgeState?) {
         self.init(
             type: .change, id: item.id, scope: item.scope.description,
             namespace: item.scope.namespace)
@@ -91,6 +82,10 @@ extension FeedEvent {
         case .complete: type = .complete
         case .removal(let key, let cause):
             (type, self.key) = (cause == .erased ? .erasure : .expiry, key.description)
+            if cause == .erased, let bounds = purging?.erasures[item.scope]?.bounds(of: key) {
+                let target = Erasure.Target(key: key, in: item.scope, mesh: mesh)
+                erased = ErasedRecords([target], in: item.scope, upTo: bounds, mesh: mesh)
+            }
         case .erasure(let erasure): (type, erased) = (.erasure, ErasedRecords(erasure, mesh: mesh))
         case .retraction(let last):
             type = .retraction

@@ -111,10 +111,15 @@ package struct RecordReader: Sendable {
             (states, cursor) = (first.states, FeedCursor(epoch: epoch, first.bookmark).text)
         }
         let isFull = states.count == limit || budget.isSpent
+        var records: [MeshRecord] = []
+        records.reserveCapacity(states.count)
+        for state in states {
+            for version in state.listed {
+                records.append(MeshRecord(version, of: state, in: scope, epoch: epoch))
+            }
+        }
         return MeshRecordPage(
-            records: states.flatMap { state in
-                state.listed.map { MeshRecord($0, of: state, in: scope, epoch: epoch) }
-            }, next: isFull ? states.last?.key.description : nil, cursor: cursor,
+            records: records, next: isFull ? states.last?.key.description : nil, cursor: cursor,
             keyCount: states.count)
     }
 
