@@ -326,6 +326,29 @@ extension [Effect] {
         #expect(repeated.acks.isEmpty && repeated.lookups == [ownCommit.log])
     }
 
+    @Test func `costs a slow store no lookup, however often it is requested`() throws {
+        var harness = EngineHarness(centre.certificate, key: centre.nodeKey)
+        let (id, _) = harness.link(own.certificate, dialled: false)
+        var outcome = IngestOutcome()
+        outcome.frontier = 1
+        outcome.hasAdvanced = true
+        outcome.commit = .zero
+        _ = harness.ingest(id, ownCommit, outcome)
+        var waiting: [IngestRequest] = []
+        for sequence: UInt64 in 2...3 {
+            let bytes: [UInt8] = LinkMessage.commits(try commit(sequence).encoded).encoded
+            waiting += harness.step(.message(id, bytes)).ingested
+        }
+        try #require(waiting.count == 2)
+        let request: Input = .message(id, ackRequest(ownCommit.log, 2))
+        for _ in 1...3 { #expect(harness.step(request).lookups.isEmpty) }
+        // After a failure the store is asked, although the link's next commit is still waiting.
+        var failure = IngestOutcome()
+        failure.refusal = .unavailable
+        _ = harness.step(.ingested(id, waiting[0], failure))
+        #expect(harness.step(request).lookups == [ownCommit.log])
+    }
+
     private func ackRequest(
         _ log: LogName, _ through: UInt64 = 1, _ target: AckRequest.Target = .receiver
     ) -> [UInt8] {

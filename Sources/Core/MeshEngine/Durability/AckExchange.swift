@@ -42,8 +42,9 @@ struct AckExchange {
         switch message {
         case .ackRequest(let bytes):
             try responder.receive(
-                request: bytes, on: link, isRevoked: isRevoked, isDraining: isDraining,
-                links: links, membership: membership, &out)
+                request: bytes, on: link, isStoring: !replicator.receiver.isIdle(link.id),
+                isRevoked: isRevoked, isDraining: isDraining, links: links, membership: membership,
+                &out)
         case .ack(let bytes):
             let ack: ReplicaAck = try ReplicaAck(fromPeer: bytes)
             guard ack.log.author.node == links.own.node else {

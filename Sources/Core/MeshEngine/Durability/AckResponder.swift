@@ -46,9 +46,10 @@ struct AckResponder {
         corruptionEvents = count
     }
 
+    /// - Parameter isStoring: whether commits from this link still await the store's result.
     mutating func receive(
-        request bytes: [UInt8], on link: Link, isRevoked: Bool, isDraining: Bool, links: LinkTable,
-        membership: Membership, _ out: inout Output
+        request bytes: [UInt8], on link: Link, isStoring: Bool, isRevoked: Bool, isDraining: Bool,
+        links: LinkTable, membership: Membership, _ out: inout Output
     ) throws(PeerFault) {
         let request: AckRequest
         do { request = try AckRequest(decoding: bytes) } catch { throw .malformed(error) }
@@ -72,9 +73,9 @@ struct AckResponder {
                 if !isDraining { acknowledge(range, of: log, &out) }
                 return
             }
-            // The commit is still on its way to the disk, and `didStore` will answer. A repeat goes
-            // to the store, because a transaction that timed out may have committed after all.
-            if range.through < request.through, !isRepeat { return }
+            // The commit is still on its way to the disk, and `didStore` will answer. Peers repeat
+            // their requests when the store is slow, so a lookup for each would slow it further.
+            if range.through < request.through, isStoring || !isRepeat { return }
         }
         findCommit(request.through, of: log, for: link.id, &out)
     }
@@ -109,6 +110,8 @@ struct AckResponder {
         _ out: inout Output
     ) {
         let log: LogName = message.log
+        // A transaction that timed out may have committed after all, which only a lookup can tell.
+        if outcome.refusal == .unavailable { storedRanges[log] = nil }
         guard message.advancesLog else {
             for commit in message.commits { findRequested(in: commit.header.range, of: log, &out) }
             return

@@ -42,8 +42,8 @@ import Testing
         var responder = AckResponder(identity: f.membership.identity)
         try responder.receive(
             request: AckRequest(message.log, through: 1, .receiver).encoded, on: link,
-            isRevoked: false, isDraining: isDraining, links: f.links, membership: f.membership,
-            &f.out)
+            isStoring: false, isRevoked: false, isDraining: isDraining, links: f.links,
+            membership: f.membership, &f.out)
         #expect(f.messages(to: link).isEmpty)
         var outcome = IngestOutcome()
         (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
