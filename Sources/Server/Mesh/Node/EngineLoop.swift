@@ -87,10 +87,10 @@ struct EngineLoop {
     }
 
     private func neighbours(_ engine: Engine) -> Neighbours {
-        let linked = Set(engine.peers.map(\.certificate.node))
-        let site: [Member] = engine.membership.members.filter { $0.site == own.ticket.site }
+        let site: [Member] = engine.membership.nodes(ofSite: own.ticket.site)
+            .compactMap { engine.membership.member($0) }
         return Neighbours(
-            linked: linked.intersection(site.map(\.node)),
+            linked: Set(site.filter(\.isLinked).map(\.node)),
             alive: Set(site.filter { $0.state == .alive }.map(\.node)))
     }
 
