@@ -5,14 +5,15 @@
 Each site is one real engine with its own link, and all run in one other process (meshbench/Crowd.swift). An order is
 a commit of its own with 300 bytes, signed before the measurement.
 
-idle      The sites are linked and write nothing.
 orders    The sites take turns, and keep 512 orders waiting for the centre's acknowledgement.
-return    All sites place orders offline, and then dial within a second. It ends when the centre has confirmed all.
+return    All sites place orders offline, and then dial at once. It ends when the centre has confirmed all.
 takeover  On PostgreSQL, the time from killing the lease holder to the first write that its standby accepts.
-bulk      An empty centre replicates an import of 300-byte records from one other server.
+idle      With --idle, the sites are linked and write nothing.
+bulk      With --bulk, an empty centre replicates an import of 300-byte records from one other server.
 
-CPU includes PostgreSQL's processes; memory is the peak of meshd alone so far. The sites share the machine, and
-"crowd_cores" says how much of it they took. The last line is one JSON object.
+CPU includes the upkeep of all links and PostgreSQL's processes, but not the standby; memory is the peak of meshd alone
+so far. The sites share the machine, and "crowd_cores" says how much of it they took: near 1, they may be the limit.
+The last line is one JSON object.
 """
 
 import argparse
@@ -226,10 +227,11 @@ def parse() -> argparse.Namespace:
     add = parser.add_argument
     add("--sites", type=int, nargs="*", default=[100, 1000, 5000], help="the sizes of fleet (%(default)s)")
     add("--stores", nargs="+", choices=STORES, default=STORES)
-    add("--orders", type=int, default=40_000, help="of all sites together (%(default)s)")
-    add("--backlog", type=int, default=50_000, help="the offline orders of all sites together (%(default)s)")
-    add("--idle", type=int, default=30, help="seconds to measure (%(default)s); 0 skips it")
-    add("--bulk", type=int, default=200_000, help="records (%(default)s); 0 skips it")
+    # Fewer orders would end long before each site has had its anti-entropy round, which is due every 15 s.
+    add("--orders", type=int, default=20_000, help="of all sites together (%(default)s)")
+    add("--backlog", type=int, default=30_000, help="the offline orders of all sites together (%(default)s)")
+    add("--idle", type=int, default=0, help="seconds to measure, such as 60")
+    add("--bulk", type=int, default=0, help="records, such as 200000")
     return parser.parse_args()
 
 

@@ -17,7 +17,7 @@ import NIOPosix
 /// - `sign N`: Every site signs N orders.
 /// - `sell`: The sites place the signed orders in turn, as fast as the centre acknowledges them.
 /// - `leave`: All sites lose their links, and place the signed orders offline.
-/// - `return`: All sites dial within a second. It ends when the centre has confirmed every order.
+/// - `return`: All sites may dial again. It ends when the centre has confirmed every order.
 final class Crowd {
     private enum Item: Sendable {
         case site(Int, CrowdSite.Event)
