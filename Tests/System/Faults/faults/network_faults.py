@@ -46,15 +46,25 @@ def wan_cut(it: Scene) -> Iterator[Proof]:
         yield is_cut
 
 
+def _bytes_from_centre(it: Scene) -> int:
+    with it.bed.network.at(it.host.address):
+        words = subprocess.check_output(["ss", "-Htin", "dst", CENTRE], text=True).split()
+    return sum(int(word.partition(":")[2]) for word in words if word.startswith("bytes_received:"))
+
+
 @contextmanager
 def idle_wan_cut(it: Scene) -> Iterator[Proof]:
     """As `wan_cut`, once the link has backed off. Only a price waits, so no order makes the shop look."""
     it.bed.idle(90)
+    # The worst moment is just after a pong.
+    received = _bytes_from_centre(it)
+    assert it.bed.wait(lambda: _bytes_from_centre(it) > received, 20), "the idle link carried no pong"
     with wan_cut(it) as is_cut:
         prices = it.checker.send_price().deliveries
         it.bed.wait(lambda: all(price.arrived for price in prices), 31)
-        for late in (price for price in prices if price.seconds > 30):
-            it.bed.failures.append(f"behind an idle link, the price of {late.server.full_name} took over 30 s")
+        it.record(prices)
+        for late in (price for price in prices if price.seconds > 19):
+            it.bed.failures.append(f"behind an idle link, {late.server.full_name} waited {late.seconds:.1f} s")
         yield is_cut
 
 

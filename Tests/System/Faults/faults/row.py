@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from .bed import Bed
-from .checker import Checker
+from .checker import Checker, Delivery
 from .host import Host
 from .judge import Harm, Outage
 from .till import Till
@@ -30,6 +30,8 @@ class Scene:
     bed: Bed
     checker: Checker
     targets: list[Host]
+    record: Callable[[list[Delivery]], None]
+    """Enters the times of the fault's own deliveries in the row's result."""
 
     @property
     def host(self) -> Host:

@@ -57,7 +57,7 @@ class Trial:
         if self.bed.failures:
             return
         self.phase = UNDER_THE_FAULT
-        with self.row.inject(Scene(self.bed, self.checker, self.targets)) as is_in_effect:
+        with self.row.inject(Scene(self.bed, self.checker, self.targets, self._record)) as is_in_effect:
             assert self.bed.wait(is_in_effect, 30), "the fault did not take effect"
             self._endure()
             assert is_in_effect(), "the fault did not last"
