@@ -215,7 +215,7 @@ package struct Engine {
 
         case .ping(let number):
             out.send(.pong(number), to: id)
-            clock.sendTime(to: link, now: now, &out)
+            clock.didAnswerPing(on: link, own: links.own, keepAlive: keepAlive, now: now, &out)
         // On a multiplexed link, pings overtake commits unless they have this reserved number.
         case .pong(LinkMessage.orderedPing) where link.isMultiplexed:
             replicator.receiveOrderedPong(on: link, now: now)
@@ -393,7 +393,7 @@ package struct Engine {
         reportGossip.sendAll(to: link, membership: membership, now: now, &out)
         // Announce a WAN link at once, before neighbours start anti-entropy on their own WAN links.
         if !link.isSameSite {
-            gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
+            gateway.announce(links, keepAlive, to: &membership, plan: dialler.plan, now: now)
         }
         if origin.dialled != nil { performSync(.initiate, on: link, now) }
     }
@@ -476,7 +476,7 @@ package struct Engine {
 
     private mutating func maintainTopology(_ now: Instant) {
         if gateway.isCheckDue(now: now) { checkGateway(now) }
-        gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
+        gateway.announce(links, keepAlive, to: &membership, plan: dialler.plan, now: now)
         shards.closeSurplusLinks(links, &out)
         if reliesOnGateway(now) {
             GatewayRole.closeWANLinks(

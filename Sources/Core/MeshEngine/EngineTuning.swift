@@ -80,8 +80,11 @@ package struct EngineTuning: Sendable {
     package var pongTimeout = Duration.seconds(2)
     /// Silence after which a link is considered dead.
     package var silenceMax = Duration.seconds(20)
-    /// How often the end that dialled pings an idle link. The pong has the rest of `silenceMax`.
-    package var idlePingInterval: Duration = .seconds(15)
+    /// A gateway gives up its role after this much silence from the centre, if a pong is overdue.
+    package var uplinkSilenceMax: Duration = .seconds(16)
+    /// How often the end that dialled pings an idle link. A longer interval delays failover, and a
+    /// shorter one takes a site of three servers beyond 60 MB a month.
+    package var idlePingInterval: Duration = .milliseconds(14_500)
     /// How often the other end pings it, to measure the round trip and the clock offset.
     package var idleRoundTripInterval: Duration = .seconds(600)
     /// A link that may be idle outlasts `silenceMax` until a ping has waited this long.

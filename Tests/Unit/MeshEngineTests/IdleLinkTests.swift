@@ -19,6 +19,7 @@ private final class End {
     /// The messages of each step that sent any. They would share a packet.
     var packets: [[LinkMessage]] = []
     var hasClosed: Bool = false
+    var clockErrorMilliseconds: UInt64 = 0
     /// Nil while the line drops everything.
     weak var peer: End?
 
@@ -29,6 +30,8 @@ private final class End {
 
     var pings: Int { packets.joined().count { if case .ping = $0 { true } else { false } } }
     var rounds: Int { packets.joined().count { if case .syncTurn = $0 { true } else { false } } }
+    var clocks: Int { packets.joined().count { if case .clock = $0 { true } else { false } } }
+    var wan: Presence.WAN { harness.engine.membership.presence.wan }
     var peerReport: ReportTable.Entry? { harness.engine.reports.all.values.first }
 
     func step(_ input: Input) { perform(harness.step(input)) }
@@ -85,7 +88,7 @@ private final class End {
             let now: Instant = shop.harness.now.advanced(by: .milliseconds(500))
             let wall: UInt64 = 1_700_000_000_000 + UInt64(now.nanoseconds / 1_000_000)
             for end in [shop, centre] { end.harness.now = now }
-            for end in [shop, centre] { end.step(.tick(wall: wall)) }
+            for end in [shop, centre] { end.step(.tick(wall: wall + end.clockErrorMilliseconds)) }
         }
     }
 
@@ -94,7 +97,7 @@ private final class End {
         centre.peer = nil
     }
 
-    @Test func `keeps reports fresh and purging possible with a packet every 15 seconds`() {
+    @Test func `keeps reports fresh and purging possible with one packet for each ping`() {
         settle()
         for _ in 0..<900 {
             wait(1)
@@ -103,9 +106,10 @@ private final class End {
             let purging = centre.harness.engine.purgeConditions(now: now)
             #expect(purging.isClockConfirmed && purging.syncedOrDeparted.count == 2)
         }
-        #expect(shop.pings == 60 && centre.pings == 1 && (2...3).contains(shop.rounds))
+        #expect(shop.pings == 62 && centre.pings == 1 && (2...3).contains(shop.rounds))
+        #expect(shop.clocks == 1 && centre.clocks == 1)
         // No report takes a packet of its own.
-        #expect(shop.packets.count == 61 + shop.rounds)
+        #expect(shop.packets.count == 63 + shop.rounds)
         #expect(centre.packets.count == shop.packets.count)
         #expect(!shop.hasClosed && !centre.hasClosed)
     }
@@ -128,9 +132,30 @@ private final class End {
         #expect(shop.hasClosed && centre.hasClosed)
     }
 
+    @Test func `costs the gateway its role within 17 seconds, until the centre is heard again`() {
+        settle()
+        cutLine()
+        wait(16)
+        #expect(shop.wan == .linked)
+        wait(1)
+        #expect(shop.wan == .broken)
+        wait(2)
+        #expect(centre.wan == .linked)
+        shop.step(.progress(LinkID(1)))
+        wait(1)
+        #expect(shop.wan == .linked && !shop.hasClosed)
+    }
+
+    @Test func `measures the clock offset at once after the shop's clock was set`() {
+        settle()
+        shop.clockErrorMilliseconds = 60_000
+        wait(1)
+        #expect(shop.harness.engine.peers.first?.clockOffset == .seconds(-60))
+    }
+
     @Test func `is pinged rather than closed after this server has stalled`() {
         settle()
-        wait(14)
+        wait(13)
         shop.harness.now = shop.harness.now.advanced(by: .seconds(10))
         wait(10)
         #expect(shop.pings == 1 && !shop.hasClosed && !centre.hasClosed)

@@ -55,6 +55,23 @@ private let tuning = EngineTuning()
         #expect((166...250).contains(pings[false] ?? 0))
     }
 
+    @Test(arguments: [(60, false, 17), (2000, false, 81), (60, true, nil)] as [(Int, Bool, Int?)])
+    func `takes longer to doubt a slow link, and never doubts a metered one`(
+        roundTripMilliseconds: Int, isMetered: Bool, expectedSecond: Int?
+    ) {
+        var random: SeededGenerator = SeededGenerator(seed: 1)
+        var liveness: Liveness = Liveness(
+            estimatedRoundTrip: .milliseconds(roundTripMilliseconds), now: start)
+        liveness.isMetered = isMetered
+        let pinged: Instant = start.advanced(by: tuning.idlePingInterval)
+        #expect(!liveness.isFailing(tuning, now: start.advanced(by: .seconds(200))), "not pinged")
+        _ = liveness.takeDuePing(isSameSite: false, tuning, &random, now: pinged)
+        let second: Int? = (15...200).first {
+            liveness.isFailing(tuning, now: start.advanced(by: .seconds($0)))
+        }
+        #expect(second == expectedSecond)
+    }
+
     @Test func `clamps the clock offset to a century`() {
         var liveness = Liveness(now: start)
         liveness.receivedClock(.max, ours: 0)

@@ -67,12 +67,15 @@ struct GatewayRole {
 
     /// Gossips the state of this server's uplink, by which the site elects its gateway.
     mutating func announce(
-        links: LinkTable, membership: inout Membership, plan: DialPlan, now: Instant
+        _ links: LinkTable, _ keepAlive: KeepAlive, to membership: inout Membership, plan: DialPlan,
+        now: Instant
     ) {
         let needsLink: Bool =
             membership.gateway == links.own.node
             && Self.hasUplinkAddress(ownSite: links.own.ticket.site, membership, plan: plan)
-        let hasLink: Bool = Self.hasUplink(links, membership, plan: plan)
+        let isFailing: Bool = Self.areAllUplinksFailing(links, keepAlive, now: now)
+        if isFailing { uplink.linkFailed(now: now) }
+        let hasLink: Bool = !isFailing && Self.hasUplink(links, membership, plan: plan)
         membership.declare(wan: uplink.state(hasLink: hasLink, needsLink: needsLink, now: now))
     }
 
@@ -237,6 +240,16 @@ struct GatewayRole {
             || !plan.contains {
                 $0.isUnreachedSeed || $0.node.flatMap(membership.member)?.isCentral == true
             }
+    }
+
+    /// Whether a site's links to the centre have all gone silent. Only the gateway knows for how
+    /// long: on an idle link, its neighbours' timers start a whole ping interval late.
+    private static func areAllUplinksFailing(
+        _ links: LinkTable, _ keepAlive: KeepAlive, now: Instant
+    ) -> Bool {
+        guard !links.own.ticket.isCentral else { return false }
+        let uplinks: [Link] = links.unordered.filter { !$0.isSameSite && $0.isCentral }
+        return !uplinks.isEmpty && uplinks.allSatisfy { keepAlive.isFailing($0.id, now: now) }
     }
 
     /// Whether a known address leads to another site. A seed address that was never reached may.

@@ -32,6 +32,11 @@ struct Uplink {
 
     mutating func storeFailed(now: Instant) { storeHoldDown.failed(now: now) }
 
+    mutating func linkFailed(now: Instant) {
+        if !hasLinkFailed { linkHoldDown.failed(now: now) }
+        hasLinkFailed = true
+    }
+
     mutating func ingestSubmitted() { ingestsSubmitted += 1 }
 
     mutating func ingestCompleted() { ingestsCompleted += 1 }
@@ -52,10 +57,7 @@ struct Uplink {
     mutating func state(hasLink: Bool, needsLink: Bool, now: Instant) -> Presence.WAN {
         if hasLink { hasLinkFailed = false }
         unlinkedSince = (needsLink && !hasLink) ? (unlinkedSince ?? now) : nil
-        if let unlinkedSince, !hasLinkFailed, now.since(unlinkedSince) > Self.linkTimeout {
-            hasLinkFailed = true
-            linkHoldDown.failed(now: now)
-        }
+        if let unlinkedSince, now.since(unlinkedSince) > Self.linkTimeout { linkFailed(now: now) }
         if hasLinkFailed || !isStoreWorking(now: now) { return .broken }
         return hasLink ? .linked : .untried
     }

@@ -113,6 +113,10 @@ struct KeepAlive {
         self[id]?.isOverdue(tuning, now: now) ?? false
     }
 
+    func isFailing(_ id: LinkID, now: Instant) -> Bool {
+        self[id]?.isFailing(tuning, now: now) ?? false
+    }
+
     /// Closes the link if it is dead, and otherwise tells the failure detector how it responds.
     ///
     /// - Returns: the number of the ping to send, if one is due.

@@ -32,6 +32,8 @@ struct Liveness {
     private var hasSentSinceHeard = false
     /// How far the peer's clock is ahead of this host's; nil until the peer has sent its time.
     private(set) var clockOffset: Duration?
+    /// Whether this end has sent its time since it last received the peer's.
+    private var hasReturnedTime: Bool = false
     private var nextPing: Instant
     private var lastPing: Instant?
     /// Unanswered pings, oldest first. On a slow link several are under way.
@@ -82,7 +84,8 @@ struct Liveness {
         if case .commits = message, pace(now: now) == .idle { resumedAt = now }
         if !message.isRoutine { markActive(now: now) }
         switch message {
-        case .ping, .pong, .clock: break
+        case .ping, .pong: break
+        case .clock: hasReturnedTime = true
         default: hasSentSinceHeard = true
         }
     }
@@ -125,6 +128,18 @@ struct Liveness {
         guard let awaitingReplySince else { return false }
         let allowed: Duration = max(tuning.pongTimeout, (roundTrip ?? estimatedRoundTrip) * 4)
         return now.since(awaitingReplySince) > allowed
+    }
+
+    /// Whether the link is probably dead, although it is too early to close it. Silence is normal
+    /// on a metered link.
+    func isFailing(_ tuning: EngineTuning, now: Instant) -> Bool {
+        !isMetered && isOverdue(tuning, now: now)
+            && now.since(lastHeard) > timeout(atLeast: tuning.uplinkSilenceMax)
+    }
+
+    /// The listener of an idle link needs to send its time only as often as it gets the dialler's.
+    func mayOmitTime(now: Instant) -> Bool {
+        !isDialler && hasReturnedTime && pace(now: now) == .idle
     }
 
     /// Whether it is time to ping, to doubt an idle link or to close the link.
@@ -201,6 +216,7 @@ struct Liveness {
     /// Updates the clock offset. Both times are in milliseconds since 1970.
     mutating func receivedClock(_ theirs: UInt64, ours: UInt64) {
         clockOffset = Self.difference(theirs, ours) + (roundTrips.last ?? .zero) / 2
+        hasReturnedTime = false
     }
 
     /// Clamps the difference to a century, because a peer can send any value.

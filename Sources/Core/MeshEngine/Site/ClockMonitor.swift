@@ -65,6 +65,15 @@ struct ClockMonitor {
         for link in links.sorted { sendTime(to: link, now: now, &out) }
     }
 
+    /// Follows a pong with our time. A central server may leave it out, because a peer whose clock
+    /// was set always sends the new time to a central server, and so gets ours in return.
+    func didAnswerPing(
+        on link: Link, own: Certificate, keepAlive: KeepAlive, now: Instant, _ out: inout Output
+    ) {
+        if own.ticket.isCentral, keepAlive[link.id]?.mayOmitTime(now: now) == true { return }
+        sendTime(to: link, now: now, &out)
+    }
+
     /// Sends our time to a peer. A central server gets the raw time, in order to report a wrong
     /// clock. Other peers get the corrected time, so that our error does not spread in the site.
     func sendTime(to link: Link, now: Instant, _ out: inout Output) {

@@ -82,13 +82,12 @@ import Testing
 
     @Test func `announce an uplink until the store fails`() {
         _ = f.link(site: "hq")
+        let keepAlive: KeepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
         var gateway = GatewayRole()
-        gateway.announce(
-            links: f.links, membership: &f.membership, plan: dialler().plan, now: f.now)
+        gateway.announce(f.links, keepAlive, to: &f.membership, plan: dialler().plan, now: f.now)
         #expect(f.membership.presence.wan == .linked)
         gateway.storeFailed(now: f.now)
-        gateway.announce(
-            links: f.links, membership: &f.membership, plan: dialler().plan, now: f.now)
+        gateway.announce(f.links, keepAlive, to: &f.membership, plan: dialler().plan, now: f.now)
         #expect(f.membership.presence.wan == .broken)
     }
 
