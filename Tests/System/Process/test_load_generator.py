@@ -31,6 +31,11 @@ class LoadGeneratorTests(unittest.TestCase):
         self.assertEqual(self.keys("k"), [f"k{number:010}" for number in range(10)])
         self.assertEqual(len(self.server.http("GET", "/v1/records/rec/k0000000009").body), 300)
 
+    def test_overdue_requests_count_their_delay(self):
+        # All requests are due at once, so the median one waits for many others.
+        result = replace(get("/healthz"), interval=1e-6).run(self.port, requests=1000)
+        self.assertGreater(result.p50_us, 5 * 1e6 / result.rate)
+
     def test_a_wrong_response_fails_the_run(self):
         self.server.http("PUT", "/v1/records/rec/soup", b"tomato")
         for load, fault in [

@@ -15,6 +15,7 @@ from harness import TOP
 
 VALUE = '"{sequence}' + "{hexnoise}" * 28 + '01234567"'
 """300 bytes of JSON. They are random, so that a link gains little by compression."""
+SLOW_SYNC_US: int = 5000
 KEYS = 1000
 
 
@@ -98,8 +99,8 @@ class Run:
 
 
 def slow_disk_wrapper() -> list[str]:
-    """A command that runs a program with the syncs of a shop's disk, which take 5 ms."""
-    return [str(compiled(Path(__file__).with_name("slowdisk.c"))), "5000"]
+    """A command that runs a program with the syncs of a shop's disk."""
+    return [str(compiled(Path(__file__).with_name("slowdisk.c"))), str(SLOW_SYNC_US)]
 
 
 def get(path: str, expect: str = "", length: int = 0, keys: int = KEYS) -> Load:

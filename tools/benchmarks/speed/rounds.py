@@ -35,6 +35,8 @@ def timed_round(subject: Subject, seconds: float) -> Figures:
     with usage(subject.pids(), totals):
         result = subject.run(seconds)
     subject.verify()
+    if (result.p50_us or 0) < subject.least_median_us:
+        raise RuntimeError(f"{type(subject).__name__} wrote in {result.p50_us} µs, so it did not wait for a sync")
     figures = {"per_s": result.rate}
     if result.p50_us is not None and result.p99_us is not None:
         figures |= {"p50_us": result.p50_us, "p99_us": result.p99_us}

@@ -8,7 +8,7 @@ from itertools import islice
 
 from benchbed import Bed
 from harness import Response, Server, eventually
-from load import KEYS, Load, Result, slow_disk_wrapper
+from load import KEYS, SLOW_SYNC_US, Load, Result, slow_disk_wrapper
 from peers import JetStream, Nginx, event_loops
 
 from .meters import AllocationCounter
@@ -19,6 +19,8 @@ NAMESPACES = {"rec": "register", "count": "counter", "orders": "log"}
 class Subject(ABC):
     least_syncs: float = 0
     """With fewer syncs per operation, it is not as durable as the comparison claims."""
+    least_median_us: float = 0
+    """This replaces `least_syncs` on the model disk, whose syncs the kernel does not count."""
 
     @abstractmethod
     def pids(self) -> list[int]:
@@ -54,7 +56,8 @@ class Site(Subject):
         self.servers = [bed.mesh.join(f"s{number}", central=number == 0) for number in range(servers)]
         self.first: Server = self.servers[0]
         if slow_disk:
-            self.least_syncs = 0  # The kernel does not count the syncs that the model intercepts.
+            self.least_syncs = 0
+            self.least_median_us = SLOW_SYNC_US
             for server in self.servers:
                 server.wrapper = slow_disk_wrapper()
         self.start()
@@ -106,6 +109,7 @@ class Nats(Subject):
         self.load: Load = load
         self.connections: int = connections
         self.least_syncs = 0 if slow_disk else replicas / connections
+        self.least_median_us = SLOW_SYNC_US if slow_disk else 0
 
     def pids(self) -> list[int]:
         return [process.pid for process in self.stream.processes]

@@ -46,6 +46,7 @@ class Holdfast:
             server.address = f"{SITE}:{7374 + number}"
             with self.line.at(SITE):
                 server.start(f"--mesh-seeds={SITE}:7374")
+            server.wait_until_caught_up()
             self.servers[server.address] = server
 
     def links(self) -> int:
