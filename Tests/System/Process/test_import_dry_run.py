@@ -62,7 +62,7 @@ def nested(depth):
     return json.loads("[" * depth + "]" * depth)
 
 
-class EncodedBatch(unittest.TestCase):
+class BatchDryRun(unittest.TestCase):
     def test_it_fails_as_the_batch_does(self):
         name, log, stock = namespace(schema=True), namespace("log"), namespace("counter")
         put = {"op": "put", "key": "a", "value": {}}

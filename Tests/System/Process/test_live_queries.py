@@ -277,7 +277,7 @@ class Subscribers(Fixture):
         eventually(lambda: self.server.http(*till.request, headers).status == 401, "the token to expire")
         self.write("PUT", "items/b", {"n": 1})
         till.expect_end()
-        till.expect("a")
+        self.assertEqual(([one["key"] for one in till.result["records"]], till.edits), (["a"], []))
 
     @staticmethod
     def numbers(live):

@@ -189,6 +189,7 @@ private final class End {
             #expect(now.since(delivered) + delay < ReportTuning.freshness)
             delivered = now
         }
+        #expect(now.since(delivered) < ReportTuning.freshness)
     }
 
     @Test(arguments: [false, true])

@@ -117,9 +117,9 @@ struct HTTPMessageTests {
         ])
     func acceptsJSON(text: String) throws { try StrictJSON.check(Array(text.utf8)) }
 
-    @Test("A duplicate member is rejected in a large object too")
-    func rejectsLateDuplicate() {
-        let members = (0..<12).map { "\"m\($0)\":0" } + ["\"m9\":1"]
+    @Test("A duplicate member is rejected in a large object too", arguments: 0..<12)
+    func rejectsLateDuplicate(number: Int) {
+        let members = (0..<12).map { "\"m\($0)\":0" } + ["\"m\(number)\":1"]
         #expect(throws: StrictJSON.Failure.self) {
             try StrictJSON.check(Array("{\(members.joined(separator: ","))}".utf8))
         }

@@ -76,12 +76,15 @@ import Testing
         observer.obstacle.withLock { $0 = obstacle }
         try await write(0..<100, to: prices)
         let thread = ReaderPool(count: 1)
-        let queries: [Task<Int?, any Error>] = (Array(repeating: prices, count: 8) + [menu]).map {
-            scope in Task(executorPreference: thread) { [index] in try await index.count(scope) }
+        func startQuery(_ scope: Scope) -> Task<Int?, any Error> {
+            Task(executorPreference: thread) { [index] in try await index.count(scope) }
         }
-        #expect(try await queries.last?.value == 0)
+        let queries: [Task<Int?, any Error>] = (0..<8).map { _ in startQuery(prices) }
+        for await _ in observer.slices.stream where observer.indexed["prices"] != nil { break }
+        let menuCount: Int? = try await startQuery(menu).value
+        #expect(menuCount == 0)
         obstacle.signal()
-        for query in queries.dropLast() { #expect(try await query.value == 100) }
+        for query in queries { #expect(try await query.value == 100) }
     }
 
     @Test func `skip the feed entries of other namespaces, and none of their own`() async throws {
