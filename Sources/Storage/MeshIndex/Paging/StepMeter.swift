@@ -10,6 +10,8 @@ final class StepMeter {
     private static let timeLimitNanoseconds: UInt64 = 5_000_000_000
     /// Reading the CPU clock is a system call, so it happens only this often.
     private static let cpuReadNanoseconds: UInt64 = 2_000_000
+    /// A longer query has usually filled its connection's cache with pages that it read only once.
+    private static let cachedStepsMax: Int = 1_000_000
     private static let resolution = 10
     /// A regular expression can make one step slow, so the clock is read often.
     private static let stepsPerClockRead = 200
@@ -45,7 +47,7 @@ final class StepMeter {
             }, meter.toOpaque())
         defer {
             sqlite3_progress_handler(db.handle, 0, nil, nil)
-            meter.release()
+            if meter.takeRetainedValue().steps > cachedStepsMax { db.releaseMemory() }
         }
         return try body(meter.takeUnretainedValue())
     }
