@@ -46,6 +46,8 @@ package protocol RecordStore: Sendable {
     func save(_ certificate: Certificate) throws
 
     /// Performs the work that a transaction has deferred until after its jobs were completed.
+    ///
+    /// - Parameter isContended: see `StoreWriter.isContended`.
     func runDeferredWork(isContended: Bool) throws
 
     func close()

@@ -51,8 +51,8 @@ package enum StoreLimits {
     /// Servers whose planned revocations are held in memory until they are signed.
     static let revocationPlans = 64
 
-    /// The digests are updated once more Merkle tree leaves than this have changed. Writes wait for
-    /// that, so beside small ones it happens in shorter steps.
+    /// SQLite's digests are updated once more Merkle tree leaves than this have changed. Writes
+    /// wait for that, so beside small ones it happens in shorter steps.
     package static func dirtyLeaves(isContended: Bool) -> Int { isContended ? 128 : 512 }
 
     /// A transaction cannot be interrupted, so beside small writes its work should take about as

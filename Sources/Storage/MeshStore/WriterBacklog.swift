@@ -17,7 +17,14 @@ struct WriterBacklog {
         /// This is nil unless the job is bulk.
         fileprivate let bulk: WriteSize?
 
-        var isSmallWrite: Bool { bulk == nil && job.isApplicationWrite }
+        fileprivate var isSmallWrite: Bool { bulk == nil && job.isApplicationWrite }
+
+        var mayOvertake: Bool {
+            switch job {
+            case .ingest, .transfer: bulk == nil
+            default: isSmallWrite
+            }
+        }
 
         init(_ job: StoreJob) {
             let size: WriteSize =
@@ -31,7 +38,7 @@ struct WriterBacklog {
         }
     }
 
-    /// This many small transactions take about as long as one of bulk on a disk with 5 ms syncs.
+    /// With 5 ms syncs, a client that never pauses then leaves bulk a third to half of the time.
     static let overtakesMax: Int = 8
     /// Transactions stay short for this long after a small write, because another is likely.
     private static let contentionMilliseconds: UInt64 = 10_000
@@ -53,7 +60,7 @@ struct WriterBacklog {
     /// sends its writes one after another would otherwise get only one in between two batches.
     var anticipatesSmallWrite: Bool {
         tookSmallWrite && overtakes < Self.overtakesMax && hasBulk
-            && !entries.contains(where: \.isSmallWrite)
+            && !entries.contains(where: \.mayOvertake)
     }
 
     private var hasBulk: Bool { entries.contains { $0.bulk != nil } }
@@ -113,13 +120,8 @@ struct WriterBacklog {
         var taken: [Entry] = []
         var areIngestsHeld: Bool = false
         for entry in exchange(&entries, with: []) {
-            let mayOvertake: Bool =
-                switch entry.job {
-                case .ingest: !areIngestsHeld
-                case .transfer: true
-                default: entry.job.isApplicationWrite
-                }
-            if mayOvertake, entry.bulk == nil, taken.count < countMax {
+            let isHeld: Bool = if case .ingest = entry.job { areIngestsHeld } else { false }
+            if entry.mayOvertake, !isHeld, taken.count < countMax {
                 taken.append(entry)
             } else {
                 entries.append(entry)

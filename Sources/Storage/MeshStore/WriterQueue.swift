@@ -29,7 +29,7 @@ final class WriterQueue: Sendable {
         var isBusy: Bool = false
         var idleCallbacks: [@Sendable () -> Void] = []
         var startWriter: @Sendable () -> Void = {}
-        /// The next small write signals this. The writer may have stopped waiting by then.
+        /// The next small job signals this. The writer may have stopped waiting by then.
         var anticipation: DispatchSemaphore?
 
         func refusal(isLocalWrite: Bool) -> StoreError? {
@@ -77,7 +77,7 @@ final class WriterQueue: Sendable {
             if let error = state.refusal(isLocalWrite: job.isLocalWrite) { return error }
             guard state.waiting.count < StoreLimits.jobsWaiting else { return .busy }
             state.waiting.add(entry)
-            if entry.isSmallWrite { state.anticipation.take()?.signal() }
+            if entry.mayOvertake { state.anticipation.take()?.signal() }
             if !state.isBusy { start = state.startWriter }
             state.isBusy = true
             return nil

@@ -67,7 +67,7 @@ import Testing
         #expect(!backlog.anticipatesSmallWrite)
         try write(500, 501)
         #expect(backlog.anticipatesSmallWrite)
-        try write(2)
+        try ingest(2)
         #expect(!backlog.anticipatesSmallWrite)
         expect([2], [500])
         #expect(!backlog.anticipatesSmallWrite)
