@@ -3,7 +3,7 @@
 """Content measured in the lab; 'tools/bench content' calls it.
 
 Three sites of three servers, each site's WAN 20 Mbit/s with 40 ms to the centre: 200 MB in 2,000 files.
-Then on loopback and one LAN: chunking against BLAKE2b alone, a transfer between two
+Then on loopback and one LAN: a transfer between two
 servers, and a file of 1 GB served to curl and the load generator beside Debian's nginx. The last line is one JSON object. As root.
 """
 import json
@@ -196,14 +196,11 @@ http {{ access_log off; sendfile on; tcp_nopush on; keepalive_requests 100000000
 
 
 def main():
-    only = sys.argv[1:] or ["chunk", "serve", "lan", "rollout"]
+    only = sys.argv[1:] or ["serve", "lan", "rollout"]
     lab.down()
     scratch = pathlib.Path(tempfile.mkdtemp(dir=TOP / ".build"))
     result = {}
     try:
-        if "chunk" in only:
-            line = subprocess.run([BIN / "meshbench", "chunk", ""], capture_output=True, text=True).stdout.splitlines()[-1]
-            result.update(json.loads(line))
         if "serve" in only:
             result.update(serving(scratch))
             say(json.dumps(result))

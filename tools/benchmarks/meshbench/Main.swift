@@ -11,9 +11,7 @@ struct Main {
         let arguments = CommandLine.arguments.dropFirst()
         let results: [String: Any]
         switch arguments.first {
-        case "reconcile": results = try await ReconcileBench.run()
         case "start": results = try await StartBench.run(program: arguments.dropFirst().first ?? "")
-        case "chunk": results = try ChunkBench.run()
         case "idle": results = try StartBench.idle(program: arguments.dropFirst().first ?? "")
         case "fleet": results = try await FleetBench.run(program: arguments.dropFirst().first ?? "")
         case "crowd":
@@ -30,10 +28,7 @@ struct Main {
             guard operands.count == 3, let count = Int(operands[2]), count > 0 else { exit(64) }
             return try await EnrolledFleet(data: operands[0], keys: operands[1]).fill(sites: count)
         default:
-            FileHandle.standardError.write(
-                Data(
-                    "bench reconcile|start|idle|fleet|chunk|crowd|enrol\n"
-                        .utf8))
+            Measure.log("usage: meshbench start|idle|fleet|crowd|enrol")
             exit(64)
         }
         let data = try JSONSerialization.data(withJSONObject: results, options: .sortedKeys)
