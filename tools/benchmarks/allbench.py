@@ -47,7 +47,7 @@ TIMED = {
 CONCURRENT = {
     "spaced": "tools/bench speed spaced",
     "wan": "tools/bench wan tcp nats-bulk nats-mixed bulk mixed commit flapping flapping-bulk",
-    "wan-idle": "tools/bench wan idle metered --kbit 1000 --rtt 0.06 --loss 0 --seconds 1860",
+    "wan-idle": "tools/bench wan idle idle-3 metered --kbit 1000 --rtt 0.06 --loss 0 --seconds 1860",
     "wan-nat": "tools/bench wan metered-27s metered-nat-60 metered-nat-30 --kbit 1000 --rtt 0.06 --loss 0"
     " --seconds 960",
     "retention-suspended": f"{TEN_YEARS} --orders 100 --retain 400 --suspend --seed 1",
