@@ -31,9 +31,11 @@ struct ChildProcess: Sendable {
         environment["NOTIFY_SOCKET"] = nil
         let process: Subprocess
         do {
+            // A child that inherited a listening socket would block its port during a restart.
             process = try Subprocess(
                 "/proc/self/exe", arguments: ["meshd"] + arguments, environment: environment,
-                streams: [STDIN_FILENO: other, STDERR_FILENO: other], isolating: [.signals])
+                streams: [STDIN_FILENO: other, STDERR_FILENO: other],
+                isolating: [.signals, .descriptors])
         } catch let error as SystemError {
             throw SetupError("cannot start meshd", errno: error.code)
         }

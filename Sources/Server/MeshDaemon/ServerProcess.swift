@@ -98,9 +98,13 @@ struct ServerProcess {
         of node: MeshNode, _ logger: Logger, _ source: SettingsSource
     ) async {
         for await _ in await UnixSignalsSequence(trapping: .sighup) {
+            // A further check could outlive the restart, and probe the ports that it needs.
+            guard !node.needsRestart else { continue }
             do {
                 try await ReloadCheck.run(source)
                 node.requestRestart()
+            } catch is CancellationError {
+                return
             } catch {
                 logger.log(
                     .settingsWrong,

@@ -75,7 +75,7 @@ class Restart(unittest.TestCase):
         self.start()
         deadline = time.monotonic() + 120
         while self.server.log.read_text().count("meshd: ready") <= 10:
-            self.assertIsNone(self.server.process.poll())
+            self.assertIsNone(self.server.process.poll(), self.server.log.read_text())
             self.assertLess(time.monotonic(), deadline, self.server.log.read_text())
             self.server.process.send_signal(signal.SIGHUP)
             time.sleep(0.002)
