@@ -31,11 +31,9 @@ struct ChildProcess: Sendable {
         environment["NOTIFY_SOCKET"] = nil
         let process: Subprocess
         do {
-            // A child that inherited a listening socket would block its port during a restart.
             process = try Subprocess(
                 "/proc/self/exe", arguments: ["meshd"] + arguments, environment: environment,
-                streams: [STDIN_FILENO: other, STDERR_FILENO: other],
-                isolating: [.signals, .descriptors])
+                streams: [STDIN_FILENO: other, STDERR_FILENO: other], isolating: [.signals])
         } catch let error as SystemError {
             throw SetupError("cannot start meshd", errno: error.code)
         }

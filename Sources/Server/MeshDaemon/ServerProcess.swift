@@ -66,6 +66,8 @@ struct ServerProcess {
         configuration.logTail = { LogTail.all }
         let api = APIServer(node: node, configuration: configuration, logger: logger)
         let readiness = Readiness(expected: 1 + api.endpoints) {
+            // A settings check that inherited a listener would block its port during a restart.
+            Self.closeSocketsOnExec(except: inherited)
             ready()
             report("ready")
             ServiceManager.notifyReady()
@@ -114,6 +116,12 @@ struct ServerProcess {
         }
     }
 
+    private static func closeSocketsOnExec(except inherited: Result<OpenSockets, any Error>) {
+        do { try OpenSockets().closeOnExec(except: inherited.get()) } catch {
+            report("warning: a connection may stay open across a restart: \(error)")
+        }
+    }
+
     /// Re-executes the program under the same process ID. That applies new settings, and drops all
     /// state that was validated with keys that have since been rotated.
     private static func reexecute(
@@ -125,9 +133,7 @@ struct ServerProcess {
         guard !ShutdownSignals.wasReceived else { return }
         // An exec resets a handled signal to its fatal default, but leaves an ignored one ignored.
         if isReloadable { signal(SIGHUP, SIG_IGN) }
-        do { try OpenSockets().closeOnExec(except: inherited.get()) } catch {
-            report("warning: a connection may stay open across the restart: \(error)")
-        }
+        closeSocketsOnExec(except: inherited)
         if let key { KeyHandover.store(key) }
         LogWriter.flush()
         let argv = CommandLine.arguments.map { strdup($0) } + [nil]
