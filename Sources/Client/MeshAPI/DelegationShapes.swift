@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The body of `POST /v1/tokens/delegated`. The server has a default for each member.
+public struct DelegationRequest: Codable, Sendable, Equatable {
+    /// The name replaces `{name}` in the prefixes of the grants. By default it is random.
+    public var name: String?
+    /// By default, the token gets its parent's grants on ordinary namespaces.
+    public var allow: [String]?
+    /// The lifetime, such as `2h`.
+    public var ttl: String?
+    /// The largest request body, which also limits a batch or a file.
+    public var maxBytes: Int?
+    /// The most requests per second at each server.
+    public var rate: Int?
+
+    public init(
+        name: String? = nil, allow: [String]? = nil, ttl: String? = nil, maxBytes: Int? = nil,
+        rate: Int? = nil
+    ) {
+        self.name = name
+        self.allow = allow
+        self.ttl = ttl
+        self.maxBytes = maxBytes
+        self.rate = rate
+    }
+}
+
+/// A short-lived token that works at every server of one site, and ends with its parent.
+public struct DelegatedToken: Codable, Sendable, Equatable {
+    public var name: String
+    /// The secret is URL-safe. No server stores it.
+    public var secret: String
+    public var allow: [String]
+    /// In milliseconds since 1970.
+    public var expiresMs: UInt64
+    public var maxBytes: Int
+    public var rate: Int
+
+    public init(
+        name: String, secret: String, allow: [String], expiresMs: UInt64, maxBytes: Int, rate: Int
+    ) {
+        self.name = name
+        self.secret = secret
+        self.allow = allow
+        self.expiresMs = expiresMs
+        self.maxBytes = maxBytes
+        self.rate = rate
+    }
+}
