@@ -186,16 +186,24 @@ NEXT("demo.css")
 #embed "Shop/Page/demo.css"
 NEXT("demo.js")
 #embed "Shop/Page/demo.js"
+NEXT("guest.html")
+#embed "Shop/Page/guest.html"
+NEXT("guest.js")
+#embed "Shop/Page/guest.js"
 NEXT("index.html")
 #embed "Shop/Page/index.html"
 NEXT("receipts.js")
 #embed "Shop/Page/receipts.js"
+NEXT("reservations.js")
+#embed "Shop/Page/reservations.js"
 NEXT("shop.css")
 #embed "Shop/Page/shop.css"
 NEXT("site.js")
 #embed "Shop/Page/site.js"
 NEXT("till.js")
 #embed "Shop/Page/till.js"
+NEXT("token.js")
+#embed "Shop/Page/token.js"
 NEXT("view.js")
 #embed "Shop/Page/view.js"
 NEXT("worker.js")

@@ -43,3 +43,10 @@ struct OwnAddresses: Sendable {
         configuration.scheme + (host.contains(":") ? "[\(host)]" : host) + ":\(listen?.port ?? 0)"
     }
 }
+
+extension APIConfiguration {
+    /// The first address at which other hosts can reach the API; nil if it is only on loopback.
+    package var reachableHost: String? {
+        OwnAddresses(configuration: self, virtualIP: nil).reachableHosts.first
+    }
+}

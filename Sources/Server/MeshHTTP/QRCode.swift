@@ -3,12 +3,12 @@
 internal import CQRCode
 
 /// QR codes, encoded by qrcodegen.
-enum QRCode {
+package enum QRCode {
     /// Scanners need a light border of this many modules.
     private static let quietZone: Int32 = 4
 
     /// The rows of modules, in which `1` is dark and `0` is light; nil if the text is too long.
-    static func rows(of text: String) -> [String]? {
+    package static func rows(of text: String) -> [String]? {
         var scratch = [UInt8](repeating: 0, count: qrcodegen_bufferLength())
         var code: [UInt8] = scratch
         let fits: Bool = qrcodegen_encodeText(

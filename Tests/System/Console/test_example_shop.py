@@ -2,13 +2,16 @@
 """meshd --dev --example shop, used as its manual suggests. $SHOP_SCREENSHOT names a WebP file for the README."""
 
 import base64
+import json
 import os
 import re
 import shutil
 import signal
+import subprocess
 from pathlib import Path
 
 from harness import Server, eventually, request
+from harness.webdriver import LAN_HOST
 
 from .console import ConsoleTest
 
@@ -16,6 +19,7 @@ from .console import ConsoleTest
 class ExampleShop(ConsoleTest):
     def start(self, dev):
         flags = ["--dev", "--example=shop", "--data=kept", f"--http-listen=127.0.0.1:{dev.http_port}"]
+        flags.append(f"--http-hosts={LAN_HOST}")
         dev.process = self.sandbox.spawn(self.sandbox.path / "meshd", *flags, log=dev.log)
         dev.wait_for_log("meshd: ready")
         banner = dev.log.read_text()
@@ -42,7 +46,7 @@ class ExampleShop(ConsoleTest):
         self.see(outcome, within="#till")
 
     def see_pictures(self, count):
-        loaded = "return [...document.images].filter(image => image.naturalWidth).length"
+        loaded = "return [...document.querySelectorAll('li img')].filter(image => image.naturalWidth).length"
         eventually(lambda: self.browser.execute_script(loaded) == count, f"{count} pictures")
 
     def test_a_day_with_faults_and_a_second_start(self):
@@ -53,14 +57,16 @@ class ExampleShop(ConsoleTest):
         self.check_access()
         self.browse_and_sell()
         self.work_offline()
+        self.reserve_from_a_phone()
         self.lose_the_server_of_the_page()
+        self.sell_without_a_server()
 
         self.see("may have changed", within="#ages")
         self.see("Harbour\t14\t20\t16\t8", within="#coat-ochre")
         self.see("€90.00", within="#coat-ochre h2")
         self.assertEqual(self.records("centre", "returns?site=market"), [])
         self.switch("wan/market", True)
-        eventually(lambda: len(self.records("centre", "sales?site=market")) == 3, "the sales at the centre")
+        eventually(lambda: len(self.records("centre", "sales?site=market")) == 5, "the sales at the centre")
         photo = eventually(lambda: self.records("centre", "photos?site=market"), "the photo at the centre")[0]
         path = f"/v1/files/photos/{photo['key']}?site=market"
         eventually(lambda: request(self.ports["centre"], "GET", path).body == self.photo, "the whole photo")
@@ -69,7 +75,7 @@ class ExampleShop(ConsoleTest):
         self.browser.get("about:blank")
         self.assertEqual(dev.stop(signal.SIGINT), 0)
         self.start(dev)
-        self.see("Here\t0\t5\t4", within="#coat-navy")
+        self.see("Here\t0\t4\t4", within="#coat-navy")
         self.see_pictures(13)
         self.assertIn("shop 1.4", self.sandbox.run("meshctl", "content", "publish", "shop", "kept/page").stdout)
 
@@ -91,7 +97,7 @@ class ExampleShop(ConsoleTest):
         self.pay("Sold out: Wool jumper, Green, L")
         self.find("//*[@id='basket']//button").click()
         self.see("€79.00", within="#pay")
-        self.pay("Sold for €79.00. Receipt 1.")
+        self.pay("Sold for €79.00. Receipt 1 · market-")
         self.see("Here\t6\t14\t0\t0", within="#jumper-green")
 
     def work_offline(self):
@@ -109,9 +115,56 @@ class ExampleShop(ConsoleTest):
         self.confirm("Take it back")
         self.see("Here\t6\t14\t1\t0", within="#jumper-green")
 
+    def scan(self):
+        image = self.sandbox.path / "poster.png"
+        self.find("//*[@id='poster']/img").screenshot(str(image))
+        return subprocess.check_output(["zbarimg", "--raw", "--quiet", "--nodbus", image], text=True).strip()
+
+    def reserve(self, link, sku):
+        self.browser.switch_to.new_window("tab")
+        self.browser.get(link)
+        self.find(f"//button[@value='{sku}'][not(@disabled)]").click()
+        self.see("We are fetching it")
+        return self.browser.current_window_handle, json.loads(self.browser.execute_script("return localStorage.guest"))
+
+    def reserve_from_a_phone(self):
+        kiosk, link, turn_to = self.browser.current_window_handle, self.scan(), self.browser.switch_to.window
+        # Like a phone, this origin has storage of its own and is not a secure context.
+        phone, guest = self.reserve(link.replace("127.0.0.1", LAN_HOST), "coat-navy/L")
+        code = self.text("#code")
+        tab, other = self.reserve(link, "jumper-green/M")
+        self.assertNotIn("Raincoat", self.text("#guest"))
+        port, baskets = self.ports["market-2"], "/v1/records/baskets"
+        for secret in other["invitation"], other["secret"]:
+            bearer = {"Authorization": f"Bearer {secret}"}
+            for path in baskets, f"{baskets}/guests/{guest['name']}/coat-navy/L", "/v1/records/sales":
+                self.assertEqual(request(port, "GET", path, None, bearer).status, 403)
+
+        turn_to(kiosk)
+        self.see(code, "Raincoat, Navy, L", "Wool jumper, Green, M", within="#reservations")
+        self.look("shop-reservations")
+        self.find("//*[@aria-label='Ready: Raincoat, Navy, L']").click()
+        self.find("//*[@aria-label='Decline: Wool jumper, Green, M']").click()
+        turn_to(tab)
+        self.see("Sorry")
+        self.browser.close()
+        self.assertEqual(request(port, "PUT", f"{baskets}/guests/{other['name']}/junk", b"\xff", bearer).status, 201)
+        turn_to(phone)
+        self.see(f"Ready. Show {code}")
+        self.browser.refresh()
+        self.see(f"Ready. Show {code}", "Raincoat, Navy, L")
+        self.look("shop-guest")
+        self.browser.close()
+        turn_to(kiosk)
+        self.click("To till")
+        self.see("Pay €120.00")
+        self.pay("Sold for €120.00")
+        self.assertEqual(self.text("#reservations"), "")
+
     def lose_the_server_of_the_page(self):
         self.add("coat-navy", "L")
-        eventually(lambda: self.records("market-2", "baskets"), "the basket at the other server")
+        till = self.browser.execute_script("return sessionStorage.till")
+        eventually(lambda: self.records("market-2", f"baskets?prefix={till}"), "the basket at the other server")
         # Without caches, the files can come only from the other server.
         self.browser.execute_script("return navigator.serviceWorker.ready.then(() => caches.delete('shop'))")
         self.browser.execute_cdp_cmd("Network.clearBrowserCache", {})
@@ -123,16 +176,41 @@ class ExampleShop(ConsoleTest):
         self.see("Served by market-2", "Pay €120.00")
         self.see_pictures(13)
         self.pay("Sold for €120.00")
+        for place in "#sales", "#receipts":
+            self.see(" · market-2/", within=place)
         self.save_screenshot()
         # The stopped server holds the rights to some of the last four.
         for _ in range(4):
             self.add("dress-rust", "XS")
         self.look("shop")
-        self.pay("Not confirmed yet")
+        self.pay("Not sold: a server that does not respond holds some of this stock")
+        self.see("Pay €356.00")
+
+    def sell_without_a_server(self):
+        self.switch("servers/market-2", False)
+        self.see("No server responds")
+        self.pay("Not sent yet: €356.00")
+        self.look("shop-waiting")
+        self.click("Cancel", within="//*[@id='till']")
+        self.see("Cancelled", "Pay €356.00")
+        self.pay("Not sent yet: €356.00")
+        # Release 0.3.0 stored open sales like this. The second is for a size that is sold out.
+        for name, sku in ("old-1", "jumper-green/S"), ("old-2", "jumper-green/XL"):
+            items = [{"key": name, "sku": sku, "label": sku, "cents": 1100}]
+            sale = json.dumps({"id": name, "at": "2026-01-01T10:00:00Z", "items": items, "isRetry": True})
+            self.browser.execute_script("localStorage[arguments[0]] = arguments[1]", f"sale/{name}", sale)
         self.browser.refresh()
-        self.see("Not confirmed yet")
+        stored = "return Object.keys(localStorage).filter(key => key.startsWith('sale/'))"
+        eventually(lambda: not self.browser.execute_script(stored), "the queue to take the old sales")
+        self.browser.refresh()
+        self.see("Not sent yet: €356.00", "Not confirmed yet: €11.00")
+        self.assertEqual(self.text("#till").count("Cancel"), 1)
         self.switch("servers/market-1", True)
-        self.see("Sold for €356.00")
+        self.switch("servers/market-2", True)
+        self.see("Sold for €356.00", "Sold for €11.00", "Sold out: jumper-green/XL")
+        self.look("shop-settled")
+        self.click("OK")
+        eventually(lambda: not self.text("#sales"), "the till to have no open sale")
         self.see("Here\t0\t8\t6\t0", within="#dress-rust")
 
     def save_screenshot(self):

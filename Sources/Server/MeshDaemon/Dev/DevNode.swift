@@ -12,6 +12,8 @@ struct DevNode: Sendable {
     let site: String
     let name: String
     let url: String
+    /// The URL for other devices. It differs from `url` if the node listens on every address.
+    let lanURL: String
     let http: Listener
     let mesh: Listener
     let data: String
@@ -38,6 +40,11 @@ struct DevNode: Sendable {
                     try (try? http.on(port: isTaken ? 0 : next).probe()) ?? http.on(port: 0).probe()
             }
             let url: String = settings.api.scheme + http.localAddress
+            let lanURL: String =
+                settings.api.reachableHost.map {
+                    settings.api.scheme
+                        + Listener(setting: http.setting, host: $0, port: http.port).address
+                } ?? url
             let seeds: [DevNode] = nodes.filter { [server.site, layout.centre].contains($0.site) }
             let defaults: [String: String] = [
                 "discovery.enabled": "false", "store.volatile": "true", "log.level": "warning",
@@ -50,7 +57,8 @@ struct DevNode: Sendable {
             source.flags["http.listen"] = http.address
             nodes.append(
                 DevNode(
-                    site: server.site, name: server.name, url: url, http: http, mesh: mesh,
+                    site: server.site, name: server.name, url: url, lanURL: lanURL, http: http,
+                    mesh: mesh,
                     data: directory.data(of: number), source: source))
         }
         return nodes

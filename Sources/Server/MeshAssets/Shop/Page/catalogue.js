@@ -24,10 +24,11 @@ function price(product) {
   };
 }
 
-/** Describes an article, PRODUCT/SIZE, at its current price. */
+/** Describes an article, PRODUCT/SIZE, at its current price. An unknown one gives null. */
 export function article(sku) {
   const [product, size] = sku.split('/');
-  const { name, colour } = products.get(product).value;
+  const { name, colour, sizes } = products.get(product)?.value ?? {};
+  if (!sizes?.some((each) => sku === `${product}/${each}`)) return null;
   return { sku, label: `${name}, ${colour}, ${size}`, cents: price(product).cents };
 }
 

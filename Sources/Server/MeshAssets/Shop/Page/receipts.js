@@ -3,7 +3,7 @@
 /* global setTimeout, URL */
 import { OutcomeUnknown } from '/client.js';
 import { follow, showRefusal, site } from './site.js';
-import { $, h, money, onButton, show } from './view.js';
+import { $, h, money, onButton, receipt, show } from './view.js';
 
 let sales = [];
 site.liveQuery('sales', { sort: [{ at: 'desc' }], limit: 5 }, ({ records }) => {
@@ -36,9 +36,8 @@ function line({ key, label, cents }) {
 }
 
 function draw() {
-  // Each server numbers its own series, NAME/SITE/SERVER/ID.
-  show($('#receipts'), sales.map(({ value, numbers: [{ series, number }] }) => h('li', {},
-    h('h3', {}, `Receipt ${number} · ${series.split('/')[2]}`,
+  show($('#receipts'), sales.map(({ value, numbers }) => h('li', {},
+    h('h3', {}, numbers.map(receipt).join(', also '),
       h('time', {}, new Date(value.at).toLocaleTimeString([], { timeStyle: 'short' }))),
     value.items.map(line))));
 }
@@ -49,7 +48,7 @@ async function takeBack({ key, sku, cents }, photo) {
   await site.batch([
     { op: 'put', namespace: 'returns', key, value: { sku, cents, photo: key } },
     { op: 'increment', namespace: 'stock', key: sku, by: 1 },
-  ], { idempotencyKey: `return/${key}` });
+  ], { idempotencyKey: `return/${key}`, queue: false });
 }
 
 const form = $('#return');

@@ -1,25 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
-// The kiosk's token, and its connection to the servers of its shop.
-/* global addEventListener, history, localStorage, location, navigator, setTimeout, URLSearchParams */
-import { Refused, Site } from '/client.js';
+// The connection of a kiosk or a customer's phone to the servers of its shop.
+/* global addEventListener, location, navigator, setTimeout */
+import { Site } from '/client.js';
+import { guestToken, kioskToken } from './token.js';
 import { $, capitalised, h, show } from './view.js';
 
-// Published files are public, so the token comes once, in the fragment of a link: #token=SECRET.
-for (const [name, value] of new URLSearchParams(location.hash.slice(1))) {
-  if (name === 'token' || name === 'demo') localStorage[name] = value;
-}
-history.replaceState(null, '', location.pathname);
+const isGuest = Boolean($('#guest'));
 addEventListener('hashchange', () => location.reload());
 
-// The till must know each outcome, so nothing is queued for later.
-export const site = new Site({ token: localStorage.token ?? 'missing', queue: false });
+export const token = isGuest ? await guestToken().catch(giveUp) : kioskToken();
+export const site = new Site({ token: token.secret, queue: !isGuest });
 export let shop;
 
-navigator.serviceWorker?.register('worker.js', { type: 'module' });
+if (!isGuest) navigator.serviceWorker?.register('worker.js', { type: 'module' });
+
+function giveUp(error) {
+  show($('#connection'), 'Not connected. Reload to try again.');
+  showRefusal(error);
+  throw error;
+}
 
 export function showRefusal(error) {
-  if (!(error instanceof Refused) || error.status >= 500) return;
-  const hint = 'This kiosk has no valid token. Open the link that sets it up.';
+  if (error.outcome !== 'refused') return;
+  const hint = isGuest
+    ? 'This link is no longer valid. Scan the code in the shop again.'
+    : 'This kiosk has no valid token. Open the link that sets it up.';
   show($('#refusal'), error.status === 401 ? hint : error.message);
 }
 
@@ -40,7 +45,7 @@ async function showConnection() {
     const directory = await site.discover();
     shop = directory.site;
     show($('#shop'), `${capitalised(shop)} shop`);
-    show($('#connection'), `Served by ${directory.servers[0].server}`);
+    show($('#connection'), !isGuest && `Served by ${directory.servers[0].server}`);
   } catch {
     const text = 'No server responds. Figures may be old.';
     show($('#connection'), h('span', { class: 'warning' }, text));

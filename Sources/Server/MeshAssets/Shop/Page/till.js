@@ -1,60 +1,94 @@
 // SPDX-License-Identifier: Apache-2.0
-// The basket and the sale, which has three outcomes: sold, not sold, and not known yet.
-/* global crypto, localStorage, sessionStorage, setTimeout */
-import { Refused, Unreachable } from '/client.js';
+// The basket and the sale. The client's queue keeps a sale until its outcome is known.
+/* global crypto, localStorage, sessionStorage, setInterval */
 import { article } from './catalogue.js';
 import { follow, site } from './site.js';
-import { $, h, money, onButton, show } from './view.js';
+import { $, h, money, onButton, receipt, show } from './view.js';
 
 const till = (sessionStorage.till ??= crypto.randomUUID());
 const basket = follow('baskets', draw, `${till}/`);
-// Sales without a final response. localStorage has them too, so that a reload loses none.
-const open = new Set();
+// The final outcomes since the cashier last pressed a button, by sale.
+const outcomes = new Map();
+let pending = [];
+let refused = [];
+let payingID = null;
 
+/** One atomic batch stores the numbered receipt, takes the stock and empties the basket. */
+const writesOf = ({ id, at, items }) => [
+  { op: 'put', namespace: 'sales', key: id, value: { at, items }, series: 'receipt' },
+  ...items.map(({ sku }) => ({ op: 'increment', namespace: 'stock', key: sku, by: -1, floor: 0 })),
+  ...items.map(({ key }) => ({ op: 'delete', namespace: 'baskets', key })),
+];
+const saleOf = ({ writes: [{ key, value }] }) => ({ id: key, ...value });
 const total = (items) => money(items.reduce((sum, item) => sum + item.cents, 0));
-const say = (kind, text) => show($('#outcome'), h('span', { class: kind }, text));
 
+function sold(sale, { numbers }) {
+  for (const { key } of sale.items) basket.delete(key);
+  say(sale, 'success', `Sold for ${total(sale.items)}. ${receipt(numbers[0])}`);
+}
+
+function whyNotSold({ items }, { code, problem, message, outcome, isOutcomeUnknown }) {
+  const detail = problem?.detail ?? message;
+  if (isOutcomeUnknown || outcome === 'unknown') return `Perhaps sold; see the receipts: ${detail}`;
+  const label = items.find(({ sku }) => sku === problem?.key)?.label ?? 'an item';
+  const reasons = {
+    floor: `Sold out: ${label}`,
+    outcome_unknown: 'Not sold: a server that does not respond holds some of this stock',
+  };
+  return `${reasons[code] ?? `Not sold: ${detail}`}. Nothing was charged.`;
+}
+
+/** Returns whether a server has decided the sale or the queue has it. */
+async function sell(sale, options) {
+  try {
+    const result = await site.batch(writesOf(sale), options);
+    if (!result.kept) sold(sale, result);
+    return true;
+  } catch (error) {
+    say(sale, 'failure', whyNotSold(sale, error));
+    return error.outcome === 'refused';
+  }
+}
+
+async function cancel(write) {
+  if (await site.cancel(write)) say(saleOf(write), 'failure', 'Cancelled. Nothing was charged.');
+}
+
+async function refresh() {
+  pending = await site.pending();
+  refused = await site.refused();
+  draw();
+}
+
+/** A refused sale keeps its items out of the basket until the cashier has seen the reason. */
 function itemsToPay() {
-  const taken = [...open].flatMap((sale) => sale.items.map((item) => item.key));
+  const taken = [...pending, ...refused].flatMap((write) => saleOf(write).items);
   return [...basket.values()]
-    .filter(({ key }) => !taken.includes(key))
+    .filter(({ key }) => !taken.some((item) => item.key === key))
     .sort((a, b) => a.written_ms - b.written_ms)
     .map(({ key, value }) => ({ key, ...value }));
 }
 
-/** One atomic batch takes the stock, stores the numbered receipt and empties the basket. */
-function send({ id, at, items, isRetry = false }) {
-  return site.batch([
-    { op: 'put', namespace: 'sales', key: id, value: { at, items }, series: 'receipt' },
-    ...items.map(({ sku }) => ({ op: 'increment', namespace: 'stock', key: sku, by: -1, floor: 0 })),
-    ...items.map(({ key }) => ({ op: 'delete', namespace: 'baskets', key })),
-  ], { idempotencyKey: id, retry: isRetry, timeout: 5000 });
+/** Several sales can be open at once, so each notice says which one it is about. */
+function notice({ at, items }, kind, text, button) {
+  const labels = [...new Set(items.map((item) => item.label))].join('; ');
+  return h('li', { class: kind }, button, text,
+    h('small', {}, `${new Date(at).toLocaleTimeString()} · ${labels}`));
 }
 
-async function sell(sale) {
-  localStorage[`sale/${sale.id}`] = JSON.stringify({ ...sale, isRetry: true });
-  open.add(sale);
-  draw();
-  try {
-    const { numbers } = await send(sale);
-    for (const { key } of sale.items) basket.delete(key);
-    say('success', `Sold for ${total(sale.items)}. Receipt ${numbers[0].number}.`);
-  } catch (error) {
-    if (error.code === 'floor') {
-      const item = sale.items.find(({ sku }) => sku === error.problem.key);
-      say('failure', `Sold out: ${item?.label ?? 'an item'}. Nothing was charged.`);
-    } else if (error instanceof Refused || (error instanceof Unreachable && !sale.isRetry)) {
-      say('failure', `Not sold: ${error.message}`);
-    } else {
-      // The sale may have been stored. Only a retry with the same key can tell.
-      sale.isRetry = true;
-      setTimeout(sell, 1000, sale);
-      return draw();
-    }
-  }
-  delete localStorage[`sale/${sale.id}`];
-  open.delete(sale);
-  draw();
+function pendingNotice(write) {
+  const sale = saleOf(write);
+  if (sale.id === payingID || outcomes.has(sale.id)) return null;
+  return write.sent
+    ? notice(sale, 'warning', `Not confirmed yet: ${total(sale.items)}. A server may have stored
+        this sale. The till keeps trying; do not ring it up again.`)
+    : notice(sale, 'warning', `Not sent yet: ${total(sale.items)}. The till waits for a server.`,
+      h('button', { name: 'cancel', value: write.id }, 'Cancel'));
+}
+
+function say(sale, kind, text) {
+  outcomes.set(sale.id, [sale, kind, text]);
+  refresh();
 }
 
 function draw() {
@@ -63,26 +97,56 @@ function draw() {
     h('span', {}, label), money(cents),
     h('button', { value: key, 'aria-label': `Remove ${label}` }, '×'))));
   show($('#pay'), `Pay ${total(items)}`);
-  $('#pay').disabled = items.length === 0;
-  show($('#unconfirmed'), [...open].map((sale) => (sale.isRetry
-    ? h('li', { class: 'warning' }, `Not confirmed yet: ${total(sale.items)}. This sale needs a server
-        that does not respond. The till keeps trying; do not ring it up again.`)
-    : h('li', {}, 'Selling…'))));
+  $('#pay').disabled = items.length === 0 || payingID !== null;
+  show($('#sales'),
+    payingID && h('li', {}, 'Selling…'),
+    pending.map(pendingNotice),
+    refused.map((write) => notice(saleOf(write), 'failure', whyNotSold(saleOf(write), write),
+      h('button', { name: 'dismiss', value: write.id }, 'OK'))),
+    [...outcomes.values()].map((outcome) => notice(...outcome)));
 }
 
-const warn = (error) => say('failure', `The basket may not have changed: ${error.message}`);
-
-// An item keeps its price while it is in the basket, and an abandoned basket empties itself.
-onButton($('#products'), (sku) => {
+function clearOutcomes() {
+  outcomes.clear();
   show($('#outcome'));
-  site.put('baskets', `${till}/${crypto.randomUUID()}`, article(sku), { ttl: '15m' }).catch(warn);
+  draw();
+}
+
+/** An item keeps its price while it is in the basket, and an abandoned basket empties itself. */
+export const basketItem = (value) =>
+  ({ op: 'put', namespace: 'baskets', key: `${till}/${crypto.randomUUID()}`, value, ttl: '15m' });
+
+/** Only sales are queued, because a late change could land in the next customer's basket. */
+export function changeBaskets(...writes) {
+  clearOutcomes();
+  site.batch(writes, { queue: false }).catch((error) => show($('#outcome'),
+    h('span', { class: 'failure' }, `The basket may not have changed: ${error.message}`)));
+}
+
+onButton($('#products'), (sku) => changeBaskets(basketItem(article(sku))));
+onButton($('#basket'), (key) => changeBaskets({ op: 'delete', namespace: 'baskets', key }));
+onButton($('#pay'), async () => {
+  payingID = crypto.randomUUID();
+  clearOutcomes();
+  await sell({ id: payingID, at: new Date().toISOString(), items: itemsToPay() });
+  await refresh();
+  payingID = null;
+  draw();
 });
-onButton($('#basket'), (key) => site.delete('baskets', key).catch(warn));
-onButton($('#pay'), () => {
-  show($('#outcome'));
-  sell({ id: crypto.randomUUID(), at: new Date().toISOString(), items: itemsToPay() });
+onButton($('#sales'), (id, action) => {
+  const write = [...pending, ...refused].find((each) => each.id === id);
+  clearOutcomes();
+  (action === 'cancel' ? cancel(write) : site.discard(write)).then(refresh);
 });
 
-for (const [key, saved] of Object.entries(localStorage)) {
-  if (key.startsWith('sale/')) sell(JSON.parse(saved));
+site.ondelivered = (write, result) => sold(saleOf(write), result);
+site.onrefused = refresh;
+// The kiosk's other tabs share the queue.
+setInterval(refresh, 1000);
+refresh();
+
+// The page of release 0.3.0 stored its open sales itself, under their idempotency keys.
+for (const key of Object.keys(localStorage).filter((each) => each.startsWith('sale/'))) {
+  const sale = JSON.parse(localStorage[key]);
+  sell(sale, { idempotencyKey: sale.id }).then((isSafe) => isSafe && localStorage.removeItem(key));
 }

@@ -9,6 +9,13 @@ export const money = (cents) =>
 
 export const capitalised = (name) => name[0].toUpperCase() + name.slice(1);
 
+/** Each server numbers its own series, NAME/SITE/SERVER/RUN, so a number alone is ambiguous. */
+export const receipt = ({ series, number }) =>
+  `Receipt ${number} · ${series.split('/').slice(2).join('/')}`;
+
+/** The end of a guest's random name is enough to tell the customers in a shop apart. */
+export const pickupCode = (name) => name.slice(-4).toUpperCase();
+
 export function duration(milliseconds) {
   const seconds = Math.max(0, Math.round(milliseconds / 1000));
   if (seconds < 120) return `${seconds} s`;
@@ -37,10 +44,10 @@ export function show(parent, ...children) {
   while (parent.childNodes.length > nodes.length) parent.lastChild.remove();
 }
 
-/** Calls `action` with the value of any button that is pressed within an element. */
+/** Calls `action` with the value and name of any button that is pressed within an element. */
 export function onButton(parent, action) {
   parent.addEventListener('click', ({ target }) => {
     const button = target.closest('button');
-    if (button) action(button.value);
+    if (button) action(button.value, button.name);
   });
 }

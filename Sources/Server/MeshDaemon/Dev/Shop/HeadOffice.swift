@@ -21,12 +21,22 @@ struct HeadOffice {
         let from: String
     }
 
+    /// The tokens that each shop has, by name.
+    enum Token: String, CaseIterable {
+        case kiosk
+        /// The public token in the QR code, which a phone exchanges for one of its own.
+        case invitation
+
+        var grants: [String] {
+            let catalogue: [String] = ["products:r", "prices:r", "availability:r"]
+            return switch self {
+            case .kiosk: catalogue + ["stock:w", "baskets:w", "sales:a", "returns:a", "photos:w"]
+            case .invitation: catalogue + ["stock:r", "baskets:w:guests/{name}/", "_delegate:w"]
+            }
+        }
+    }
+
     static let channel: String = "shop"
-    static let tokenName: String = "kiosk"
-    private static let grants: [String] = [
-        "products:r", "prices:r", "availability:r", "stock:w", "baskets:w", "sales:a", "returns:a",
-        "photos:w",
-    ]
 
     let centre: NodeClient
     let directory: DevDirectory
@@ -83,17 +93,17 @@ struct HeadOffice {
         _ = try await centre.put("prices", product.key + "/offer", json: price)
     }
 
-    /// The secret of the shop's kiosk. Servers store only its hash, so a file keeps it.
-    func token(for shop: String) async throws -> String {
-        let path: String = "\(directory.keys)/\(Self.tokenName)-\(shop).token"
-        if try await centre.tokens(site: shop).tokens.contains(where: { $0.name == Self.tokenName })
-        {
+    /// Servers store only the hash of a token's secret, so a file keeps the secret.
+    func secret(of token: Token, at shop: String) async throws -> String {
+        let name: String = token.rawValue
+        let path: String = "\(directory.keys)/\(name)-\(shop).token"
+        if try await centre.tokens(site: shop).tokens.contains(where: { $0.name == name }) {
             if let saved = FileManager.default.contents(atPath: path) {
                 return String(decoding: saved, as: UTF8.self)
             }
-            try await centre.revokeToken(Self.tokenName, site: shop)
+            try await centre.revokeToken(name, site: shop)
         }
-        let wanted = TokenView(name: Self.tokenName, allow: Self.grants)
+        let wanted = TokenView(name: name, allow: token.grants)
         guard let secret = try await centre.makeToken(wanted, site: shop).secret else {
             throw SetupError("the centre returned a token without its secret")
         }

@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Glibc
+import MeshHTTP
 import MeshHTTPServer
 import NIOCore
 import NIOHTTP1
@@ -9,6 +10,17 @@ import Synchronization
 
 /// The HTTP API with which the example shop's page stops servers, cuts WAN links and starts offers.
 final class ShopControls: RequestHandler {
+    struct Secrets: Sendable {
+        let kiosk: String
+        let invitation: String
+    }
+
+    /// The link for customers' phones, which a real shop would print.
+    private struct Poster: Encodable {
+        let url: String
+        let qr: [String]
+    }
+
     private struct Site: Encodable {
         let name: String
         let online: Bool
@@ -16,6 +28,7 @@ final class ShopControls: RequestHandler {
         let servers: [String: Bool]
         let kiosk: String?
         let console: String?
+        let poster: Poster?
     }
 
     private static let connectionsMax: Int = 64
@@ -29,7 +42,7 @@ final class ShopControls: RequestHandler {
     private let supervisor: DevSupervisor
     private let network: DevNetwork
     private let office: HeadOffice
-    private let tokens = Mutex<[String: String]>([:])
+    private let tokens = Mutex<[String: Secrets]>([:])
     private let bodies = Quota(total: 0) {}
 
     init(port: Int, supervisor: DevSupervisor, network: DevNetwork, office: HeadOffice) {
@@ -37,12 +50,14 @@ final class ShopControls: RequestHandler {
         (self.network, self.office) = (network, office)
     }
 
-    /// Authorises a shop's kiosk page to call this API with `token`.
-    func accept(_ token: String, of shop: String) { tokens.withLock { $0[shop] = token } }
+    /// Authorises a shop's kiosk page to call this API with its token.
+    func accept(_ secrets: Secrets, of shop: String) { tokens.withLock { $0[shop] = secrets } }
 
     /// The link that opens and enrols a shop's kiosk; nil while none of its servers is running.
     func kioskLink(of shop: String) -> String? {
-        guard let token = tokens.withLock({ $0[shop] }), let url = url(of: shop) else { return nil }
+        guard let token = tokens.withLock({ $0[shop]?.kiosk }), let url = node(of: shop)?.url else {
+            return nil
+        }
         return "\(url)/content/\(HeadOffice.channel)/#token=\(token)&demo=\(port)"
     }
 
@@ -60,7 +75,7 @@ final class ShopControls: RequestHandler {
         if request.method == .OPTIONS {
             return Admission(.respond(Response(status: .noContent)), headers: Self.headers)
         }
-        let accepted: [String?] = tokens.withLock { $0.values.map { "Bearer " + $0 } }
+        let accepted: [String?] = tokens.withLock { $0.values.map { "Bearer " + $0.kiosk } }
         guard accepted.contains(request.headers[.authorization]) else {
             let refusal: Response = Self.text(.forbidden, "open the link that meshd printed")
             return Admission(.respond(refusal), headers: Self.headers)
@@ -112,12 +127,20 @@ final class ShopControls: RequestHandler {
             Site(
                 name: site, online: network.isOnline(site),
                 servers: nodes.reduce(into: [:]) { $0[$1.name] = running[$1.name] != nil },
-                kiosk: kioskLink(of: site), console: url(of: site).map { $0 + "/ui" })
+                kiosk: kioskLink(of: site), console: node(of: site).map { $0.url + "/ui" },
+                poster: poster(of: site))
         }
     }
 
-    private func url(of site: String) -> String? {
-        supervisor.nodes.first { $0.site == site && supervisor.running[$0.name] != nil }?.url
+    private func poster(of shop: String) -> Poster? {
+        guard let token = tokens.withLock({ $0[shop]?.invitation }), let node = node(of: shop)
+        else { return nil }
+        let url: String = "\(node.lanURL)/content/\(HeadOffice.channel)/guest.html#\(token)"
+        return QRCode.rows(of: url).map { Poster(url: url, qr: $0) }
+    }
+
+    private func node(of site: String) -> DevNode? {
+        supervisor.nodes.first { $0.site == site && supervisor.running[$0.name] != nil }
     }
 
     private static func text(_ status: HTTPResponseStatus, _ text: String) -> Response {

@@ -34,6 +34,9 @@ struct ShopExample {
                     routed[index].source.flags["content.open"] = "true"
                 }
             }
+            for (index, node) in nodes.enumerated() where node.lanURL != node.url {
+                routed[index].source.flags["http.urls"] = "\(node.lanURL),\(node.url)"
+            }
             for shop in shops {
                 let servers: [NodeClient] = nodes.filter { $0.site == shop }
                     .map { $0.admin(timeout: .seconds(2)) }
@@ -61,7 +64,10 @@ struct ShopExample {
         try await office.loadCatalogue()
         for shop in shops {
             try await office.deliverStock(to: shop)
-            controls.accept(try await office.token(for: shop), of: shop)
+            let secrets = ShopControls.Secrets(
+                kiosk: try await office.secret(of: .kiosk, at: shop),
+                invitation: try await office.secret(of: .invitation, at: shop))
+            controls.accept(secrets, of: shop)
         }
         let deadline: ContinuousClock.Instant = .now + .seconds(120)
         for node in nodes.dropFirst() {
@@ -90,8 +96,10 @@ struct ShopExample {
         let channels: [ChannelView] = try await server.content().channels
         guard channels.contains(where: { $0.channel == HeadOffice.channel && $0.own.active != nil })
         else { return "the page has not arrived" }
-        guard try await server.tokens().tokens.contains(where: { $0.name == HeadOffice.tokenName })
-        else { return "the kiosk's token has not arrived" }
+        let tokens: [String] = try await server.tokens().tokens.map(\.name)
+        guard HeadOffice.Token.allCases.allSatisfy({ tokens.contains($0.rawValue) }) else {
+            return "the tokens have not arrived"
+        }
         let reports: [RecordView] = try await server.list("availability").records
         return reports.count < 2 ? "the stock of both shops has not arrived" : nil
     }
