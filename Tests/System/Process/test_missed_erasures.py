@@ -65,6 +65,14 @@ class MissedErasures(unittest.TestCase):
         events = eventually(lambda: [one for one in self.read(erasures=True) if one["type"] == "erasure"], "the event")
         self.assertEqual([("key" in one, "erased" in one) for one in events], [(False, True)])
 
+    def test_are_listed_while_the_server_still_carries_one_out(self):
+        self.put("ann", 1)
+        self.put("bob", 2)
+        self.erase("ann")
+        self.centre.ctl("erase", "orders", "bob", "--yes", f"--keys={self.mesh.keys}")
+        eventually(lambda: self.centre.http("GET", "/v1/records/orders/bob").status == 404, "the removal")
+        self.assertEqual([event["type"] for event in self.read(erasures=True, start="now")], ["erasure"] * 2)
+
     def test_keyed_events_also_spare_later_entries(self):
         manual = {}
         exec(re.search(r"```python\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1], manual)

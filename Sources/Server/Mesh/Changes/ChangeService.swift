@@ -83,7 +83,8 @@ public struct ChangeService: Sendable {
             wantsErasures
             ? .everything : .records(namespaces: filter.namespaces, sites: filter.sites)
         let pager = FeedPager(
-            connection: try connect(feed, access, following: request.follows ? interest : nil),
+            connection: try connect(
+                feed, access, following: request.subscription.follows ? interest : nil),
             purging: store.purging, mesh: store.identity.root.meshID, wantsErasures: wantsErasures)
         return (pager, warning)
     }

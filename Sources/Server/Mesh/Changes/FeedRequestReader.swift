@@ -12,7 +12,6 @@ struct FeedRequestReader {
     private(set) var namespaces: [String] = []
     private(set) var sites: [String] = []
     private(set) var prefix = ""
-    private(set) var follows = true
     private(set) var subscription = FeedSubscription()
     private var json: StrictJSON
 
@@ -24,7 +23,7 @@ struct FeedRequestReader {
             case "namespaces": namespaces = try names()
             case "sites": sites = try names()
             case "prefix": prefix = try json.text()
-            case "follow": follows = try json.bool()
+            case "follow": subscription.follows = try json.bool()
             case "reset": subscription.wantsReset = try json.bool()
             case "erasures": subscription.wantsErasures = try json.bool()
             case "keyed": subscription.wantsErasedKeys = try json.bool()

@@ -34,6 +34,8 @@ package struct FeedSubscription: Sendable {
     package var wantsErasures: Bool = false
     /// Whether such a consumer also wants the keys that are erased while it is connected.
     package var wantsErasedKeys: Bool = false
+    /// Whether the connection stays open after it has caught up.
+    package var follows: Bool = true
 
     package init() {}
 }

@@ -92,6 +92,9 @@ package struct PagedFeed: Sendable {
     /// Whether earlier erasures (permanent removals) are sent before any record. A new consumer
     /// applies them cheaply then, because it has few keys to match them against.
     private var startsWithErasures: Bool = false
+    /// An erasure is normally sent once it is complete, so that none of its records can follow it.
+    /// A request that starts now and does not follow gets no stored record, and need not wait.
+    private var sendsPendingErasures: Bool = false
     private var expiredCounts: [Scope: UInt64] = [:]
     private var erasuresVersion: Int = 0
     /// The scopes that may have erasures which the consumer has not received.
@@ -122,6 +125,7 @@ package struct PagedFeed: Sendable {
         let isNewConsumer: Bool = subscription.scopes.isEmpty && subscription.cursor == nil
         startsWithErasures =
             subscription.wantsErasures && isNewConsumer && !subscription.skipsExisting
+        sendsPendingErasures = isNewConsumer && subscription.skipsExisting && !subscription.follows
         var cursorValidity: ScopeProgress.CursorValidity = .foreign
         position = store.lastPosition
         if let cursor = subscription.cursor {
@@ -151,7 +155,7 @@ package struct PagedFeed: Sendable {
             if subscription.wantsReset { progress.requireReset() }
             if isIncluded, progress.erasures != ErasureProgress() {
                 progress.erasures.reconcile(
-                    with: try store.read { try completedErasures(in: scope, $0) })
+                    with: try store.read { try sendableErasures(in: scope, $0) })
             }
             if isIncluded { scopesToPlan.append(scope) }
             followers[scope] = ScopeFollower(scope, progress)
@@ -368,12 +372,12 @@ package struct PagedFeed: Sendable {
         page.isCaughtUp = true
     }
 
-    /// The erasures of a scope; nil if there are none, or some of their records are still stored.
-    private func completedErasures(in scope: Scope, _ snapshot: any RecordSnapshot) throws
+    /// The erasures of a scope; nil if there are none, or they have to wait for their completion.
+    private func sendableErasures(in scope: Scope, _ snapshot: any RecordSnapshot) throws
         -> ErasureSet?
     {
         try store.purging.erasures[scope].flatMap {
-            try Eraser.isPending($0, of: scope, snapshot) ? nil : $0
+            try !sendsPendingErasures && Eraser.isPending($0, of: scope, snapshot) ? nil : $0
         }
     }
 
@@ -386,7 +390,7 @@ package struct PagedFeed: Sendable {
             scopesWithErasures = Set(store.purging.erasures.keys.filter(filter.includesScope))
         }
         for scope in scopesWithErasures.sorted() {
-            guard let set = try completedErasures(in: scope, snapshot) else { continue }
+            guard let set = try sendableErasures(in: scope, snapshot) else { continue }
             addFollowerIfNeeded(for: scope)
             scopesToReport.insert(scope)
             for erasure in followers[scope]?.progress.erasures.reconcile(with: set) ?? [] {
