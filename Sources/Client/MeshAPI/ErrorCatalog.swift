@@ -54,7 +54,9 @@ enum ErrorCatalog {
             400, "Bad request", meaning: "The increment is 0 or outside the range of a counter."),
         .badAck: Entry(
             400, "Bad request",
-            meaning: "`ack` must be `local`, `central`, or `site:1` to `site:16`."),
+            meaning:
+                "`ack` must be `local`, `central`, `site:1` to `site:16`, or `delivered` for the records of one site."
+        ),
         .badWait: Entry(
             400, "Bad request", meaning: "`wait` must be `0ms` to `30000ms`, or `0s` to `30s`."),
         .badPlace: Entry(

@@ -177,6 +177,8 @@ public struct RecordsView: Codable, Sendable {
     public var next: String?
     /// A change feed cursor. To miss no change, follow the feed from that of the first page.
     public var cursor: String?
+    /// The sites whose latest records may be absent; nil if there are none.
+    public var stale: StaleSites?
 
     /// Creates a page.
     public init(records: [RecordView], next: String?, cursor: String? = nil) {
@@ -216,6 +218,8 @@ public struct ConflictsView: Codable, Sendable {
     public var missing: [MissingRange]?
     /// The parameter `after` for the next page; nil on the last.
     public var next: String?
+    /// The sites whose latest records may be absent; nil if there are none.
+    public var stale: StaleSites?
 
     /// Creates a list.
     public init(conflicts: [ConflictView]) { self.conflicts = conflicts }
@@ -296,7 +300,7 @@ public struct WriteView: Codable, Sendable {
     public var values: [Int64?]?
     /// The receipt number of each write that named a series; null for other writes.
     public var numbers: [ReceiptNumber?]?
-    /// The requested durability: `local`, `site:K` or `central`.
+    /// The requested durability: `local`, `site:K`, `central` or `delivered`.
     public var ack: String
     /// Whether that durability has been reached.
     public var reached: Bool
@@ -326,7 +330,7 @@ public struct WriteView: Codable, Sendable {
 public struct AcknowledgementView: Codable, Sendable {
     /// The API version.
     public var v = meshAPIVersion
-    /// The requested durability: `local`, `site:K` or `central`.
+    /// The requested durability: `local`, `site:K`, `central` or `delivered`.
     public var ack: String
     /// Whether that durability has been reached.
     public var reached: Bool

@@ -17,7 +17,7 @@ extension NodeClient {
         public var ifMatch: String?
         /// Whether the key must hold no value.
         public var ifAbsent = false
-        /// The required durability: `local`, `site:K` or `central`.
+        /// The required durability: `local`, `site:K`, `central` or `delivered`.
         public var ack: String?
         /// How long to wait for the durability in `ack`, such as `500ms` or `2s`.
         public var wait: String?

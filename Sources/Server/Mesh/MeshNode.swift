@@ -35,6 +35,7 @@ public final class MeshNode: Sendable {
     package let shards: ShardService
     package let activity: ActivityService
     package let knownSites: KnownSites
+    package let staleSites: StaleSiteMonitor
     package let disk: DiskAccess
     package let control: NodeControl
     private let parts: NodeParts
@@ -47,7 +48,9 @@ public final class MeshNode: Sendable {
         parts = try NodeParts(configuration, backend: backend, key: key, logger: logger)
         let (store, engine) = (parts.store, parts.engine)
         (fleet, shards, activity) = (parts.fleet, parts.shards, parts.activity)
-        records = RecordService(writer: store.writer, writes: parts.runtime.writes)
+        knownSites = KnownSites(store: store.reader, shards: shards)
+        records = RecordService(
+            writer: store.writer, writes: parts.runtime.writes, sites: knownSites)
         let fileWriter = FileWriter(
             writer: store.writer, records: records.writer, uploads: parts.uploads,
             directory: configuration.dataDirectory)
@@ -68,7 +71,7 @@ public final class MeshNode: Sendable {
         content = ContentService(queue: parts.content)
         siteDirectory = SiteDirectory(writer: store.writer, engine: engine)
         erasures = ErasureService(writer: store.writer, sources: parts.sources, shards: shards)
-        knownSites = KnownSites(store: store.reader, shards: shards)
+        staleSites = StaleSiteMonitor(sources: fleet.sources, shards: shards)
         disk = DiskAccess(store: store.reader, monitor: parts.disk)
         let departure = Departure(
             storage: parts.storage, writer: store.writer, directory: configuration.directory,

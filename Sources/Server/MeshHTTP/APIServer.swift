@@ -246,8 +246,14 @@ public struct APIServer: Sendable {
         if audience == .operators {
             let forwarder = ShardForwarder(resources: resources)
             node.shards.serve(ShardForwarder.topic) { try await forwarder.serve($0) }
+            node.shards.serve(StaleSiteMonitor.topic, by: node.staleSites.serve)
         }
-        defer { if audience == .operators { node.shards.serve(ShardForwarder.topic, by: nil) } }
+        defer {
+            for topic in [ShardForwarder.topic, StaleSiteMonitor.topic] where audience == .operators
+            {
+                node.shards.serve(topic, by: nil)
+            }
+        }
         var encryption: HTTPServer.Encryption?
         if let tls { encryption = { try tls.handler() } }
         let server = HTTPServer(

@@ -55,6 +55,11 @@ struct Call: Sendable {
             .map(String.init) ?? []
     }
 
+    /// What the optional filters `namespace` and `site` select.
+    var filteredSites: SiteSelection {
+        SiteSelection(namespaces: namespaces, sites: .among(site.map { [$0] } ?? []))
+    }
+
     func accepts(_ type: String) -> Bool { Accept.includes(type, in: request.headers[.accept]) }
 
     /// Whether the client has asked for a short response (RFC 7240, §4.2).

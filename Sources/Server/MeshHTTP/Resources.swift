@@ -32,6 +32,7 @@ final class Resources: Sendable {
     private let passes: ContentPasses
     let shards: ShardService
     let writes: WriteResource
+    let notices: SiteNotices
     private let isShard: Bool
 
     init(
@@ -45,6 +46,9 @@ final class Resources: Sendable {
         let own: Certificate = node.certificate
         isShard = own.ticket.isCentral && own.ticket.shard != nil
         shards = node.shards
+        notices = SiteNotices(
+            sites: node.knownSites, monitor: node.staleSites, namespaces: node.namespaces,
+            directory: node.shards.directory)
         writes = WriteResource(
             writer: node.records.writer, files: node.files,
             acknowledgements: AcknowledgementResource(
@@ -67,17 +71,11 @@ final class Resources: Sendable {
     var sites: KnownSites { node.knownSites }
     var ticket: Ticket { node.certificate.ticket }
 
-    private var freshness: SiteFreshness {
-        SiteFreshness(
-            isCentral: ticket.isCentral, namespaces: node.namespaces, shards: shards,
-            reports: reports)
-    }
-
     var fleet: FleetResource {
         FleetResource(control: node.control, service: sharedFleet ?? node.fleet)
     }
     var namespaces: NamespaceResource {
-        NamespaceResource(service: node.namespaces, freshness: freshness)
+        NamespaceResource(service: node.namespaces, notices: notices)
     }
     var rights: RightsResource {
         RightsResource(service: node.records.rights, remote: RemoteRights(node.fleet))
@@ -91,16 +89,18 @@ final class Resources: Sendable {
     var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
     var files: FileResource { FileResource(files: node.files, writes: writes) }
     var acknowledgements: AcknowledgementResource { writes.acknowledgements }
-    var feedPages: FeedPageResource { FeedPageResource(changes: node.changes, feeds: feeds) }
+    var feedPages: FeedPageResource {
+        FeedPageResource(changes: node.changes, feeds: feeds, notices: notices)
+    }
     var changes: ChangeResource {
         ChangeResource(service: node.changes, feeds: feeds, isLegacy: isLegacy)
     }
     var queries: QueryResource {
-        QueryResource(queries: node.queries, feedQuota: feeds, freshness: freshness)
+        QueryResource(queries: node.queries, feedQuota: feeds, notices: notices)
     }
     var sql: SQLResource {
         SQLResource(
-            statements: node.queries.sql, directory: shards.directory, freshness: freshness,
+            statements: node.queries.sql, directory: shards.directory, notices: notices,
             allowsPartial: configuration.allowsPartialSQL)
     }
     var schemas: SchemaResource { SchemaResource(schemas: node.records.schemas) }

@@ -63,14 +63,6 @@ final class ResponseCache: Sendable {
             throw Problem(.badQuery, "max_age must be 0 to \(Self.secondsMax), not '\(text)'")
         }
         let key = call.request.path + (call.site.map { "?" + $0 } ?? "")
-        return try await response(named: key, maxAge: seconds, build: build)
-    }
-
-    /// The report with this key from a round that is at most `seconds` old.
-    func response(
-        named key: String, maxAge seconds: Int,
-        build: @escaping @Sendable (FleetService) async throws -> Response
-    ) async throws -> Response {
         let (entry, began) = round.withLock { round in
             var current =
                 round.flatMap { $0.isUsable(within: .seconds(seconds)) ? $0 : nil }

@@ -51,9 +51,10 @@ extension Response {
     }
 
     /// Adds a member to a body that is a JSON object, which must not have it yet. Any other body
-    /// stays as it is.
+    /// stays as it is, and so does a stored value, which is sent as an attachment.
     mutating func addMember(_ name: String, _ value: some Encodable) throws {
-        guard headers[.contentType] == "application/json", case .bytes(let buffer) = body,
+        guard ["application/json", "application/problem+json"].contains(headers[.contentType]),
+            !headers.has(.contentDisposition), case .bytes(let buffer) = body,
             buffer.readableBytesView.first == UInt8(ascii: "{")
         else { return }
         let rest: ByteBufferView = buffer.readableBytesView.dropFirst()

@@ -43,8 +43,7 @@ package final class WriteCoordinator: Sendable {
         }
     }
 
-    /// Waits until enough servers have made one of this server's writes durable, or until `wait`
-    /// has passed.
+    /// Waits until enough servers have made a stored write durable, or until `wait` has passed.
     ///
     /// - Parameter dot: the last dot of the write.
     package func acknowledge(

@@ -220,7 +220,10 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
                 }
                 var retry = MeshWriteOptions()
                 retry.isRetry = true
+                var twoLevels = MeshWriteOptions(acknowledgement: .central)
+                twoLevels.awaitsDelivery = true
                 for (options, code) in [
+                    (twoLevels, "bad_ack"),
                     (retry, "idempotency_key_needed"),
                     (MeshWriteOptions(site: "No Site"), "bad_site"),
                     (MeshWriteOptions(acknowledgement: .site(0)), "bad_ack"),

@@ -12,18 +12,18 @@ import Testing
 @testable import MeshEngine
 
 extension [Effect] {
-    fileprivate var acknowledged: [(number: UInt64, reached: AckTracker.Status)] {
+    var acknowledged: [(number: UInt64, reached: AckTracker.Status)] {
         compactMap {
             if case .acknowledged(let number, let reached) = $0 { (number, reached) } else { nil }
         }
     }
-    fileprivate var acks: [(id: LinkID, ack: ReplicaAck)] {
+    var acks: [(id: LinkID, ack: ReplicaAck)] {
         sent.compactMap { id, message in
             guard case .ack(let bytes) = message else { return nil }
             return (try? ReplicaAck(decoding: bytes)).map { (id, $0) }
         }
     }
-    fileprivate var ackRequests: [(id: LinkID, request: AckRequest)] {
+    var ackRequests: [(id: LinkID, request: AckRequest)] {
         sent.compactMap { id, message in
             guard case .ackRequest(let bytes) = message else { return nil }
             return (try? AckRequest(decoding: bytes)).map { (id, $0) }
@@ -138,7 +138,7 @@ extension [Effect] {
         _ = harness.step(.committed([ownCommit]))
         let requested = harness.step(waitFor(.central, at: harness))
         #expect(
-            requested.ackRequests.map(\.request) == [AckRequest(ownCommit.log, through: 1, .centre)]
+            requested.ackRequests.map(\.request) == [AckRequest(ownCommit.log, through: 1, .remote)]
         )
         // The gateway sends its own acknowledgement, and then forges the centre's.
         #expect(harness.step(.message(id, ack(of: gateway))).acknowledged.isEmpty)
@@ -377,7 +377,7 @@ extension [Effect] {
     }
 
     @Test func `is sent at each advance to a peer with several open requests`() {
-        var requests = PendingAckRequests<Int>()
+        var requests = PendingAckRequests<Int>(logsMax: 64)
         for sequence: UInt64 in [1, 9, 5] {
             _ = requests.add(ownCommit.log, through: sequence, by: 7)
         }
@@ -463,7 +463,7 @@ extension [Effect] {
         var harness = EngineHarness(gateway.certificate, key: gateway.nodeKey)
         let (uplink, _) = harness.link(centre.certificate, dialled: true)
         let (id, _) = harness.link(own.certificate, dialled: false)
-        _ = harness.step(.message(id, ackRequest(ownCommit.log, 1, .centre)))
+        _ = harness.step(.message(id, ackRequest(ownCommit.log, 1, .remote)))
         let want: LinkMessage = .wantCommit(ownCommit.log, 1)
         let effects = harness.step(.message(uplink, want.encoded))
         #expect(effects.sent.contains { $0.id == id && $0.message == want })
@@ -481,7 +481,7 @@ extension [Effect] {
         let (uplink, _) = harness.link(centre.certificate, dialled: true)
         let (id, _) = harness.link(own.certificate, dialled: false)
         #expect(harness.step(.message(uplink, ack(of: centre))).acks.isEmpty, "nobody asked")
-        let requested = harness.step(.message(id, ackRequest(ownCommit.log, 1, .centre)))
+        let requested = harness.step(.message(id, ackRequest(ownCommit.log, 1, .remote)))
         #expect(requested.ackRequests.map(\.id) == [uplink])
         #expect(
             requested.ackRequests.first?.request == AckRequest(ownCommit.log, through: 1, .receiver)
@@ -489,7 +489,7 @@ extension [Effect] {
         // The gateway verifies an acknowledgement before it relays it.
         let forged = ack(of: centre, signed: gateway.nodeKey)
         #expect(harness.step(.message(uplink, forged)).acks.isEmpty)
-        _ = harness.step(.message(id, ackRequest(ownCommit.log, 1, .centre)))
+        _ = harness.step(.message(id, ackRequest(ownCommit.log, 1, .remote)))
         let effects = harness.step(.message(uplink, ack(of: centre)))
         #expect(effects.acks.map(\.id) == [id])
     }

@@ -39,7 +39,7 @@ enum AckVectors {
         let scope = Scope(namespace: "orders", audience: .site("s1"))
         let log = LogName(scope: scope, author: author)
         // An ack request ends with an 8-byte sequence number and a byte for who must store the log.
-        let ackRequest = AckRequest(log, through: 9, .centre).encoded
+        let ackRequest = AckRequest(log, through: 9, .remote).encoded
         try write("want", "ok", "ok", ackRequest, "Requests a central ack through record 9.")
         try write(
             "want", "whose", "refused \(WireError.invalid("whose disk"))",

@@ -22,6 +22,12 @@ struct BridgeCommand: AsyncParsableCommand {
         @Option(help: "The site of the bridges. Default: the server's own site.")
         var site: String?
 
+        /// Bridges often run at the centre, so omitting their site deserves no warning.
+        func client() throws -> NodeClient {
+            let client: NodeClient = try connection.client()
+            return site == nil ? client.quiet : client
+        }
+
         func records<Value: Decodable>(_ prefix: String, as type: Value.Type) async throws
             -> [Value]
         {
@@ -32,7 +38,7 @@ struct BridgeCommand: AsyncParsableCommand {
             async throws -> [(value: Value, writtenMs: UInt64)]
         {
             var values: [(value: Value, writtenMs: UInt64)] = []
-            try await connection.client().forEachPage(of: namespace, prefix: prefix, site: site) {
+            try await client().forEachPage(of: namespace, prefix: prefix, site: site) {
                 for record in $0 {
                     guard let value = try? MeshJSON.decode(type, from: record.body) else {
                         Console.report("! \(record.key) is not a record of meshbridge")

@@ -23,7 +23,7 @@ extension BridgeCommand {
             let write = BatchWrite(
                 op: "put", key: status.keys.control(action), contentType: "application/json",
                 base64: try MeshJSON.encode(request).base64EncodedString())
-            _ = try await location.connection.client().batch(
+            _ = try await location.client().batch(
                 BatchRequest(namespace: location.namespace, site: location.site, writes: [write]))
             let name = action == .reload ? status.bridge : status.name
             let deadline = ContinuousClock.now + .seconds(wait)

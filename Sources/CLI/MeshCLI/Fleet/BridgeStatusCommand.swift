@@ -40,7 +40,7 @@ extension BridgeCommand {
         private func storedRequests() async throws -> [String: ConnectorRequest]? {
             var requests: [String: ConnectorRequest] = [:]
             do {
-                try await location.connection.client().forEachPage(
+                try await location.client().forEachPage(
                     of: location.namespace, prefix: ConnectorKeys.controlPrefix, site: location.site
                 ) { page in
                     for record in page {

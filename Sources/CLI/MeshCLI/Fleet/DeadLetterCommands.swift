@@ -37,7 +37,7 @@ extension BridgeCommand {
             guard let letter = letters.first(where: { $0.id == id }) else {
                 throw Failure("there is no dead letter '\(id)'", code: 4)
             }
-            let client = try location.connection.client()
+            let client = try location.client()
             var json: [UInt8] = []
             for part in 0..<max(0, letter.parts) {
                 let key = keys.payload(id, part: part)
@@ -67,7 +67,7 @@ extension BridgeCommand {
             let writes = (all ? known : known.filter(Set(ids).contains)).map {
                 BatchWrite(op: "put", key: keys.requests + $0, text: action.rawValue)
             }
-            let client = try location.connection.client()
+            let client = try location.client()
             for start in stride(from: 0, to: writes.count, by: 500) {
                 _ = try await client.batch(
                     BatchRequest(

@@ -78,7 +78,7 @@ struct Export: AsyncParsableCommand {
         guard place.site == "*" else { return [(place.site, after)] }
         let sites: [String] = try await NamespaceScopes.all(of: namespace, client).sites
         guard try await audience(client) == "site" else { return [(nil, after)] }
-        guard let after else { return sites.isEmpty ? [(nil, nil)] : sites.map { ($0, nil) } }
+        guard let after else { return sites.map { ($0, nil) } }
         let last = after.split(separator: "/", maxSplits: 1).map(String.init)
         guard last.count == 2, sites.contains(last[0]) else {
             throw Failure("with --site '*', --after must be SITE/KEY for a site that has records")

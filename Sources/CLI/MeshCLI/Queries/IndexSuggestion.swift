@@ -36,7 +36,8 @@ extension IndexCommand {
                     namespace, uses: try uses(), wantsText: false, in: known)
                 {
                     // Without samples, the query alone decides the types.
-                    let page = try? await client.list(namespace, limit: IndexAdvice.sampleSize)
+                    let page = try? await client.quiet.list(
+                        namespace, limit: IndexAdvice.sampleSize)
                     let samples = page?.records.compactMap { $0.text.map { Array($0.utf8) } }
                     index = IndexAdvice.definition(
                         adding: missing, to: known, samples: samples ?? [])

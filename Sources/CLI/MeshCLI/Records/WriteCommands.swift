@@ -11,12 +11,14 @@ import MeshCore
 struct Durability: ParsableArguments {
     static let discussion = """
         By default, a write returns at the acknowledgement level of its namespace. With --ack \
-        site:2 it waits until two servers of the site have it on disk, and with --ack central \
-        until a central server has. If that takes longer than --wait, the write still takes \
-        effect, standard error lists the servers that have it, and the exit code is 2.
+        site:2 it waits until two servers of this site have it on disk, with --ack central until \
+        a central server has, and with --ack delivered until a server of --site has. If that takes \
+        longer than --wait, the write still takes effect, standard error lists the servers that \
+        have it, and the exit code is 2.
         """
 
-    @Option(help: "The acknowledgement level: local, site:K or central.") var ack: String?
+    @Option(help: "The acknowledgement level: local, site:K, central or delivered.") var ack:
+        String?
     @Option(help: "How long to wait for the acknowledgement, such as 2s. Default: 500ms.")
     var wait: String?
     @Option(

@@ -26,7 +26,7 @@ struct AckExchange {
     var requester: Acknowledger
     var responder: AckResponder
     private var resentAt: BoundedCache<Resend, Instant> = BoundedCache(capacity: 1024)
-    /// The centre's latest requests that this gateway has passed on to their commits' authors.
+    /// The latest requests that this relay has passed on to their commits' authors.
     private var forwarded: [Resend] = []
 
     init(own: Certificate, identity: Membership.Identity) {
@@ -47,8 +47,12 @@ struct AckExchange {
                 &out)
         case .ack(let bytes):
             let ack: ReplicaAck = try ReplicaAck(fromPeer: bytes)
-            guard ack.log.author.node == links.own.node else {
-                return try responder.relay(ack, from: link, &out)
+            if responder.isRelaying(ack.log) {
+                try responder.relay(
+                    ack, from: link, isCentral: links.own.ticket.isCentral, membership: membership,
+                    &out)
+                // A client may have retried the same write at this server.
+                guard requester.isWaiting(ack.log) else { return }
             }
             try requester.receive(
                 ack, on: link, isHolderRevoked: roster.isRevoked(ack.holder), links: links,
@@ -59,7 +63,7 @@ struct AckExchange {
         }
     }
 
-    /// Acknowledges a peer's stored commits, and passes on those that the centre has asked for.
+    /// Acknowledges a peer's stored commits, and passes on those that a replica has asked for.
     mutating func didStore(
         _ message: CommitsMessage, outcome: IngestOutcome, from sender: Link?, isDraining: Bool,
         links: LinkTable, replicator: inout Replicator, _ out: inout Output
@@ -67,7 +71,7 @@ struct AckExchange {
         let isFromAuthor: Bool = sender?.node == message.author.node
         responder.didStore(
             message, outcome: outcome, isFromAuthor: isFromAuthor, isDraining: isDraining, &out)
-        guard isFromAuthor, !message.advancesLog else { return }
+        guard isFromAuthor || sender?.isCentral == true, !message.advancesLog else { return }
         let arrived: [Resend] = forwarded.filter { resend in
             resend.log == message.log
                 && message.commits.contains { $0.header.range.contains(resend.sequence) }
@@ -83,16 +87,18 @@ struct AckExchange {
         _ log: LogName, at sequence: UInt64, to link: Link, replicator: inout Replicator,
         now: Instant, _ out: inout Output
     ) {
-        let relayedFor: [LinkID] = link.isCentral ? responder.relaying(log, at: sequence) : []
+        let isRemote: Bool =
+            link.isCentral || (!link.isSameSite && log.scope.audience == .site(link.site))
+        let relayedFor: [LinkID] = isRemote ? responder.relaying(log, at: sequence) : []
         let isAwaitedHere: Bool =
-            (link.isSameSite || link.isCentral) && requester.isWaiting(log, at: sequence)
+            (link.isSameSite || isRemote) && requester.isWaiting(log, at: sequence)
         guard isAwaitedHere || !relayedFor.isEmpty else { return }
         let resend: Resend = Resend(link: link.id, log: log, sequence: sequence)
         if let last = resentAt[resend], now.since(last) < Self.resendInterval { return }
         resentAt[resend] = now
         replicator.stream([resend.stream], to: link, &out)
         if relayedFor.isEmpty { return }
-        // This gateway may lack records too, so `didStore` follows up with the author's copy.
+        // This relay may lack records too, so `didStore` follows up with the author's copy.
         forwarded = forwarded.filter { $0 != resend }.suffix(Self.forwardedMax - 1) + [resend]
         for id in relayedFor { out.send(.wantCommit(log, sequence), to: id) }
     }

@@ -9,6 +9,7 @@ internal import MeshTrust
 /// Answers peers whose writes wait for a replica: once the commit is on this server's disk, it
 /// sends a signed acknowledgement. If this server is the gateway, which links its site to the
 /// centre, it also relays its neighbours' requests to the centre, and the acknowledgements back.
+/// A central server likewise relays those of other central servers to a site.
 ///
 /// A draining server is about to leave the mesh. It acknowledges nothing, because records that
 /// arrive now may not be handed over to another server.
@@ -25,8 +26,10 @@ struct AckResponder {
     /// Each log's latest range that was stored without gaps. It answers most requests from memory.
     /// In a log with holes it spans only the latest message, as any earlier record may be lost.
     private var storedRanges: BoundedCache<LogName, StoredRange> = BoundedCache(capacity: rangesMax)
-    private var requests: PendingAckRequests<LinkID> = PendingAckRequests()
-    private var relayedRequests: PendingAckRequests<LinkID> = PendingAckRequests()
+    private var requests: PendingAckRequests<LinkID> = PendingAckRequests(logsMax: 64)
+    /// A central server may write to thousands of sites at once, and has a log for each.
+    private var relayedRequests: PendingAckRequests<LinkID> = PendingAckRequests(
+        logsMax: AckTracker.waitingMax)
     private var pendingLookups: [LinkID: Set<Lookup>] = [:]
     private var corruptionEvents: Int = 0
     /// Several peers ask for the same acknowledgement, which is signed only once.
@@ -54,15 +57,19 @@ struct AckResponder {
         let request: AckRequest
         do { request = try AckRequest(decoding: bytes) } catch { throw .malformed(error) }
         let log: LogName = request.log
-        // A server asks about its own writes, and a gateway also about its neighbours'.
+        // A server asks about its own writes, a gateway also about its neighbours', and a central
+        // server about those of the whole centre.
         let mayAsk: Bool =
-            link.node == log.author.node || membership.member(log.author.node)?.site == link.site
+            link.node == log.author.node
+            || membership.member(log.author.node).map {
+                $0.site == link.site || ($0.isCentral && link.isCentral)
+            } == true
         let sharesScope: Bool =
             links.own.allows(.read, log.scope) && link.peer.replicates(log.scope)
         guard !isRevoked, mayAsk, sharesScope else { return out.count(.ackRequestRefused) }
-        // A request asks either for its receiver's own acknowledgement or for the centre's.
-        guard request.target == .receiver || links.own.ticket.isCentral else {
-            return relay(request, from: link.id, links: links, &out)
+        // A request from a site has crossed the WAN once it reaches a central server.
+        guard request.target == .receiver || (links.own.ticket.isCentral && !link.isCentral) else {
+            return relay(request, from: link, links: links, &out)
         }
         let isRepeat: Bool = requests.contains(log, through: request.through, by: link.id)
         guard requests.add(log, through: request.through, by: link.id) else {
@@ -175,29 +182,38 @@ struct AckResponder {
     }
 
     private mutating func relay(
-        _ request: AckRequest, from id: LinkID, links: LinkTable, _ out: inout Output
+        _ request: AckRequest, from sender: Link, links: LinkTable, _ out: inout Output
     ) {
-        let centralLinks: [Link] = links.filter {
-            $0.isCentral && $0.id != id && $0.peer.replicates(request.log.scope)
-        }
-        guard !centralLinks.isEmpty else { return out.count(.ackRequestRefused) }
-        guard relayedRequests.add(request.log, through: request.through, by: id) else {
-            return out.count(.ackRequestsOverLimit)
-        }
-        let forwarded = AckRequest(request.log, through: request.through, .receiver)
-        for link in centralLinks { out.send(.ackRequest(forwarded.encoded), to: link.id) }
+        let scope: Scope = request.log.scope
+        let route: DeliveryRoute? =
+            links.own.ticket.isCentral ? DeliveryRoute(to: scope, from: sender, in: links) : nil
+        let nextHops: [Link] =
+            route?.links
+            ?? links.filter { $0.isCentral && $0.id != sender.id && $0.peer.replicates(scope) }
+        guard !nextHops.isEmpty else { return out.count(.ackRequestRefused) }
+        relayedRequests.addEvicting(request.log, through: request.through, by: sender.id)
+        let forwarded = AckRequest(
+            request.log, through: request.through, route?.target ?? .receiver)
+        for link in nextHops { out.send(.ackRequest(forwarded.encoded), to: link.id) }
     }
 
-    /// The neighbours for which this gateway awaits the centre's acknowledgement of a record.
+    func isRelaying(_ log: LogName) -> Bool { relayedRequests.contains(log) }
+
+    /// The peers for which this server awaits a remote acknowledgement of a record.
     func relaying(_ log: LogName, at sequence: UInt64) -> [LinkID] {
         relayedRequests.open(log, in: sequence...sequence).map(\.requester)
     }
 
-    /// Passes the centre's acknowledgement of a neighbour's log to those who asked for it.
-    mutating func relay(_ ack: ReplicaAck, from link: Link, _ out: inout Output) throws(PeerFault) {
-        guard link.node == ack.holder, link.isCentral, !relayedRequests.isEmpty else {
-            return out.count(.ackUnsolicited)
-        }
+    /// Passes a remote acknowledgement to those who asked for it.
+    mutating func relay(
+        _ ack: ReplicaAck, from link: Link, isCentral: Bool, membership: Membership,
+        _ out: inout Output
+    ) throws(PeerFault) {
+        let isRemote: Bool =
+            isCentral
+            ? membership.member(ack.holder).map { Audience.site($0.site) } == ack.log.scope.audience
+            : link.node == ack.holder && link.isCentral
+        guard isRemote else { return out.count(.ackUnsolicited) }
         try ack.verify(in: identity.mesh, &out)
         let requesters: [LinkID] = relayedRequests.take(ack.log, through: ack.range.through)
         guard !requesters.isEmpty else { return out.count(.ackUnsolicited) }

@@ -38,6 +38,8 @@ struct Acknowledger {
         unchecked.removeAll { $0.ack.holder == node }
     }
 
+    func isWaiting(_ log: LogName) -> Bool { tracker.isWaiting(log) }
+
     func isWaiting(_ log: LogName, at sequence: UInt64) -> Bool {
         tracker.isWaiting(log, at: sequence)
     }
@@ -103,7 +105,7 @@ struct Acknowledger {
         }
     }
 
-    /// Takes an acknowledgement of one of this server's logs.
+    /// Takes an acknowledgement of a log in which a write may be waiting.
     mutating func receive(
         _ ack: ReplicaAck, on link: Link, isHolderRevoked: Bool, links: LinkTable,
         membership: Membership, credentials: inout CredentialExchange, _ out: inout Output
@@ -113,7 +115,7 @@ struct Acknowledger {
             return out.count(.ackUnsolicited)
         }
         // The link authenticates its peer. Only a relayed acknowledgement needs a signature check.
-        var role = AckTracker.ReplicaRole(isSameSite: link.isSameSite, isCentral: link.isCentral)
+        var holder: (site: String, isCentral: Bool) = (link.site, link.isCentral)
         if link.node != ack.holder {
             guard let member = membership.member(ack.holder) else {
                 out.count(.ackSignerUnknown)
@@ -121,9 +123,11 @@ struct Acknowledger {
             }
             guard member.state != .revoked else { return out.count(.ackSignerUnknown) }
             try ack.verify(in: membership.identity.mesh, &out)
-            role = AckTracker.ReplicaRole(
-                isSameSite: member.site == links.own.ticket.site, isCentral: member.isCentral)
+            holder = (member.site, member.isCentral)
         }
+        let role = AckTracker.ReplicaRole(
+            isSameSite: holder.site == links.own.ticket.site, isCentral: holder.isCentral,
+            isAddressee: ack.log.scope.audience == .site(holder.site))
         if let commit = tracker.commitID(of: ack.log, endingAt: ack.range.through) {
             return check(ack, from: role, against: commit, links: links, &out)
         }
@@ -133,7 +137,7 @@ struct Acknowledger {
         out.request(.findCommit(nil, ack.log, ack.range.through))
     }
 
-    /// Counts an acknowledgement if it ends with the commit that this server wrote there.
+    /// Counts an acknowledgement if it ends with the commit that this server stores there.
     private mutating func check(
         _ ack: ReplicaAck, from role: AckTracker.ReplicaRole, against commit: Digest?,
         links: LinkTable, _ out: inout Output
@@ -180,7 +184,11 @@ struct Acknowledger {
         case .central where replicas.contains(where: \.isCentral):
             targets = replicas.filter(\.isCentral)
         // The neighbour that is the gateway relays the request.
-        case .central: message = AckRequest(log, through: through, .centre)
+        case .central: message = AckRequest(log, through: through, .remote)
+        case .delivered:
+            let route = DeliveryRoute(to: log.scope, from: nil, in: links)
+            targets = route.links
+            message = AckRequest(log, through: through, route.target)
         }
         for link in targets { out.send(.ackRequest(message.encoded), to: link.id) }
     }

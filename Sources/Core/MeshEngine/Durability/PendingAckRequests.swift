@@ -5,7 +5,7 @@ internal import MeshCore
 /// The acknowledgement requests that wait for a log to become durable up to a sequence number.
 struct PendingAckRequests<Requester: Hashable & Comparable & Sendable>: Sendable {
     /// The number of logs for which one requester may have open requests.
-    static var logsMax: Int { 64 }
+    private let logsMax: Int
 
     /// The lowest and highest sequence numbers requested. Every advance within the range is
     /// acknowledged, because a requester that keeps writing may keep `high` out of reach.
@@ -17,7 +17,11 @@ struct PendingAckRequests<Requester: Hashable & Comparable & Sendable>: Sendable
     private var ranges: [LogName: [Requester: Range]] = [:]
     private var counts: [Requester: Int] = [:]
 
+    init(logsMax: Int) { self.logsMax = logsMax }
+
     var isEmpty: Bool { ranges.isEmpty }
+
+    func contains(_ log: LogName) -> Bool { ranges[log] != nil }
 
     func contains(_ log: LogName, through: UInt64, by requester: Requester) -> Bool {
         ranges[log]?[requester].map { through <= $0.high } ?? false
@@ -38,10 +42,18 @@ struct PendingAckRequests<Requester: Hashable & Comparable & Sendable>: Sendable
                 low: min(known.low, through), high: max(known.high, through))
             return true
         }
-        guard counts[requester, default: 0] < Self.logsMax else { return false }
+        guard counts[requester, default: 0] < logsMax else { return false }
         counts[requester, default: 0] += 1
         ranges[log, default: [:]][requester] = Range(low: through, high: through)
         return true
+    }
+
+    /// Adds a request. At the limit it first drops the requester's others, which may never be
+    /// answered. The requester repeats those that still matter.
+    mutating func addEvicting(_ log: LogName, through: UInt64, by requester: Requester) {
+        if add(log, through: through, by: requester) { return }
+        removeAll(requester)
+        _ = add(log, through: through, by: requester)
     }
 
     /// Removes the requests that are satisfied once `log` is durable up to `through`, and returns

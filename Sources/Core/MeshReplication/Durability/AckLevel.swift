@@ -8,6 +8,8 @@ package enum AckLevel: Hashable, Sendable {
     case site(Int)
     /// On the local disk and on that of a central server.
     case central
+    /// On the local disk and on that of a server of the site that the record belongs to.
+    case delivered
 
     /// The highest count that `site` allows.
     package static let serversMax = 16
@@ -18,9 +20,12 @@ package enum AckLevel: Hashable, Sendable {
         case .local: "local"
         case .site(let count): "site:\(count)"
         case .central: "central"
+        case .delivered: "delivered"
         }
     }
 
+    /// Parses a level that a policy may store. That excludes `delivered`, which older servers would
+    /// read as `local`.
     package init?(name: some StringProtocol) {
         switch name {
         case "local": self = .local
@@ -43,7 +48,8 @@ extension AckLevel: Comparable {
         switch self {
         case .local: 0
         case .site(let count): count
-        case .central: .max
+        case .central: .max - 1
+        case .delivered: .max
         }
     }
 }

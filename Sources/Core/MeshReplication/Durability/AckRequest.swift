@@ -7,8 +7,9 @@ package struct AckRequest: Hashable, Sendable {
     package enum Target: UInt8, Sendable {
         /// The receiver should acknowledge the log itself.
         case receiver = 0
-        /// The receiver should obtain an acknowledgement from a central server.
-        case centre = 1
+        /// The receiver should obtain an acknowledgement across the WAN: at a site from the centre,
+        /// and at the centre from the log's site.
+        case remote = 1
     }
 
     package let log: LogName

@@ -37,8 +37,11 @@ package struct AckTracker: Sendable {
     package struct ReplicaRole: Hashable, Sendable {
         package let isSameSite: Bool
         package let isCentral: Bool
+        /// Whether the log's records belong to the replica's site.
+        package let isAddressee: Bool
 
-        package init(isSameSite: Bool, isCentral: Bool) {
+        package init(isSameSite: Bool, isCentral: Bool, isAddressee: Bool) {
+            self.isAddressee = isAddressee
             self.isSameSite = isSameSite
             self.isCentral = isCentral
         }
@@ -150,6 +153,7 @@ package struct AckTracker: Sendable {
                 >= count
         case .central:
             isCentral || acks.values.contains { $0.role.isCentral && $0.range.contains(sequence) }
+        case .delivered: acks.values.contains { $0.role.isAddressee && $0.range.contains(sequence) }
         }
     }
 
@@ -166,7 +170,7 @@ package struct AckTracker: Sendable {
         return earlier.through >= ack.range.through && earlier.after <= ack.range.after
     }
 
-    /// Records an ack of a local log. The caller must have verified its signature and commit hash.
+    /// Records an ack. The caller must have verified its signature and commit hash.
     package mutating func receive(_ ack: ReplicaAck, from role: ReplicaRole) -> [Effect] {
         let (log, range) = (ack.log, ack.range)
         if isRedundant(ack) { return [] }

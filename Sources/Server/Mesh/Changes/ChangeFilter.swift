@@ -11,9 +11,9 @@ internal import MeshTrust
 /// Selects the changes that one consumer receives.
 package struct ChangeFilter: Sendable {
     /// Sorted. Empty for all application namespaces that the client may read.
-    let namespaces: [String]
+    package let namespaces: [String]
     /// Restricts namespaces that have records per site; empty for all sites on this node.
-    let sites: Set<String>
+    package let sites: Set<String>
     private let prefix: [UInt8]
     let access: Access
     /// Selects the scopes of groups that this node's site was removed from.

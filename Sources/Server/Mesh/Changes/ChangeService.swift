@@ -71,7 +71,7 @@ public struct ChangeService: Sendable {
     /// - Parameter siteRange: limits the feed to the sites of one shard of the centre.
     package func pager(
         for request: [UInt8], access: Access, siteRange: SiteRange? = nil
-    ) throws -> (pager: FeedPager, warning: String?) {
+    ) throws -> (pager: FeedPager, filter: ChangeFilter, warning: String?) {
         let request = try FeedRequestReader(request)
         let (filter, warning) = try self.filter(of: request, access: access, siteRange: siteRange)
         let feed = try PagedFeed(store, request.subscription, filter: filter.storeFilter)
@@ -86,7 +86,7 @@ public struct ChangeService: Sendable {
             connection: try connect(
                 feed, access, following: request.subscription.follows ? interest : nil),
             purging: store.purging, mesh: store.identity.root.meshID, wantsErasures: wantsErasures)
-        return (pager, warning)
+        return (pager, filter, warning)
     }
 
     /// Throws what `pager` would for a bad request. Reads the database.

@@ -48,11 +48,16 @@ package struct HealthMonitor: Sendable {
 
     /// Rereads the facts. If that fails or hangs, it returns the last known ones without an error.
     func refresh() async -> (StoredFacts, Content) {
-        await state.stored.result(read: readStored) { try await waitForStall() }
+        let stored: StoredFacts = await refreshStored()
         await state.content.result(read: readContent) {
             try await waitForStall(orAfter: Self.contentTimeout)
         }
-        return (state.stored.last, state.content.last)
+        return (stored, state.content.last)
+    }
+
+    func refreshStored() async -> StoredFacts {
+        await state.stored.result(read: readStored) { try await waitForStall() }
+        return state.stored.last
     }
 
     var unready: (reason: String, since: Instant)? { state.unready.withLock { $0 } }

@@ -24,12 +24,14 @@ package struct Acknowledger: Sendable {
     let store: StoreReader
     let writes: WriteCoordinator
     private let names: ServerNames
+    private let sites: KnownSites
 
-    init(store: StoreReader, writes: WriteCoordinator) {
+    init(store: StoreReader, writes: WriteCoordinator, sites: KnownSites) {
         (self.store, self.writes, names) = (store, writes, ServerNames(store: store))
+        self.sites = sites
     }
 
-    func requirement(_ options: MeshWriteOptions, for namespaces: [String]) throws -> Requirement {
+    func requirement(_ options: MeshWriteOptions, for scopes: [Scope]) throws -> Requirement {
         if case .site(let count) = options.acknowledgement,
             !(1...AckLevel.serversMax).contains(count)
         {
@@ -40,10 +42,31 @@ package struct Acknowledger: Sendable {
         guard wait >= .zero, wait <= Self.waitMax else {
             throw MeshError(.badWait, "the wait must be 0 to 30 seconds, not \(wait)")
         }
+        if options.awaitsDelivery {
+            try requireAddressee(options, of: scopes)
+            return Requirement(level: .delivered, wait: wait)
+        }
         let level =
             try options.acknowledgement?.wire
-            ?? namespaces.map { try store.policies.defaultAckLevel(of: $0) }.max() ?? .local
+            ?? scopes.map { try store.policies.defaultAckLevel(of: $0.namespace) }.max() ?? .local
         return Requirement(level: level, wait: wait)
+    }
+
+    /// Refuses to await delivery unless it is clear which site is meant.
+    private func requireAddressee(_ options: MeshWriteOptions, of scopes: [Scope]) throws {
+        guard options.acknowledgement == nil else {
+            throw MeshError(.badAck, "set either awaitsDelivery or acknowledgement, not both")
+        }
+        for scope in scopes {
+            if case .site = scope.audience { continue }
+            throw MeshError(
+                .badAck,
+                "'\(scope.namespace)' is shared between sites, so ack=delivered has no site to wait for"
+            )
+        }
+        if options.site == nil, sites.isCentreOfOthers {
+            throw MeshError(.badAck, "at the centre, ack=delivered needs the site to deliver to")
+        }
     }
 
     /// Waits again for earlier writes of this node. Reads the database.
@@ -64,7 +87,9 @@ package struct Acknowledger: Sendable {
                 )
             }
         }
-        let required = try requirement(options, for: positions.map(\.scope.namespace))
+        var options: MeshWriteOptions = options
+        if case .site(let site) = positions.first?.scope.audience { options.site = site }
+        let required = try requirement(options, for: positions.map(\.scope))
         return await withCheckedContinuation { continuation in
             wait(for: positions, until: required) { continuation.resume(returning: $0) }
         }
@@ -116,7 +141,8 @@ package struct Acknowledger: Sendable {
         for positions: [LogPosition], until required: Requirement,
         done: @escaping @Sendable (Acknowledgement) -> Void
     ) {
-        let (own, level) = (names.ownNode, Acknowledgement.Level(required.level))
+        let own: NodeID = names.ownNode
+        let level: AckLevel = required.level
         guard level != .local, let first = positions.first else {
             return done(
                 Acknowledgement(level: level, isReached: true, servers: names.onlyOwn, pending: []))
@@ -144,7 +170,7 @@ package struct Acknowledger: Sendable {
     }
 
     private func respond(
-        _ level: Acknowledgement.Level, holders: [NodeID], missing: [LogPosition],
+        _ level: AckLevel, holders: [NodeID], missing: [LogPosition],
         done: @escaping @Sendable (Acknowledgement) -> Void
     ) {
         let pending: [LogPosition] = missing.filter { $0.dot.author.node == names.ownNode }
@@ -163,7 +189,13 @@ package struct Acknowledger: Sendable {
         done: @escaping @Sendable (AckStatus) -> Void
     ) {
         let author: NodeID = position.dot.author.node
-        if author == names.ownNode {
+        var collectsAcks: Bool = author == names.ownNode
+        if required.level == .delivered, case .site(let site) = position.scope.audience {
+            if sites.isOwn(site) { return done(AckStatus(holders: [names.ownNode], isMet: true)) }
+            // A site also confirms the write of another central server, as a retry here needs.
+            collectsAcks = collectsAcks || names.ticket(of: author)?.site != site
+        }
+        if collectsAcks {
             return writes.acknowledge(
                 position.dot, in: position.scope, required.level, within: required.wait, reply: done
             )
@@ -176,6 +208,7 @@ package struct Acknowledger: Sendable {
             case .local: true
             case .site(let count): count <= (ticket?.site == own.ticket.site ? 2 : 1)
             case .central: own.ticket.isCentral || ticket?.isCentral == true
+            case .delivered: ticket.map { Audience.site($0.site) } == position.scope.audience
             }
         done(AckStatus(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
     }

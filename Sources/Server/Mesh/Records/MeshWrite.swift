@@ -99,6 +99,9 @@ public struct MeshWriteOptions: Sendable {
     /// Where the write must be stored before the call returns. The default is the highest level
     /// that the policies of the namespaces name.
     public var acknowledgement: Acknowledgement.Level?
+    /// Waits until a server of `site` has stored the write, like `ack=delivered` over HTTP. It
+    /// takes the place of `acknowledgement`, which must be nil.
+    public var awaitsDelivery: Bool = false
     /// How long to wait for other servers: at most 30 seconds, and 500 ms by default.
     public var wait: Duration?
     /// Makes a retry return the first result instead of writing again. It has 1 to 128 bytes.

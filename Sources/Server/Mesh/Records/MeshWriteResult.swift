@@ -58,7 +58,7 @@ public struct Acknowledgement: Sendable {
         public var description: String { site.map { "\($0)/\(name)" } ?? name }
     }
 
-    /// The level that was required.
+    /// The level that was required; `local` for a write with `awaitsDelivery`.
     public let level: Level
     /// False if the wait ended first. The write remains stored, and replication continues.
     public let isReached: Bool
@@ -66,6 +66,16 @@ public struct Acknowledgement: Sendable {
     public let servers: [Server]
     /// The positions in this node's logs that have not reached the level.
     package let pending: [LogPosition]
+    /// `Level` lacks `delivered`, because a new case would break its users' exhaustive switches.
+    package let required: AckLevel
+
+    init(level: AckLevel, isReached: Bool, servers: [Server], pending: [LogPosition]) {
+        self.level = Level(level)
+        self.isReached = isReached
+        self.servers = servers
+        self.pending = pending
+        required = level
+    }
 }
 
 /// The position of a write in the log of a scope.
@@ -82,7 +92,7 @@ package struct LogPosition: Hashable, Sendable {
 extension Acknowledgement.Level {
     package init(_ level: AckLevel) {
         switch level {
-        case .local: self = .local
+        case .local, .delivered: self = .local
         case .site(let count): self = .site(count)
         case .central: self = .central
         }

@@ -19,9 +19,9 @@ public struct RecordService: Sendable {
     package let schemas: Schemas
     private let readers: ReaderPool
 
-    init(writer storeWriter: StoreWriter, writes: WriteCoordinator) {
+    init(writer storeWriter: StoreWriter, writes: WriteCoordinator, sites: KnownSites) {
         let store = storeWriter.reader
-        acknowledger = Acknowledger(store: store, writes: writes)
+        acknowledger = Acknowledger(store: store, writes: writes, sites: sites)
         schemas = Schemas(writer: storeWriter)
         writer = RecordWriter(
             writer: storeWriter, coordinator: writes, acknowledger: acknowledger, schemas: schemas)

@@ -24,6 +24,10 @@ package final class PreparedWrite: Sendable {
         self.receiptIndexes = receiptIndexes
     }
 
+    package var namespaces: [String] {
+        [request.first.scope.namespace] + request.others.map(\.scope.namespace)
+    }
+
     /// Returns a write that fails if the server has since begun another writer generation.
     func pinned(to author: Author) -> PreparedWrite {
         var request: WriteRequest = request
@@ -66,7 +70,7 @@ package struct RecordWriter: Sendable {
         } else if case .increment = write.operation {
             throw StoreError.missingIdempotencyKey(checked.key)
         }
-        let requirement = try acknowledger.requirement(options, for: [write.namespace])
+        let requirement = try acknowledger.requirement(options, for: [part.scope])
         return PreparedWrite(request: request, requirement: requirement)
     }
 
@@ -117,7 +121,7 @@ package struct RecordWriter: Sendable {
         let partStarts = parts.indices.map { parts[..<$0].reduce(0) { $0 + $1.writes.count } }
         return PreparedWrite(
             request: request,
-            requirement: try acknowledger.requirement(options, for: parts.map(\.scope.namespace)),
+            requirement: try acknowledger.requirement(options, for: parts.map(\.scope)),
             receiptIndexes: parts.count == 1
                 ? nil : locations.map { partStarts[$0.part] + $0.offset })
     }

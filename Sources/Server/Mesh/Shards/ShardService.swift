@@ -104,13 +104,16 @@ package struct ShardService: Sendable {
 
     /// Runs `ask` for some shards at the same time. A slow one fails with a timeout.
     package func each<Value: Sendable>(
-        of shards: Set<String>, _ ask: @escaping @Sendable (String) async throws -> Value
+        of shards: Set<String>, within timeout: Duration? = nil,
+        _ ask: @escaping @Sendable (String) async throws -> Value
     ) async -> [String: Result<Value, any Error>] {
         await withTaskGroup(of: (String, Result<Value, any Error>).self) { group in
             for shard in shards {
                 group.addTask {
                     do {
-                        let value = try await Self.withTimeout { try await ask(shard) }
+                        let value = try await Self.withTimeout(timeout ?? Self.replyTimeout) {
+                            try await ask(shard)
+                        }
                         return (shard, .success(value))
                     } catch { return (shard, .failure(error)) }
                 }
@@ -121,19 +124,19 @@ package struct ShardService: Sendable {
 
     /// Cancels `work` after the timeout. Local work that cannot be cancelled still succeeds.
     private static func withTimeout<Value: Sendable>(
-        _ work: @escaping @Sendable () async throws -> Value
+        _ timeout: Duration, _ work: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         try await withThrowingTaskGroup(of: Value?.self) { group in
             group.addTask { try await work() }
             group.addTask {
-                try? await Task.sleep(for: replyTimeout); return nil
+                try? await Task.sleep(for: timeout); return nil
             }
             defer { group.cancelAll() }
             if let value = try await group.next() ?? nil { return value }
             group.cancelAll()
             // The timer finished first. `work` may still return a value; an error is a timeout.
             if let value = try? await group.next() ?? nil { return value }
-            throw RelayFailure("it did not respond within \(replyTimeout.components.seconds) s")
+            throw RelayFailure("it did not respond within \(timeout.components.seconds) s")
         }
     }
 

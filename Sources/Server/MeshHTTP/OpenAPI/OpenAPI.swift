@@ -124,6 +124,7 @@ enum OpenAPI {
             "detail": .text("A human-readable explanation of this error."),
             "write": .count("The index, from 0, of the write of a batch that caused the error."),
             "key": .text("The key of that write."),
+            "stale": ShardSchemas.stale,
         ]
         return .named("Problem", .object(members, required: ["code", "title", "status", "detail"]))
     }()

@@ -36,7 +36,7 @@ struct AcknowledgementResource: Sendable {
 
     func view(_ acknowledgement: Acknowledgement) -> AcknowledgementView {
         AcknowledgementView(
-            ack: acknowledgement.level.wire.name, reached: acknowledgement.isReached,
+            ack: acknowledgement.required.name, reached: acknowledgement.isReached,
             durableOn: acknowledgement.servers.map { isLegacy ? $0.name : $0.description })
     }
 
@@ -52,7 +52,7 @@ struct AcknowledgementResource: Sendable {
         guard let first = items.first else { return nil }
         let also = items.dropFirst().map { "\($0.scope):\($0.position)" }.joined(separator: ",")
         return
-            "/v1/acknowledgements/\(first.scope)/\(first.position)?ack=\(acknowledgement.level.wire.name)"
+            "/v1/acknowledgements/\(first.scope)/\(first.position)?ack=\(acknowledgement.required.name)"
             + (also.isEmpty ? "" : "&also=\(also)")
     }
 
@@ -103,11 +103,11 @@ extension Parameter {
     static let ack: Parameter = .query(
         "ack",
         """
-        The acknowledgement level: on this server's disk, on K servers of its site, or also on a \
-        central server. The write takes effect even if the level is not reached. Default: the \
-        level of the namespace.
+        The acknowledgement level: on this server's disk, on K servers of its site, also on a \
+        central server, or (`delivered`) also on a server of the site that the record belongs to. \
+        The write takes effect even if the level is not reached. Default: the level of the namespace.
         """,
-        schema: .string(matching: "(local|central|site:([1-9]|1[0-6]))"))
+        schema: .string(matching: "(local|central|delivered|site:([1-9]|1[0-6]))"))
     static let wait: Parameter = .query(
         "wait",
         """
@@ -130,11 +130,14 @@ extension MeshWriteOptions {
             }
             isRetry = flag
         }
-        if let text = call.request.parameter("ack") {
+        let ack: String? = call.request.parameter("ack")
+        awaitsDelivery = ack == AckLevel.delivered.name
+        if let text = ack, !awaitsDelivery {
             guard let level = AckLevel(name: text) else {
                 throw Problem(
                     .badAck,
-                    "ack must be local, central, or site:K with K from 1 to 16, not '\(text)'")
+                    "ack must be local, central, delivered, or site:K with K from 1 to 16, not '\(text)'"
+                )
             }
             acknowledgement = Acknowledgement.Level(level)
         }

@@ -96,7 +96,9 @@ extension ChangeResource {
                             of: RecordSchemas.record, "One `Record` or checkpoint per line."),
                     ])
             ],
-            handler: .task { try $0.changes.get($1) })
+            handler: .task {
+                try await $0.notices.annotated($0.changes.get($1), $1.filteredSites, as: $1.access)
+            })
     ]
 }
 

@@ -10,18 +10,21 @@ internal import NIOHTTP1
 struct FeedPageResource: Sendable {
     let changes: ChangeService
     let feeds: Quota
+    let notices: SiteNotices
 
-    func post(_ call: Call) throws -> Response {
+    func post(_ call: Call) async throws -> Response {
         let claim = try feeds.claimFeed(for: call.access)
-        let (pager, warning) = try changes.pager(
+        let (pager, filter, warning) = try changes.pager(
             for: call.request.body, access: call.access, siteRange: call.siteRange)
-        return .feed(
+        let response: Response = .feed(
             "application/x-ndjson", follows: pager.connection.follows, claim: claim,
             warning: warning
         ) { writer in
             var sender = PageSender(pager: pager, writer: writer)
             repeat { try await sender.catchUp() } while await sender.pager.connection.wait()
         }
+        let selection = SiteSelection(namespaces: filter.namespaces, sites: .among(filter.sites))
+        return try await notices.annotated(response, selection, as: call.access)
     }
 
     func backlog(_ call: Call) throws -> Response {
@@ -36,7 +39,7 @@ extension FeedPageResource {
         Route(
             .POST, "/v1/changes",
             summary: "Stream changes in pages, with progress that any server can resume from.",
-            permission: .authenticated, placement: .feed { try $0.pages() }, disk: .reads,
+            permission: .authenticated, placement: .feed { try await $0.pages() }, disk: .reads,
             traits: [.unaudited],
             body: .json(FeedSchemas.request, limit: .progress),
             responses: [
@@ -47,7 +50,7 @@ extension FeedPageResource {
                             of: FeedSchemas.page, "One `FeedPage` per line.")
                     ])
             ],
-            handler: .task { try $0.feedPages.post($1) }),
+            handler: .task { try await $0.feedPages.post($1) }),
         Route(
             .POST, "/v1/changes/backlog",
             summary: "Measure what a consumer has not read yet.",

@@ -73,7 +73,9 @@ extension FileResource {
                 .status(206, "The requested range.", content: content), .notModified,
                 .status(416, "The range starts beyond the end of the file."),
             ],
-            handler: .task { try $0.files.get($1) }),
+            handler: .inline { api, call in
+                try api.notices.annotated(.read { try api.files.get(call) }, to: call)
+            }),
         Route(
             .DELETE, "/v1/files/\(.namespace)/\(rest: .key)",
             summary: "Delete a file.",

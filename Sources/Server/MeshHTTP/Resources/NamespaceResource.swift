@@ -11,7 +11,7 @@ internal import NIOHTTP1
 /// policy, and its records are divided into scopes, such as one for each site.
 struct NamespaceResource: Sendable {
     let service: Namespaces
-    let freshness: SiteFreshness
+    let notices: SiteNotices
 
     func list(_ call: Call) throws -> Response {
         let seesAll = call.access.mayRead(NamespacePolicy.meshNamespace)
@@ -26,16 +26,17 @@ struct NamespaceResource: Sendable {
 
     func scopes(_ call: Call) async throws -> Response {
         let prefix: [UInt8] = Array((call.request.parameter("prefix") ?? "").utf8)
-        var response: Response = try .json(
+        let response: Response = try .json(
             try service.scopes(of: call.name, prefix: prefix, as: call.access))
-        try response.markStale(try await freshness.staleSites(of: [call.name], as: call.access))
-        return response
+        return try await notices.annotated(
+            response, SiteSelection(namespaces: [call.name], sites: .fleet), as: call.access)
     }
 
     /// Streams a namespace as NDJSON. The export may omit the sites of other shards, or lack recent
     /// writes of offline sites. A saved file has no HTTP headers, so its first line says so too.
     func export(_ call: Call) async throws -> Response {
-        let stale: StaleSites = try await freshness.staleSites(of: [call.name], as: call.access)
+        let stale: StaleSites = try await notices.staleSites(
+            in: SiteSelection(namespaces: [call.name], sites: .fleet), as: call.access)
         var warnings: [String: String] = [:]
         warnings["partial"] = call.omittedSites?.ranges
         if stale.total > 0 { warnings["warning"] = stale.message }

@@ -16,7 +16,7 @@ struct QueryResource: Sendable {
 
     let queries: QueryService
     let feedQuota: Quota
-    let freshness: SiteFreshness
+    let notices: SiteNotices
 
     /// Handles `GET /v1/records/NAMESPACE`: runs a query if the URL has filters or query options,
     /// and otherwise calls `list` for a plain listing in key order.
@@ -49,13 +49,21 @@ struct QueryResource: Sendable {
         try queries.parse(call.request.body, in: call.name).namespaces
     }
 
-    /// Runs a query. A result across all sites also names those whose data may be outdated.
     private func run(_ query: Query, _ call: Call) async throws -> Response {
-        var response: Response = try await respond(to: query, call)
-        guard query.sites == .all else { return response }
-        try response.markStale(
-            try await freshness.staleSites(of: query.namespaces, as: call.access))
-        return response
+        let response: Response = try await respond(to: query, call)
+        guard notices.sites.isCentral else { return response }
+        let selection = SiteSelection(
+            namespaces: query.namespaces, sites: try sites(of: query, call))
+        return try await notices.annotated(response, selection, as: call.access)
+    }
+
+    private func sites(of query: Query, _ call: Call) throws -> SiteSelection.Sites {
+        guard case .one(let site) = query.sites else { return .fleet }
+        // A parsed query does not tell whether the request named its site.
+        let named: String? =
+            call.request.method == .POST && !call.request.body.isEmpty
+            ? try ShardRequestRouter.site(inJSON: call.request.body) : call.site
+        return named == nil ? .omitted : .among([site])
     }
 
     private func query(
@@ -154,7 +162,9 @@ extension QueryResource {
                     ]), .notModified,
             ],
             handler: .inline { api, call in
-                try api.queries.find(call) { try api.records.list(call) }
+                try api.queries.find(call) {
+                    try api.notices.annotated(api.records.list(call), to: call)
+                }
             }),
         Route(
             .POST, "/v1/query/\(.namespace)",

@@ -153,7 +153,7 @@ extension RecordResource {
                     content: ["application/octet-stream": .bytes, "*/*": .anything]),
                 .notModified,
             ],
-            handler: .inline { try $0.records.get($1) }),
+            handler: .inline { try $0.notices.annotated($0.records.get($1), to: $1) }),
         Route(
             .GET, "/v1/conflicts",
             summary: "List keys with conflicting concurrent writes.",
@@ -166,7 +166,10 @@ extension RecordResource {
                 .limit,
             ],
             responses: [.ok(RecordSchemas.conflicts)],
-            handler: .task { try $0.records.conflicts($1) }),
+            handler: .task {
+                try await $0.notices.annotated(
+                    $0.records.conflicts($1), $1.filteredSites, as: $1.access)
+            }),
     ]
 }
 

@@ -48,7 +48,9 @@ extension RightsResource {
             summary: "Show which servers may subtract how much of a counter.",
             permission: .authenticated, placement: .site, parameters: [.site],
             responses: [.json(200, "The holders.", schema: counterSchema)],
-            handler: .inline { api, call in .read { try api.rights.holders(call) } }),
+            handler: .inline { api, call in
+                try api.notices.annotated(.read { try api.rights.holders(call) }, to: call)
+            }),
         Route(
             .POST, "/v1/rights-releases/\(rest: .server)",
             summary: "Release the counter rights of a server that is switched off.",
@@ -92,9 +94,10 @@ extension RightsResource {
             ], optional: ["reachable": .flag("Absent if this server does not observe it.")])
         return .named(
             "CounterRights",
-            .object(required: [
-                "value": ["type": "integer", "description": "The counter's value."],
-                "holders": .list(holder, "The richest first."),
-            ]))
+            .object(
+                required: [
+                    "value": ["type": "integer", "description": "The counter's value."],
+                    "holders": .list(holder, "The richest first."),
+                ], optional: ["stale": ShardSchemas.stale]))
     }()
 }

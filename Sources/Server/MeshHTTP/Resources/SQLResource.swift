@@ -12,7 +12,7 @@ internal import NIOHTTP1
 struct SQLResource: Sendable {
     let statements: SQLStatements
     let directory: ShardDirectory
-    let freshness: SiteFreshness
+    let notices: SiteNotices
     /// Whether `http.sql.partial` is set.
     let allowsPartial: Bool
 
@@ -59,7 +59,8 @@ struct SQLResource: Sendable {
             job.admit = { try refusePerSite($0, because: omittedSites) }
         }
         var (response, namespaces) = try await result(of: job, for: call)
-        try response.markStale(try await freshness.staleSites(of: namespaces, as: call.access))
+        response = try await notices.annotated(
+            response, SiteSelection(namespaces: namespaces, sites: .fleet), as: call.access)
         if let omittedSites = call.omittedSites, try namespaces.contains(where: directory.isPerSite)
         {
             try response.markPartial(omittedSites)

@@ -108,7 +108,7 @@ final class WriteResource: Sendable {
             batch: batch.writes, content: call.request.body, options, as: call.access)
         let isOverridden: Bool = call.site != nil && call.site != options.site
         let warning: String? =
-            try sites.warning(about: options.site)
+            try self.warning(about: options.site, in: prepared.namespaces, call)
             ?? (isOverridden
                 ? "the parameter 'site' was ignored, because the batch names another" : nil)
         return (prepared, batch.writes.contains { $0.series != nil }, warning)
@@ -130,7 +130,7 @@ final class WriteResource: Sendable {
 
     func responder(to call: Call) throws -> @Sendable (MeshWriteResult) -> Response {
         let isPut = call.request.method == .PUT
-        let warning = try sites.warning(about: call.site)
+        let warning = try self.warning(about: call.site, in: CollectionOfOne(call.name), call)
         return { [self] result in
             let tags = result.versions
             guard let tag = tags.first else { return Response(status: .noContent) }
@@ -142,6 +142,18 @@ final class WriteResource: Sendable {
         }
     }
 
+    /// Describes a probable mistake in how a write is addressed.
+    private func warning(
+        about site: String?, in namespaces: some Sequence<String>, _ call: Call
+    ) throws -> String? {
+        if let warning = try sites.warning(about: site, in: namespaces) { return warning }
+        guard let site, !sites.isOwn(site), let ack = call.request.parameter("ack"),
+            case .site = AckLevel(name: ack)
+        else { return nil }
+        return
+            "ack=\(ack) counts the servers of this site, not those of '\(site)'; use ack=delivered to wait for that site"
+    }
+
     /// Hands a write to the store's writer with a callback, which avoids the cost of a task.
     private func submit(
         _ write: PreparedWrite, respond: @escaping @Sendable (MeshWriteResult) -> Response
@@ -151,7 +163,7 @@ final class WriteResource: Sendable {
                 reply {
                     let written: MeshWriteResult = try result.get()
                     var response: Response = respond(written)
-                    response.wasAskedToWait = written.acknowledgement.level != .local
+                    response.wasAskedToWait = written.acknowledgement.required != .local
                     return response
                 }
             }

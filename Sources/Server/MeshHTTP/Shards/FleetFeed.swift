@@ -26,6 +26,8 @@ struct FleetFeed: Sendable {
     private let rangeCalls: [Call]
     private let start: FleetCursor
     private let follows: Bool
+    private let selection: SiteSelection
+    private let access: Access
     private var shards: ShardService { forwarder.resources.shards }
 
     /// Splits the request by range and validates the results, which reads the database.
@@ -51,6 +53,9 @@ struct FleetFeed: Sendable {
         }
         (self.forwarder, self.assignments, self.start) = (forwarder, assignments, start)
         follows = request.follow ?? true
+        selection = SiteSelection(
+            namespaces: request.namespaces ?? [], sites: .among(Set(request.sites ?? [])))
+        access = call.access
     }
 
     /// Sums the shards' backlogs. An unavailable shard is an error, because the sum would be low.
@@ -72,13 +77,14 @@ struct FleetFeed: Sendable {
         )
     }
 
-    func pages() throws -> Response {
+    func pages() async throws -> Response {
         var response = Response(
             status: .ok,
             headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],
             body: .stream { try await merge(into: $0) })
         response.isEndless = follows
-        return response
+        return try await forwarder.resources.notices.annotated(
+            response, selection, spansShards: true, as: access)
     }
 
     /// One task writes all pages, so no cursor can overtake the events that it covers.

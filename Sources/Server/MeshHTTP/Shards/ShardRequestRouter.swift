@@ -83,7 +83,7 @@ struct ShardRequestRouter: Sendable {
         return (try? site(inJSON: call.request.body)) ?? parameter
     }
 
-    private static func site(inJSON body: [UInt8]) throws -> String? {
+    static func site(inJSON body: [UInt8]) throws -> String? {
         var json = try StrictJSON(body)
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {

@@ -77,7 +77,12 @@ final class AckChecker {
             )
         case .central where replicas(at: "centre") == 0:
             log.fail("\(node.name): no server of the centre holds it")
-        case .local, .site, .central: log.mark(.acknowledged)
+        case .delivered
+        where !fleet.nodes.contains(where: {
+            reported.contains($0.id) && name.scope.audience == .site($0.site)
+        }):
+            log.fail("\(node.name): no server of the addressed site holds it")
+        case .local, .site, .central, .delivered: log.mark(.acknowledged)
         }
     }
 

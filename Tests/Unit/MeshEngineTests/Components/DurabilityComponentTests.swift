@@ -30,7 +30,7 @@ import Testing
             deadline: f.now.advanced(by: .seconds(5)))
         acknowledger.wait(for: write, links: f.links, now: f.now, &f.out)
         let sent = f.effects().sent
-        let request = AckRequest(message.log, through: 1, hasUplink ? .receiver : .centre)
+        let request = AckRequest(message.log, through: 1, hasUplink ? .receiver : .remote)
         #expect(
             sent.map(\.id) == [target.id] && sent.map(\.message) == [.ackRequest(request.encoded)])
     }

@@ -63,6 +63,7 @@ enum RecordSchemas {
                     "Pass this as `after` to get the next page. Absent on the last page."),
                 "cursor": .text(
                     "The cursor for following the namespace. Use the one from the first page."),
+                "stale": ShardSchemas.stale,
             ], required: ["v", "records"]))
 
     static let conflicts: Schema = {
@@ -84,6 +85,7 @@ enum RecordSchemas {
                         "One page of conflicts. It may be empty even if more pages follow."),
                     "next": .text(
                         "Pass this as `after` to get the next page. Absent on the last page."),
+                    "stale": ShardSchemas.stale,
                 ], required: ["v", "conflicts"]))
     }()
 

@@ -13,7 +13,7 @@ enum ShardSchemas {
         return .list(range, "The ranges of sites that this response leaves out.")
     }()
 
-    /// The member `stale` of a report across sites.
+    /// The member `stale` of a response about other sites.
     static let stale: Schema = {
         let site: Schema = .object(
             required: [
