@@ -71,6 +71,7 @@ package indirect enum Condition: Hashable, Sendable {
         switch self {
         case .all(let parts): parts.map(\.keyPrefix).max { $0.count < $1.count } ?? []
         case .field(let path, .begins(let prefix)) where path == .key: Array(prefix.utf8)
+        case .field(let path, .equals(.text(let key))) where path == .key: Array(key.utf8)
         default: []
         }
     }

@@ -95,6 +95,8 @@ package struct Query: Hashable, Sendable {
     package var wantsTotal = false
     package var sites: Sites
     package var scan: Scan?
+    /// The key prefix outside which no record may influence the response; nil if any record may.
+    package var confinement: [UInt8]?
 
     package init(_ namespace: String, at sites: Sites) {
         self.namespace = namespace
@@ -102,6 +104,15 @@ package struct Query: Hashable, Sendable {
     }
 
     package var namespaces: [String] { [namespace] + (join.map { [$0.namespace] } ?? []) }
+
+    /// The same query for a client that may read only the keys that the condition selects.
+    package var confined: Query {
+        var query: Query = self
+        query.confinement = condition.keyPrefix
+        // Relevance reveals how often a word occurs in all records. A scan never ranks.
+        if text != nil, orders.isEmpty, scan == nil { query.orders = [Order(.key)] }
+        return query
+    }
 
     /// What it does with the fields of its own namespace.
     package var uses: [FieldUse] {

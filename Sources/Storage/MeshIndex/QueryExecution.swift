@@ -21,15 +21,15 @@ extension FieldIndex {
     /// Runs a query from an index if one fits, and otherwise scans records for one time slice.
     /// Scans share one thread. An index is read on the caller's thread, so that a slow indexed
     /// query does not hold up the scans.
-    ///
-    /// - Parameter mayUseIndex: false if the caller may read only some keys, because the
-    ///   warnings of an index describe all records.
-    package func scan(_ query: Query, mayUseIndex: Bool) async throws -> ResultPage {
+    package func scan(_ query: Query) async throws -> ResultPage {
         guard query.join == nil, query.facets.isEmpty else {
             throw QueryError("facets and joins need an index, and cannot be combined with scan")
         }
         let declared: IndexDefinition? = try definition(of: query.namespace)
-        if mayUseIndex, query.scan == .start, let declared, query.benefits(from: declared) {
+        // A confined query reads its whole prefix either way, and only a scan can warn about it.
+        if query.confinement == nil, query.scan == .start, let declared,
+            query.benefits(from: declared)
+        {
             // Fall back to a scan while the index is being built.
             do {
                 return try await execute(query, timeout: .milliseconds(100))

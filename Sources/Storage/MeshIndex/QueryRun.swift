@@ -63,7 +63,8 @@ struct QueryRun {
     ) throws {
         (self.db, self.store) = (db, store)
         let primary = ConditionSQL(
-            tables: tables, statistics: try tables.statistics(of: query.namespace, db), row: "d")
+            tables: tables, statistics: try tables.statistics(of: query.namespace, db), row: "d",
+            probesLists: query.confinement != nil)
         var joinedSide: ConditionSQL?
         var warnings = primary.statistics.warnings(for: query.uses)
         if let join = query.join, let joined {
@@ -71,7 +72,8 @@ struct QueryRun {
             joinedSide = ConditionSQL(tables: joined, statistics: statistics, row: "s")
             warnings += statistics.warnings(for: join.condition.uses)
         }
-        self.warnings = warnings
+        // A warning's count covers all records of the index.
+        self.warnings = query.confinement == nil ? warnings : warnings.filter { $0.count == nil }
         sql = try QuerySQL(query, primary: primary, joined: joinedSide)
     }
 

@@ -37,6 +37,9 @@ struct QuerySQL {
         if let search {
             sources.append("\(primary.tables.texts) x ON x.rowid = d.id")
             terms += self.terms(of: search, bind: &bind)
+        } else if query.confinement != nil, let index = primary.tables.baseIndex(on: "key") {
+            // With any other index, the work would grow with the records of other clients.
+            sources[0] += " INDEXED BY \(index)"
         }
         if case .one(let site) = query.sites, primary.tables.isPerSite {
             terms.append("d.site = \(bind.add(.text(site)))")

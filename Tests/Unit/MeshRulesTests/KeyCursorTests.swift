@@ -85,10 +85,10 @@ import Testing
             query.orders = [Query.Order(.written, descends: true)]
             query.limit = 4
             query.scan = .start
-            var page: ResultPage = try await index.scan(query, mayUseIndex: false)
+            var page: ResultPage = try await index.scan(query)
             while let token: String = page.scan?.resume {
                 query.scan = .resume(token: token)
-                page = try await index.scan(query, mayUseIndex: false)
+                page = try await index.scan(query)
             }
             return (page.hits.map(\.hit.state.key.description), try #require(page.scan).read)
         }

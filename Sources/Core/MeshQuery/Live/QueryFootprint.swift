@@ -33,7 +33,8 @@ package struct QueryFootprint: Sendable {
         self.words = words.map { ArraySlice($0.utf8.prefix(Self.wordBytesMax)) }
         var uses: [String: [FieldUse]] = [query.namespace: query.uses]
         if let join = query.join { uses[join.namespace, default: []] += join.condition.uses }
-        warningCounts = uses.mapValues { Set($0.flatMap(Self.warningCounts(reportedFor:))) }
+        let counted: [String: [FieldUse]] = query.confinement == nil ? uses : [:]
+        warningCounts = counted.mapValues { Set($0.flatMap(Self.warningCounts(reportedFor:))) }
         let count: Int = uses.values.joined().reduce(words.count) { $0 + Self.comparisons(in: $1) }
         weightMax = Self.workMax / max(1, count)
     }

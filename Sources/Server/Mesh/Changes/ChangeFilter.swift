@@ -75,7 +75,25 @@ package struct ChangeFilter: Sendable {
         key.utf8.starts(with: prefix) && access.mayRead(scope.namespace, key.utf8)
     }
 
-    var interest: ChangeInterest { .records(namespaces: namespaces, sites: sites, prefix: prefix) }
+    /// A client is not woken for the keys of a named namespace that it may not read.
+    var interest: ChangeInterest {
+        if namespaces.allSatisfy({ access.mayRead($0, prefix) }) {
+            return .records(namespaces: namespaces, sites: sites, prefix: prefix)
+        }
+        return .anyOf(
+            namespaces.flatMap { name in
+                prefixes(of: name).map { .records(namespaces: [name], sites: sites, prefix: $0) }
+            })
+    }
+
+    /// Explains that the client may read no key with the prefix; nil if it may read some.
+    var grantWarning: String? {
+        guard case .token(let token) = access, !prefix.isEmpty else { return nil }
+        let granted: [String] = token.effectiveGrants.map(\.namespace).filter { !$0.hasPrefix("_") }
+        let names: [String] = namespaces.isEmpty ? granted : namespaces
+        guard names.allSatisfy({ prefixes(of: $0).isEmpty }) else { return nil }
+        return "the token allows no key with this prefix; use a prefix within its grants"
+    }
 
     var storeFilter: FeedSubscription.Filter {
         FeedSubscription.Filter(
@@ -83,13 +101,18 @@ package struct ChangeFilter: Sendable {
             fingerprint: { fingerprint(of: $0.namespace) })
     }
 
+    /// The prefixes of the keys in a namespace that are both selected and readable.
+    private func prefixes(of namespace: String) -> Set<[UInt8]> {
+        guard case .token(let token) = access, !access.mayRead(namespace, prefix) else {
+            return [prefix]
+        }
+        let grants: [AppGrant] = token.effectiveGrants.filter { $0.covers(namespace) }
+        return Set(grants.map(\.prefix).filter { $0.starts(with: prefix) })
+    }
+
     /// Identifies the selected keys of a namespace; 0 for all of them.
     private func fingerprint(of namespace: String) -> UInt64 {
-        var prefixes: Set = [prefix]
-        if case .token(let token) = access, !access.mayRead(namespace, prefix) {
-            let grants = token.grants.filter { $0.covers(namespace) }
-            prefixes = Set(grants.map(\.prefix).filter { $0.starts(with: prefix) })
-        }
+        let prefixes: Set<[UInt8]> = self.prefixes(of: namespace)
         if prefixes == [[]] { return 0 }
         let text = prefixes.map { Hex.encode($0) }.sorted().joined(separator: " ")
         return ProgressText.abbreviation(of: Blake2b.hash(Array(text.utf8)).array)

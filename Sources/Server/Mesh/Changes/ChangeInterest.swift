@@ -12,6 +12,7 @@ enum ChangeInterest: Sendable {
     case nothing
     /// Without namespaces it covers all those of applications, and without sites all sites.
     case records(namespaces: [String], sites: Set<String> = [], prefix: [UInt8] = [])
+    case anyOf([ChangeInterest])
     case everything
 }
 
@@ -35,13 +36,13 @@ struct InterestTable {
     private var tables: [Topic: PrefixTable] = [:]
 
     mutating func insert(_ id: Int, _ interest: ChangeInterest) {
-        let (topics, prefix) = Self.topics(of: interest)
-        for topic in topics { tables[topic, default: PrefixTable()].insert(id, at: prefix) }
+        for (topic, prefix) in Self.entries(of: interest) {
+            tables[topic, default: PrefixTable()].insert(id, at: prefix)
+        }
     }
 
     mutating func remove(_ id: Int, _ interest: ChangeInterest) {
-        let (topics, prefix) = Self.topics(of: interest)
-        for topic in topics {
+        for (topic, prefix) in Self.entries(of: interest) {
             tables[topic]?.remove(id, at: prefix)
             if tables[topic]?.isEmpty == true { tables[topic] = nil }
         }
@@ -73,10 +74,11 @@ struct InterestTable {
         return found
     }
 
-    private static func topics(of interest: ChangeInterest) -> ([Topic], prefix: [UInt8]) {
+    private static func entries(of interest: ChangeInterest) -> [(Topic, prefix: [UInt8])] {
         switch interest {
-        case .nothing: return ([], [])
-        case .everything: return ([.everything], [])
+        case .nothing: return []
+        case .everything: return [(.everything, [])]
+        case .anyOf(let parts): return parts.flatMap(entries)
         case .records(let names, let named, let prefix):
             let namespaces: [String?] = names.isEmpty ? [nil] : names
             let isNarrow: Bool = (1...pairsMax).contains(namespaces.count * named.count)
@@ -86,7 +88,7 @@ struct InterestTable {
                 topics.append(.shared(namespace: namespace))
                 for site in sites { topics.append(.perSite(namespace: namespace, site: site)) }
             }
-            return (topics, Array(prefix.prefix(PrefixTable.bytesMax)))
+            return topics.map { ($0, Array(prefix.prefix(PrefixTable.bytesMax))) }
         }
     }
 }

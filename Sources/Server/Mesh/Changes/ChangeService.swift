@@ -35,7 +35,7 @@ public struct ChangeService: Sendable {
     /// such a feed from one that has caught up. Reads the database.
     ///
     /// - Parameter awaitsNamespaces: lets a client subscribe before a namespace is created.
-    /// - Returns: a warning about the part of the selection that this node lacks.
+    /// - Returns: a warning about the part of the selection that this node or the token lacks.
     package func checkSelection(_ filter: ChangeFilter, awaitsNamespaces: Bool) throws -> String? {
         for name in filter.namespaces where awaitsNamespaces {
             if try store.policies.current(of: name) == nil {
@@ -45,7 +45,7 @@ public struct ChangeService: Sendable {
         // A shard of the centre serves only `siteRange`, so it may lack the requested sites.
         return try ScopeResolver(store: store).resolve(
             namespaces: filter.namespaces,
-            sites: filter.siteRange == nil ? filter.sites.sorted() : [])
+            sites: filter.siteRange == nil ? filter.sites.sorted() : []) ?? filter.grantWarning
     }
 
     /// Opens the feed for a consumer that stores only a cursor. Reads the database.

@@ -12,6 +12,8 @@ internal import MeshStore
 struct QueryErrors {
     let store: StoreReader
     let index: FieldIndex
+    /// Whether the client may read only some keys. A message then neither counts nor samples any.
+    var isConfined: Bool = false
 
     func explain(_ error: any Error) -> MeshError {
         switch error {
@@ -25,6 +27,9 @@ struct QueryErrors {
             )
         case is SQLQueueFull: MeshError(.busy, "too many SQL statements are waiting; try again")
         case is QueryQueueTimeout: MeshError(.busy, "too many slow queries are waiting; try again")
+        case let building as IndexIncomplete where isConfined:
+            MeshError(
+                .indexIncomplete, "the index of \(building.namespace) is being built; try again")
         case let building as IndexIncomplete:
             MeshError(
                 .indexIncomplete,
@@ -40,16 +45,17 @@ struct QueryErrors {
             return "no index has the time of a write; add scan=true to use '\(FieldPath.written)'"
         }
         let name = missing.namespace
-        let known =
-            store.attempt("read an index definition") { try index.definition(of: name) } ?? nil
-        let samples = store.attempt("sample records") { try self.samples(of: name) } ?? []
-        let advised = IndexAdvice.definition(adding: missing, to: known, samples: samples)
         let lacking = missing.fields.map { "'\($0)'" }
         let noun: String = lacking.count == 1 ? "field" : "fields"
         let cause =
             lacking.isEmpty
             ? "\(name) has no full-text index"
             : "\(name) has no index on the \(noun) \(lacking.joined(separator: ", ")); check the spelling, or add one"
+        if isConfined { return cause }
+        let known =
+            store.attempt("read an index definition") { try index.definition(of: name) } ?? nil
+        let samples = store.attempt("sample records") { try self.samples(of: name) } ?? []
+        let advised = IndexAdvice.definition(adding: missing, to: known, samples: samples)
         return "\(cause) (on a central server: \(IndexAdvice.command(advised, of: name)))"
     }
 

@@ -44,25 +44,14 @@ public struct QueryService: Sendable {
     package func result(of query: Query, as access: Access) async throws -> (
         json: [UInt8], tag: String
     ) {
-        try authorize(query, access)
+        let query: Query = try authorized(query, for: access)
+        let index: FieldIndex = queryEngine.index
         do {
-            let json = QueryWriter.json(try await queryEngine.index.execute(query), query)
+            let page: ResultPage =
+                try await query.scan == nil ? index.execute(query) : index.scan(query)
+            let json = QueryWriter.json(page, query)
             return (json, QueryWriter.tag(of: json))
-        } catch { throw explain(error) }
-    }
-
-    /// Like `result`, for a query that permits a scan.
-    package func scan(_ query: Query, as access: Access) async throws -> (
-        json: [UInt8], tag: String
-    ) {
-        // A scan reads no record outside its prefix.
-        try authorize(query, access, prefix: query.condition.keyPrefix)
-        do {
-            let answer: ResultPage = try await queryEngine.index.scan(
-                query, mayUseIndex: access.mayRead(query.namespace))
-            let json = QueryWriter.json(answer, query)
-            return (json, QueryWriter.tag(of: json))
-        } catch { throw explain(error) }
+        } catch { throw explain(error, of: query) }
     }
 
     /// Starts a live query. Blocks.
@@ -71,7 +60,7 @@ public struct QueryService: Sendable {
             throw MeshError(
                 .badSelector, "a live query needs an index, and cannot be combined with scan")
         }
-        try authorize(query, access)
+        let query: Query = try authorized(query, for: access)
         let index: FieldIndex = queryEngine.index
         do {
             // Subscribers share results, so first index the writes acknowledged before this call.
@@ -81,21 +70,32 @@ public struct QueryService: Sendable {
                 first: try await subscriber.result(from: index), subscriber: subscriber,
                 store: store,
                 index: index, access: access)
-        } catch { throw explain(error) }
+        } catch { throw explain(error, of: query) }
     }
 
-    private func authorize(_ query: Query, _ access: Access, prefix: [UInt8] = []) throws {
+    /// Confines the query to its key prefix, unless the client may read the whole namespace.
+    private func authorized(_ query: Query, for access: Access) throws -> Query {
         guard query.hasValues || query.fields.isEmpty else {
             throw MeshError(.badValues, "a query cannot both omit values and select their fields")
         }
+        let prefix: [UInt8] = query.condition.keyPrefix
+        if !access.mayRead(query.namespace, prefix), access.mayReadPart(of: query.namespace) {
+            throw MeshError(
+                .forbidden,
+                "the token allows only some keys of \(query.namespace); select a prefix within its grant with 'prefix' in a URL or '$beginsWith' on '_key', or use a token with the grant \(query.namespace):r"
+            )
+        }
+        try access.requireReading(query.namespace, prefix)
+        if let join = query.join { try access.requireReading(join.namespace) }
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
         for namespace in query.namespaces {
-            try access.requireReading(namespace, prefix)
             _ = try ScopeResolver(store: store).scope(of: namespace, site: site)
         }
+        return access.mayRead(query.namespace) ? query : query.confined
     }
 
-    private func explain(_ error: any Error) -> MeshError {
-        QueryErrors(store: store, index: queryEngine.index).explain(error)
+    private func explain(_ error: any Error, of query: Query? = nil) -> MeshError {
+        QueryErrors(store: store, index: queryEngine.index, isConfined: query?.confinement != nil)
+            .explain(error)
     }
 }

@@ -92,9 +92,6 @@ struct QueryResource: Sendable {
 
     private func respond(to query: Query, _ call: Call) async throws -> Response {
         if call.accepts("text/event-stream") { return try await follow(query, call) }
-        if query.scan != nil {
-            return try respond(with: await queries.scan(query, as: call.access), call)
-        }
         return try respond(with: try await queries.result(of: query, as: call.access), call)
     }
 

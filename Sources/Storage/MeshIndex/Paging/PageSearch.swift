@@ -45,7 +45,9 @@ struct PageSearch {
 
     /// Runs a query that has no join. Also returns the composite index that was used or missed.
     func run() throws -> ([IndexRow], IndexUse?) {
-        guard query.text == nil else { return (try plannedBySQLite(), nil) }
+        guard query.text == nil, query.confinement == nil else {
+            return (try plannedBySQLite(), nil)
+        }
         let plan = PagePlan(query, order: order, sql: sql.primary)
         let compositeIndex: IndexKey? = plan.composite
         if let compositeIndex, try compositeIndex.exists(in: db) {

@@ -31,6 +31,8 @@ struct PageCandidates: Sendable {
         var sqlQuery: Query = query
         sqlQuery.text = nil
         sqlQuery.wantsTotal = false
+        // These tables and their statistics never see a key outside the prefix.
+        sqlQuery.confinement = nil
         self.query = sqlQuery
         database = try Self.open()
         try database.write(tables.create)
