@@ -35,6 +35,8 @@ public struct DelegatedToken: Codable, Sendable, Equatable {
     public var expiresMs: UInt64
     public var maxBytes: Int
     public var rate: Int
+    /// The client fills this from the header `Mesh-Warning`.
+    public var warnings: [QueryWarning]?
 
     public init(
         name: String, secret: String, allow: [String], expiresMs: UInt64, maxBytes: Int, rate: Int

@@ -17,11 +17,65 @@ public struct QueryResult<Value: Decodable & Sendable>: Decodable, Sendable {
         /// The key's version, for a conditional write.
         public let etag: String
         /// The receipt numbers of a log entry.
-        public private(set) var numbers: [ReceiptNumber]?
+        public let numbers: [ReceiptNumber]?
         /// The number of concurrent versions beside this one; nil if there are none.
         public let siblings: Int?
-        /// The decoded JSON value.
+        /// True for a log entry that shares its key with another entry.
+        public let twin: Bool?
+        /// Milliseconds since 1970 by the writer's clock. Servers before 0.3.0 omit it.
+        public let writtenMs: UInt64?
+        /// Servers before 0.3.0 omit it.
+        public let contentType: String?
+        /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
+        public let expires: String?
+        /// The decoded JSON value. An optional `Value` also admits records that come without one.
         public let value: Value
+        /// The value, if it is text other than JSON.
+        public let text: String?
+        /// The value, if it is not text.
+        public let base64: String?
+        /// The records that the query's join found, each with the members of a match.
+        public let joined: [JSONTree]?
+
+        private enum CodingKeys: String, CodingKey {
+            case key, site, etag, numbers, siblings, twin, expires, value, text, base64, joined
+            case writtenMs = "written_ms"
+            case contentType = "content_type"
+        }
+
+        /// Decodes a match.
+        public init(from decoder: any Decoder) throws {
+            let members = try decoder.container(keyedBy: CodingKeys.self)
+            func optional<Member: Decodable>(_ name: CodingKeys) throws -> Member? {
+                try members.decodeIfPresent(Member.self, forKey: name)
+            }
+            key = try members.decode(String.self, forKey: .key)
+            etag = try members.decode(String.self, forKey: .etag)
+            site = try optional(.site)
+            numbers = try optional(.numbers)
+            siblings = try optional(.siblings)
+            twin = try optional(.twin)
+            writtenMs = try optional(.writtenMs)
+            contentType = try optional(.contentType)
+            expires = try optional(.expires)
+            text = try optional(.text)
+            base64 = try optional(.base64)
+            joined = try optional(.joined)
+            if !members.contains(.value),
+                let type = Value.self as? any ExpressibleByNilLiteral.Type,
+                let absent = type.init(nilLiteral: ()) as? Value
+            {
+                value = absent
+            } else {
+                value = try members.decode(Value.self, forKey: .value)
+            }
+        }
+    }
+
+    /// The work of a finished scan.
+    public struct Scan: Decodable, Sendable {
+        /// The number of records that it read.
+        public let read: Int
     }
 
     /// The most frequent values of a field.
@@ -43,22 +97,21 @@ public struct QueryResult<Value: Decodable & Sendable>: Decodable, Sendable {
     /// The matches on this page.
     public let records: [Match]
     /// The `page` of the query for the next page; nil after the last.
-    public let nextPage: String?
+    public let page: String?
+    /// Another name for `page`.
+    public var nextPage: String? { page }
     /// The number of all matches, if the query asked for it.
     public let total: Int?
     /// The facets, if the query asked for any.
     public let facets: [Facet]?
     /// Reasons why the result may not be what was meant; nil if there are none.
-    public let warnings: [QueryWarning]?
+    public package(set) var warnings: [QueryWarning]?
     /// The ranges of sites that a partitioned centre left out; nil if there are none.
     public let missing: [MissingRange]?
     /// The sites whose latest records may be absent; nil if there are none.
     public let stale: StaleSites?
-
-    private enum CodingKeys: String, CodingKey {
-        case records, total, facets, warnings, missing, stale
-        case nextPage = "page"
-    }
+    /// Nil if an index answered the query.
+    public let scan: Scan?
 
     /// Decodes a response. The names in values are used as they are, without case conversion.
     package init(json: [UInt8]) throws {

@@ -6,7 +6,7 @@
     internal import Foundation
 #endif
 
-/// A query for the records of a namespace. Every field that it uses needs an index.
+/// A query for the records of a namespace. Without `scan`, each of its fields needs an index.
 ///
 /// Fields are paths such as `price`, `size.width` or `variants[].colour`.
 public struct RecordQuery: Sendable {
@@ -48,26 +48,70 @@ public struct RecordQuery: Sendable {
         case descending(String)
     }
 
+    /// Keeps the matches that have a counterpart in another namespace, and returns it in `joined`.
+    public struct Join: Sendable {
+        /// The namespace of the counterparts.
+        public var namespace: String
+        /// The counterpart's key, with one field of the match in braces, such as `{sku}`.
+        public var key: String
+        /// Nil accepts any counterpart.
+        public var selector: Filter?
+
+        /// Creates a join.
+        public init(_ namespace: String, key: String, where selector: Filter? = nil) {
+            self.namespace = namespace
+            self.key = key
+            self.selector = selector
+        }
+    }
+
+    /// A server drops paused scans when too many wait, or after an erasure.
+    private static let scanRestartsMax: Int = 3
+
     /// The namespace.
     public var namespace: String
     /// Nil matches every record.
-    public var filter: Filter?
+    public var selector: Filter?
     /// Words that the indexed text must contain.
     public var text: String?
     /// The sort order. By default it is the relevance of `text`, then the key.
-    public var order: [Order]
+    public var sort: [Order]
     /// The size of a page: 1 to 1,000, and 20 by default.
     public var limit: Int?
-    /// The `nextPage` of the previous result.
+    /// The `page` of the previous result.
     public var page: String?
     /// The members of each value to return; empty for the whole value.
     public var fields: [String] = []
     /// The fields whose values are counted over all matches.
     public var facets: [String] = []
     /// Whether all matches are counted.
-    public var countsTotal = false
+    public var total: Bool = false
     /// Another site than the server's own, or `*` for all sites that it holds.
     public var site: String?
+    /// Both namespaces need an index for the fields that the join uses.
+    public var join: Join?
+    /// Whether the matches include their values. Without them, decode as an optional type.
+    public var values: Bool = true
+    /// Whether the server may read the records if no index covers the query.
+    public var scan: Bool = false
+
+    /// Another name for `selector`.
+    public var filter: Filter? {
+        get { selector }
+        set { selector = newValue }
+    }
+
+    /// Another name for `sort`.
+    public var order: [Order] {
+        get { sort }
+        set { sort = newValue }
+    }
+
+    /// Another name for `total`.
+    public var countsTotal: Bool {
+        get { total }
+        set { total = newValue }
+    }
 
     /// Creates a query.
     public init(
@@ -75,25 +119,56 @@ public struct RecordQuery: Sendable {
         limit: Int? = nil
     ) {
         self.namespace = namespace
-        self.filter = filter
+        selector = filter
         self.text = text
-        self.order = order
+        sort = order
         self.limit = limit
+    }
+
+    /// Sends the query to one server until the result is no longer that of an unfinished scan.
+    package func finalResult(from send: ([UInt8]) async throws -> [UInt8]) async throws -> [UInt8] {
+        struct Progress: Decodable {
+            struct Scan: Decodable { let resume: String? }
+            let scan: Scan?
+        }
+        var resume: String?
+        var restarts: Int = 0
+        while true {
+            try Task.checkCancellation()
+            do {
+                let result: [UInt8] = try await send(try json(resuming: resume))
+                guard scan else { return result }
+                resume = try JSONDecoder().decode(Progress.self, from: Data(result)).scan?.resume
+                if resume == nil { return result }
+            } catch let problem as Problem
+                where problem.code == ErrorCode.preconditionFailed.rawValue
+                && restarts < Self.scanRestartsMax
+            {
+                resume = nil
+                restarts += 1
+            }
+        }
     }
 
     /// The body of `POST /v1/query/NAMESPACE`.
     ///
     /// - Throws: a `Problem` for a number that JSON cannot represent.
-    package func json() throws(Problem) -> [UInt8] {
+    package func json(resuming token: String? = nil) throws(Problem) -> [UInt8] {
+        // Older servers refuse `values` and `scan`, so their defaults are not sent.
         let body = Body(
-            selector: filter?.selector, text: text,
-            sort: order.map {
+            selector: selector?.selector, text: text,
+            sort: sort.map {
                 switch $0 {
                 case .ascending(let field): [field: "asc"]
                 case .descending(let field): [field: "desc"]
                 }
-            }, limit: limit, page: page, fields: fields, facets: facets, total: countsTotal,
-            site: site)
+            }, limit: limit, page: page, fields: fields, facets: facets, total: total,
+            site: site,
+            join: join.map {
+                JoinBody(namespace: $0.namespace, key: $0.key, selector: $0.selector?.selector)
+            },
+            values: values ? nil : false,
+            scan: scan ? token.map(QueryValue.string) ?? .bool(true) : nil)
         do { return Array(try JSONEncoder().encode(body)) } catch {
             throw Problem(.badSelector, "a filter cannot compare with infinity or NaN")
         }
@@ -109,6 +184,15 @@ public struct RecordQuery: Sendable {
         let facets: [String]
         let total: Bool
         let site: String?
+        let join: JoinBody?
+        let values: Bool?
+        let scan: QueryValue?
+    }
+
+    private struct JoinBody: Encodable {
+        let namespace: String
+        let key: String
+        let selector: Selector?
     }
 
     /// The JSON form of a filter.

@@ -173,6 +173,8 @@ public struct RecordsView: Codable, Sendable {
     public var v = meshAPIVersion
     /// The records.
     public var records: [RecordView]
+    /// The client fills this from the header `Mesh-Warning`.
+    public var warnings: [QueryWarning]?
     /// The key to give as `after` for the next page; nil at the end.
     public var next: String?
     /// A change feed cursor. To miss no change, follow the feed from that of the first page.
@@ -235,6 +237,8 @@ public struct BatchWrite: Codable, Sendable {
     public var key: String
     /// The media type. The default follows from the value's form: JSON, text or bytes.
     public var contentType: String?
+    /// The body as JSON, which is the only form that a patch takes.
+    public var value: JSONTree?
     /// The body as text.
     public var text: String?
     /// The body as base64.
@@ -310,6 +314,10 @@ public struct WriteView: Codable, Sendable {
     public var ask: String?
     /// A probable mistake in the request, such as an unknown site.
     public var warning: String?
+    /// The client fills this from the header `Mesh-Warning`.
+    public var warnings: [QueryWarning]?
+    /// The client fills this from the header `Mesh-Writes` of a batch that skips unchanged puts.
+    public var writes: WriteCounts?
 
     /// Creates a response.
     public init(

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// What the writes of a batch did, as the response header `Mesh-Writes` reports it.
-package struct WriteCounts: Equatable, Sendable {
+public struct WriteCounts: Codable, Equatable, Sendable {
     package static let headerName: String = "Mesh-Writes"
     /// The preference (RFC 7240) that skips unchanged puts. A server that knows it sends counts.
     package static let preference: String = "skip-unchanged"
 
-    package var new: Int = 0
-    package var changed: Int = 0
-    package var unchanged: Int = 0
+    /// The number of keys that had no value.
+    public var new: Int = 0
+    /// The number of keys whose value was replaced.
+    public var changed: Int = 0
+    /// The number of puts that were skipped.
+    public var unchanged: Int = 0
 
     package init() {}
 

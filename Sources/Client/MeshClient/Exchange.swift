@@ -7,13 +7,6 @@ internal import NIOPosix
 
 /// An HTTP request and the stream that receives its response.
 struct Exchange: Sendable {
-    /// Distinguishes an idle feed from a dead server sooner than missing heartbeats would.
-    struct Probe: Sendable {
-        /// The silence after which the server is probed.
-        let interval: Duration
-        let isAlive: @Sendable () async -> Bool
-    }
-
     let head: HTTPRequestHead
     let body: ByteBuffer
     let parts: AsyncThrowingStream<HTTPConnection.Part, any Error>.Continuation
@@ -24,7 +17,7 @@ struct Exchange: Sendable {
     /// Returns the connection to the pool if it can be reused.
     let release: (@Sendable (any Channel) -> Void)?
     let upload: FileUpload?
-    let probe: Probe?
+    let grace: Grace?
 
     /// Closes the connection if the reader cancels the response.
     func associate(with channel: any Channel) {
@@ -82,8 +75,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
             context.write(wrapOutboundOut(.body(.byteBuffer(exchange.body))), promise: nil)
             context.write(wrapOutboundOut(.end(nil)), promise: promise)
         }
-        if let timeout = exchange.timeout { watch(context, timeout: timeout) }
-        if let probe = exchange.probe { schedule(probe, context: context) }
+        if let timeout = exchange.timeout { watch(context, after: Duration(timeout) / 4) }
     }
 
     /// Reads each piece once the kernel has the one before. A failed write closes the channel.
@@ -110,46 +102,36 @@ final class ExchangeHandler: ChannelDuplexHandler {
         }
     }
 
-    private func schedule(
-        _ probe: Exchange.Probe, context: ChannelHandlerContext, after start: NIODeadline = .now()
-    ) {
-        let due: NIODeadline = start + TimeAmount(probe.interval)
-        _ = context.eventLoop.assumeIsolated().scheduleTask(deadline: due) {
-            guard self.exchange != nil else { return }
-            if self.lastProgress > start {
-                return self.schedule(probe, context: context, after: self.lastProgress)
-            }
-            let result: EventLoopFuture<Bool> = context.eventLoop.makeFutureWithTask {
-                await probe.isAlive()
-            }
-            result.assumeIsolated().whenSuccess { isAlive in
-                guard self.exchange != nil else { return }
-                if isAlive || self.lastProgress > start {
-                    return self.schedule(probe, context: context)
-                }
-                self.end(context, .unreachable("the server stopped responding"), timedOut: true)
-            }
+    private func watch(_ context: ChannelHandlerContext, after delay: Duration) {
+        timer?.cancel()
+        timer = context.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(delay)) {
+            self.checkSilence(context)
         }
     }
 
-    /// Ends the exchange once neither the request nor the response has advanced for `timeout`.
-    private func watch(_ context: ChannelHandlerContext, timeout: TimeAmount) {
-        timer?.cancel()
-        let nextCheck = min(lastProgress + timeout, .now() + .nanoseconds(timeout.nanoseconds / 4))
-        timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: nextCheck) {
-            guard let exchange = self.exchange else { return }
-            let backlog = context.channel.sendBacklog
-            // While the caller reads slowly, the silence is not the server's.
-            if backlog < self.backlog || !exchange.throttle.isOpen { self.lastProgress = .now() }
-            self.backlog = backlog
-            if .now() < self.lastProgress + timeout { return self.watch(context, timeout: timeout) }
-            self.end(context, .unreachable("timed out waiting for the server"), timedOut: true)
+    private func checkSilence(_ context: ChannelHandlerContext) {
+        guard let exchange, let timeout = exchange.timeout else { return }
+        let now: NIODeadline = .now()
+        let unsent: Int = context.channel.sendBacklog
+        // While the caller reads slowly, the silence is not the server's.
+        if unsent < backlog || !exchange.throttle.isOpen { lastProgress = now }
+        backlog = unsent
+        let liveness: Liveness? = exchange.grace?.liveness
+        let rule = SilenceRule(timeout: Duration(timeout), limit: exchange.grace?.limit ?? .zero)
+        let (verdict, next) = rule.verdict(
+            requestSilence: Duration(now - lastProgress),
+            serverSilence: Duration(now - (liveness?.lastHeard ?? lastProgress)))
+        if verdict == .giveUp {
+            return end(context, .unreachable("timed out waiting for the server"), timedOut: true)
         }
+        if verdict == .probe { liveness?.probe(timeout: timeout) }
+        watch(context, after: next)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard let exchange else { return context.close(promise: nil) }
         lastProgress = .now()
+        exchange.grace?.liveness.hear()
         switch unwrapInboundIn(data) {
         case .head(let head):
             (hasHead, staysOpen) = (true, head.isKeepAlive)

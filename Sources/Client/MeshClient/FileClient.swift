@@ -18,7 +18,7 @@ extension NodeClient {
 public struct FileClient: Sendable {
     let node: NodeClient
 
-    /// Stores a file of up to 64 MiB. Delete it like any record.
+    /// Stores a file of up to 64 MiB.
     public func put(
         _ namespace: String, _ key: String, body: [UInt8], contentType: String,
         options: NodeClient.WriteOptions = NodeClient.WriteOptions()
@@ -73,17 +73,34 @@ public struct FileClient: Sendable {
     public func get(
         _ namespace: String, _ key: String, site: String? = nil, to path: String
     ) async throws -> String {
+        try await download(namespace, key, site: site, to: path).contentType
+    }
+
+    /// Like `get(_:_:site:to:)`, and returns all of the file's metadata.
+    public func download(
+        _ namespace: String, _ key: String, site: String? = nil, to path: String
+    ) async throws -> RecordMetadata {
+        let call = APICall(path: APICall.target(namespace, key, site: site, under: "files"))
         let partial: URL = URL(fileURLWithPath: "\(path).\(UUID().uuidString).part")
         try Data().write(to: partial, options: .withoutOverwriting)
         // After a success there is nothing to remove, and after a failure its error matters more.
         defer { try? FileManager.default.removeItem(at: partial) }
         let file = try withCocoaErrors(writing: true) { try SystemFile(partial.path, for: .write) }
-        let type: String = try await get(namespace, key, site: site) { bytes in
+        let head: APIResponse = try await node.connection.download(call) { bytes in
             try withCocoaErrors(writing: true) { try file.write(bytes) }
         }
         // A network file system may report a failed write only now.
         try withCocoaErrors(writing: true) { try file.synchronize() }
         do { try SystemFile.move(partial.path, to: path) } catch { throw error.posixError }
-        return type
+        return try RecordMetadata(head)
+    }
+
+    /// Deletes a file.
+    public func delete(
+        _ namespace: String, _ key: String,
+        options: NodeClient.WriteOptions = NodeClient.WriteOptions()
+    ) async throws -> WriteView {
+        let path: String = APICall.target(namespace, key, site: options.site, under: "files")
+        return try await node.write(APICall(method: "DELETE", path: path), options: options)
     }
 }

@@ -78,7 +78,7 @@ struct HTTPConnection: Sendable {
     var partition: String?
     /// Is shared by the connections that try one write at different servers.
     var attempts: WriteAttempts?
-    var probe: Exchange.Probe?
+    var grace: Grace?
 
     private static func reason(_ error: any Error, at endpoint: Endpoint) -> String {
         let first = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
@@ -181,7 +181,7 @@ struct HTTPConnection: Sendable {
                 headers: headers),
             body: ByteBuffer(bytes: call.body), parts: continuation, throttle: throttle,
             timeout: timeout.map { TimeAmount($0 + call.wait) }, isReused: isReused,
-            release: keepAlive ? release : nil, upload: call.upload, probe: probe)
+            release: keepAlive ? release : nil, upload: call.upload, grace: grace)
         return (ResponseParts(stream: stream, throttle: throttle), exchange)
     }
 

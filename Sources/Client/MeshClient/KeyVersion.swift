@@ -15,6 +15,6 @@ package enum KeyVersion {
             throw ClientError.unexpected("reading a key returned the status \(status)")
         }
         let head = APIResponse(status: status, headers: headers, body: [])
-        return head.header("ETag")?.filter { $0 != "\"" }
+        return head.header("ETag")?.unquoted
     }
 }

@@ -169,19 +169,8 @@ public struct NodeClient: Sendable {
     public struct Value: Sendable {
         /// The bytes as they were written.
         public let body: [UInt8]
-        /// Their media type.
-        public let contentType: String
-        /// The key's version, for a conditional write.
-        public let etag: String
-        /// The number of concurrent versions beside this one.
-        public let siblings: Int
-        /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
-        public let expires: String?
-
-        /// Decodes the body as JSON.
-        public func decoded<Content: Decodable>(as type: Content.Type) throws -> Content {
-            try JSONDecoder().decode(type, from: Data(body))
-        }
+        /// The version, media type and other facts of the record.
+        public let metadata: RecordMetadata
     }
 
     /// Reads a key.
@@ -189,11 +178,7 @@ public struct NodeClient: Sendable {
     {
         let response = try await connection.perform(
             APICall(path: APICall.target(namespace, key, site: site)))
-        return Value(
-            body: response.body, contentType: response.header("Content-Type") ?? "",
-            etag: (response.header("ETag") ?? "").filter { $0 != "\"" },
-            siblings: response.header("Mesh-Siblings").flatMap { Int($0) } ?? 0,
-            expires: response.header("Mesh-Expires"))
+        return Value(body: response.body, metadata: try RecordMetadata(response))
     }
 
     /// All concurrent versions of a key, starting with the one that reads return.
@@ -202,7 +187,7 @@ public struct NodeClient: Sendable {
     ) async throws -> RecordsView {
         var path = APICall.target(namespace, key, site: site)
         path += (path.contains("?") ? "&" : "?") + "siblings=all"
-        var all: RecordsView = try await get(path)
+        var all = try RecordsView(await connection.perform(APICall(path: path)))
         while let next = all.next {
             let page: RecordsView = try await get(path + "&after=\(Path.escape(next))")
             all.records += page.records
@@ -230,7 +215,7 @@ public struct NodeClient: Sendable {
         if !values { path += "&values=false" }
         if let after { path += "&after=\(Path.escape(after))" }
         if let site { path += "&site=\(Path.escape(site))" }
-        return try await get(path)
+        return try RecordsView(await connection.perform(APICall(path: path)))
     }
 
     // MARK: Queries
@@ -293,7 +278,15 @@ public struct NodeClient: Sendable {
     public func changes(
         since cursor: String? = nil, namespace: String? = nil, follow: Bool = true
     ) async throws -> FeedLines {
-        var path = "/v1/changes?follow=\(follow)"
+        try await changes(since: cursor, namespace: namespace, follow: follow, options: .init())
+    }
+
+    /// Streams the changes that `options` select.
+    public func changes(
+        since cursor: String? = nil, namespace: String? = nil, follow: Bool = true,
+        options: FeedOptions
+    ) async throws -> FeedLines {
+        var path = "/v1/changes?follow=\(follow)" + options.parameters
         if let cursor { path += "&since=\(Path.escape(cursor))" }
         if let namespace { path += "&namespace=\(Path.escape(namespace))" }
         return FeedLines(lines: try await lines(path))

@@ -13,7 +13,7 @@ extension NodeClient {
     public struct WriteOptions: Sendable {
         /// The site to write to, if it is not the node's own.
         public var site: String?
-        /// The ETag that the key must have.
+        /// The ETag that the key must have, with or without quotes, or `*` for any value.
         public var ifMatch: String?
         /// Whether the key must hold no value.
         public var ifAbsent = false
@@ -30,9 +30,9 @@ extension NodeClient {
         /// The series from which a put takes the next receipt number. It needs an idempotency key.
         public var series: String?
         /// Whether an earlier attempt got no definite response. `SiteClient` tracks this.
-        public var isRetry: Bool = false
+        public var retry: Bool = false
         /// Whether a batch may skip the puts that would not change their register.
-        public var skipsUnchanged: Bool = false
+        public var skipUnchanged: Bool = false
 
         /// Creates the default options.
         public init() {}
@@ -82,7 +82,7 @@ extension NodeClient {
     ) async throws -> WriteView {
         var options = options
         // A new key would make a retry count twice, so a retry without its first key is refused.
-        if options.idempotencyKey == nil, !options.isRetry {
+        if options.idempotencyKey == nil, !options.retry {
             options.idempotencyKey = defaultKey ?? UUID().uuidString
         }
         let path: String = APICall.target(namespace, key + "/increment", site: options.site)
@@ -113,9 +113,9 @@ extension NodeClient {
 
     func write(_ call: APICall, options: WriteOptions) async throws -> WriteView {
         var call: APICall = call
-        let key: String? = options.isRetry ? connection.attempts?.repeatedKey : defaultKey
+        let key: String? = options.retry ? connection.attempts?.repeatedKey : defaultKey
         try call.apply(options, defaultKey: key)
-        return try Self.decode(try await connection.perform(call))
+        return try WriteView(withCountsOf: await connection.perform(call))
     }
 
     /// Writes a batch atomically.
@@ -133,7 +133,8 @@ extension NodeClient {
     public func batch(_ batch: BatchRequest, options: WriteOptions) async throws -> WriteView {
         try await write(
             "POST", "/v1/batch" + Path.site(options.site),
-            body: Array(try MeshJSON.encode(batch)), type: "application/json", options: options)
+            body: Array(try MeshJSON.encode(batch.withUnquotedTags)), type: "application/json",
+            options: options)
     }
 
     /// Writes a batch that is already encoded. It returns once that is durable, without results.
@@ -143,11 +144,36 @@ extension NodeClient {
     }
 }
 
+extension NodeClient.WriteOptions {
+    /// Another name for `retry`.
+    public var isRetry: Bool {
+        get { retry }
+        set { retry = newValue }
+    }
+
+    /// Another name for `skipUnchanged`.
+    public var skipsUnchanged: Bool {
+        get { skipUnchanged }
+        set { skipUnchanged = newValue }
+    }
+}
+
+extension BatchRequest {
+    /// Servers up to 0.3.0 take the quotes for a part of the tag.
+    fileprivate var withUnquotedTags: BatchRequest {
+        var batch: BatchRequest = self
+        for index in writes.indices {
+            batch.writes[index].ifMatch = writes[index].ifMatch?.unquoted
+        }
+        return batch
+    }
+}
+
 extension APICall {
     fileprivate mutating func apply(_ options: NodeClient.WriteOptions, defaultKey: String?) throws
     {
         // Refuse a retry without a key, because an older server would apply it as a new write.
-        if options.isRetry, options.idempotencyKey == nil, defaultKey == nil {
+        if options.retry, options.idempotencyKey == nil, defaultKey == nil {
             throw Problem(
                 .idempotencyKeyNeeded, "a retry needs the Idempotency-Key of its first attempt")
         }
@@ -159,10 +185,12 @@ extension APICall {
             path += (path.contains("?") ? "&" : "?") + "\(name)=\(Path.escape(value))"
         }
         wait = options.wait.flatMap { Duration(wait: $0) } ?? .zero
-        isRetry = options.isRetry
-        if let tag = options.ifMatch { headers.append(("If-Match", "\"\(tag)\"")) }
+        isRetry = options.retry
+        if let tag = options.ifMatch {
+            headers.append(("If-Match", tag == "*" ? tag : "\"\(tag.unquoted)\""))
+        }
         if let origin = options.origin { headers.append(("Mesh-Origin", origin)) }
-        if options.skipsUnchanged { headers.append(("Prefer", WriteCounts.preference)) }
+        if options.skipUnchanged { headers.append(("Prefer", WriteCounts.preference)) }
         if options.ifAbsent { headers.append(("If-None-Match", "*")) }
         if let name = options.idempotencyKey ?? defaultKey {
             headers.append(("Idempotency-Key", name))

@@ -15,8 +15,8 @@ public import MeshAPI
 /// attempts of a write share one idempotency key, so the write takes effect once.
 public actor SiteClient {
     private static let timeout = Duration.seconds(3)
-    /// How long a feed may be silent. Servers send a heartbeat every 15 seconds.
-    private static let feedTimeout = Duration.seconds(40)
+    /// How long a live server may leave a request silent. A feed has a heartbeat every 15 seconds.
+    private static let silenceMax = Duration.seconds(40)
     private static let refreshInterval = Duration.seconds(30)
     private static let serversMax = 64
 
@@ -28,6 +28,7 @@ public actor SiteClient {
     private let isEncrypted: Bool
     /// In order of preference.
     private var urls: [String]
+    private var livenessByURL: [String: Liveness] = [:]
     private var lastRefresh: ContinuousClock.Instant?
 
     /// Creates a client without connecting.
@@ -41,7 +42,8 @@ public actor SiteClient {
         try self.init(urls, token: token, authority: authority, timeout: Self.timeout)
     }
 
-    /// Creates a client that tries the next server when one has been silent for `timeout`.
+    /// Creates a client that tries the next server when one has been silent for `timeout`, to its
+    /// probes too.
     public init(_ urls: [String], token: String?, authority: String? = nil, timeout: Duration)
         throws
     {
@@ -60,8 +62,8 @@ public actor SiteClient {
     /// All writes in one call share an idempotency key. Write only once per call, and use `batch`
     /// for several records.
     ///
-    /// - Parameter limit: the total time, after which the last failure is thrown. A write may have
-    ///   taken effect even so, which `write` reports.
+    /// - Parameter limit: the time after which no attempt starts and the last failure is thrown.
+    ///   A write may have taken effect even so, which `write` reports.
     public func ask<Answer: Sendable>(
         within limit: Duration = .seconds(10),
         _ work: @Sendable (NodeClient) async throws -> Answer
@@ -73,7 +75,7 @@ public actor SiteClient {
     ///
     /// - Parameter key: an idempotency key that may have been sent before, as in `OutcomeUnknown`.
     /// - Throws: `OutcomeUnknown` if the write may have taken effect. After any other error, it has
-    ///   no effect.
+    ///   no effect. `FailureOutcome` classifies all of them.
     public func write(
         repeating key: String? = nil, within limit: Duration = .seconds(10),
         _ work: @Sendable (NodeClient) async throws -> WriteView
@@ -91,7 +93,8 @@ public actor SiteClient {
             guard isInDoubt(error) || (attempts.isUndecided && RetryAdvice(error) == .later) else {
                 throw error
             }
-            throw OutcomeUnknown(idempotencyKey: attempts.key, cause: error)
+            throw OutcomeUnknown(
+                idempotencyKey: attempts.key, cause: error, mayBeApplied: attempts.mayBeApplied)
         }
     }
 
@@ -109,12 +112,16 @@ public actor SiteClient {
             // refusal is thrown only after the round, and only if no other server may yet accept.
             var outdated: Problem?
             var mayBeOverruled: Bool = false
+            var refuser: String?
+            let knownCount: Int = urls.count
             for url in urls where ContinuousClock.now < deadline {
-                // One attempt gets at most half of the remaining time, in case its host is dead.
-                let timeout = min(self.timeout, (deadline - ContinuousClock.now) / 2)
-                guard let client = client(url, timeout, key: key, attempts: attempts) else {
+                // One attempt may stall for half of the remaining time, so that another can follow.
+                let share: Duration = (deadline - ContinuousClock.now) / 2
+                guard var client = client(url, min(timeout, share), key: key, attempts: attempts)
+                else {
                     continue
                 }
+                client.connection.grace = grace(at: url, for: client, limit: share)
                 do {
                     let response = try await work(client)
                     promote(url)
@@ -123,6 +130,7 @@ public actor SiteClient {
                     let advice = classify(error)
                     if advice == .final, let problem = error as? Problem, problem.mayBeOutdated {
                         outdated = problem
+                        refuser = url
                         continue
                     }
                     if advice == .later, error is Problem || attempts.mayBeApplied {
@@ -133,10 +141,15 @@ public actor SiteClient {
                         throw error
                     }
                     isRetryable = isRetryable || advice == .later
-                    failure = error
+                    // An outdated server does not know delegated tokens.
+                    if error.isUnauthorised { refuser = url }
+                    // A server that is off must not hide that the token is wrong.
+                    if error is Problem || !failure.isUnauthorised { failure = error }
                     demote(url)
                 }
             }
+            if let refuser { await discover(at: refuser) }
+            if urls.count > knownCount, ContinuousClock.now < deadline { continue }
             if let outdated, !mayBeOverruled { throw outdated }
             guard isRetryable, ContinuousClock.now + pause < deadline else { throw failure }
             try await Task.sleep(for: pause)
@@ -153,7 +166,21 @@ public actor SiteClient {
     public nonisolated func changes(since cursor: String? = nil, namespace: String? = nil)
         -> SiteFeed
     {
-        SiteFeed(site: self, cursor: cursor, namespace: namespace)
+        changes(since: cursor, namespace: namespace, options: FeedOptions())
+    }
+
+    /// Streams the changes that `options` select.
+    ///
+    /// - Parameter onWarning: receives a server's warning about the feed at each connection.
+    public nonisolated func changes(
+        since cursor: String? = nil, namespace: String? = nil, options: FeedOptions,
+        onWarning: (@Sendable (String) -> Void)? = nil
+    ) -> SiteFeed {
+        SiteFeed(site: self, cursor: cursor) { client, cursor in
+            var client: NodeClient = client
+            client.onWarning = onWarning
+            return try await client.changes(since: cursor, namespace: namespace, options: options)
+        }
     }
 
     /// Whether and where a failed request is worth retrying.
@@ -190,21 +217,23 @@ public actor SiteClient {
     /// The preferred server, with a client whose timeout suits a feed.
     func preferred() -> (url: String, client: NodeClient)? {
         urls.lazy.compactMap { url in
-            self.client(url, Self.feedTimeout, key: nil).map { (url, $0) }
+            self.client(url, Self.silenceMax, key: nil).map { (url, $0) }
         }.first
     }
 
     /// Like `preferred`, with a probe that ends the feed soon after the server stops responding.
     func preferredWithProbe() -> (url: String, client: NodeClient)? {
-        guard var server = preferred(), let prober = client(server.url, backgroundTimeout, key: nil)
+        let feedTimeout: Duration = min(backgroundTimeout * 2, Self.silenceMax)
+        guard let url = preferred()?.url, var client = client(url, feedTimeout, key: nil)
         else { return nil }
-        server.client.connection.probe = Exchange.Probe(interval: backgroundTimeout) {
-            do { _ = try await prober.connection.perform(APICall(path: "/healthz")) } catch {
-                return error is Problem
-            }
-            return true
-        }
-        return server
+        client.connection.grace = grace(at: url, for: client, limit: Self.silenceMax)
+        return (url, client)
+    }
+
+    private func grace(at url: String, for client: NodeClient, limit: Duration) -> Grace {
+        let liveness = livenessByURL[url] ?? Liveness(of: client.connection.endpoint, pool: pool)
+        livenessByURL[url] = liveness
+        return Grace(liveness: liveness, limit: min(limit, Self.silenceMax))
     }
 
     /// Moves a server to the end of the order of preference.
@@ -236,10 +265,27 @@ public actor SiteClient {
         }
     }
 
+    /// Asks a server that has refused the client for the others, unless a success has done so.
+    func discover(at url: String) async {
+        // The list is public, and the token may be what the server refuses.
+        guard lastRefresh == nil,
+            let endpoint = Endpoint(url: url, token: nil, authority: authority)
+        else { return }
+        let client = NodeClient(endpoint, timeout: timeout, defaultKey: nil, pool)
+        // If this fails, the caller reports the refusal.
+        if let found = try? await client.servers() { learn(found) }
+    }
+
     private func learn(_ site: ServersView) {
         for url in site.servers.flatMap(\.urls)
         where !urls.contains(url) && urls.count < Self.serversMax {
             if !isEncrypted || url.hasPrefix("https:") { urls.append(url) }
         }
+    }
+}
+
+extension Error {
+    fileprivate var isUnauthorised: Bool {
+        (self as? Problem)?.code == ErrorCode.unauthorised.rawValue
     }
 }

@@ -6,11 +6,12 @@ public import MeshAPI
 public struct SiteFeed: AsyncSequence, Sendable {
     let site: SiteClient
     let cursor: String?
-    let namespace: String?
+    /// Requests the feed from a server, after a cursor.
+    let open: @Sendable (NodeClient, String?) async throws -> FeedLines
 
     /// Starts reading the feed.
     public func makeAsyncIterator() -> Iterator {
-        Iterator(site: site, namespace: namespace, cursor: cursor)
+        Iterator(self)
     }
 
     /// Reads the feed.
@@ -18,15 +19,17 @@ public struct SiteFeed: AsyncSequence, Sendable {
         /// How long to retry refusals, because other servers may not have reached the cursor yet.
         private static let refusalTimeout = Duration.seconds(10)
 
-        private let site: SiteClient
-        private let namespace: String?
+        private let feed: SiteFeed
+        private var site: SiteClient { feed.site }
         /// The last checkpoint, from which the next server resumes.
         private var cursor: String?
         private var server: (url: String, lines: FeedLines.Iterator)?
+        private var lastTried: String?
         private var firstRefusal: ContinuousClock.Instant?
 
-        init(site: SiteClient, namespace: String?, cursor: String?) {
-            (self.site, self.namespace, self.cursor) = (site, namespace, cursor)
+        init(_ feed: SiteFeed) {
+            self.feed = feed
+            cursor = feed.cursor
         }
 
         /// Returns the next change or checkpoint, and never nil.
@@ -50,6 +53,7 @@ public struct SiteFeed: AsyncSequence, Sendable {
                     case .final: throw error
                     case .later: break
                     case .elsewhere:
+                        if let lastTried { await site.discover(at: lastTried) }
                         let first = firstRefusal ?? ContinuousClock.now
                         firstRefusal = first
                         guard ContinuousClock.now < first + Self.refusalTimeout else { throw error }
@@ -66,7 +70,8 @@ public struct SiteFeed: AsyncSequence, Sendable {
                 // Rank the server last in case the request fails. Its first line ranks it first
                 // again.
                 await site.demote(url)
-                let lines = try await client.changes(since: cursor, namespace: namespace)
+                lastTried = url
+                let lines = try await feed.open(client, cursor)
                 var iterator = lines.makeAsyncIterator()
                 guard let line = try await iterator.next(isolation: isolation) else { return nil }
                 await site.promote(url)

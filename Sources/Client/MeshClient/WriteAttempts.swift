@@ -9,14 +9,6 @@ internal import Synchronization
     internal import Foundation
 #endif
 
-/// The error for a write that may have taken effect, or may do so later. It is not a refusal.
-public struct OutcomeUnknown: Error, Sendable {
-    /// Pass this to `SiteClient.write(repeating:within:_:)` with the same write.
-    public let idempotencyKey: String
-    /// The failure of the last attempt.
-    public let cause: any Error
-}
-
 /// Tracks whether any attempt to send one write may have taken effect, or may do so later.
 final class WriteAttempts: Sendable {
     private struct State {
@@ -63,7 +55,8 @@ final class WriteAttempts: Sendable {
 extension Problem {
     /// Whether a server of a later release may accept the request.
     var mayBeOutdated: Bool {
-        code == ErrorCode.unknownParameter.rawValue || code == ErrorCode.badJSON.rawValue
+        let codes: [ErrorCode] = [.unknownParameter, .badJSON, .badAck]
+        return status == 405 || codes.contains { $0.rawValue == code }
     }
 
     /// Whether this refusal of a retry proves that earlier attempts had no effect either. A token

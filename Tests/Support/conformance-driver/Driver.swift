@@ -36,25 +36,24 @@ struct Driver: Sendable {
     }
 
     private static func reply(to error: any Error) -> [String: Any] {
-        switch error {
-        case let unknown as OutcomeUnknown:
-            ["error": "unknown", "idempotency_key": unknown.idempotencyKey]
-        case let problem as Problem where problem.status < 500:
-            ["error": "refused", "code": problem.code]
-        case is Problem, ClientError.unreachable: ["error": "unreachable"]
-        default: ["error": "other", "detail": "\(error)"]
+        guard let outcome = FailureOutcome(error) else {
+            return ["error": "other", "detail": "\(error)"]
         }
+        var reply: [String: Any] = ["error": outcome.rawValue]
+        if let problem = error as? Problem { reply["code"] = problem.code }
+        if let unknown = error as? OutcomeUnknown {
+            reply["idempotency_key"] = unknown.idempotencyKey
+        }
+        return reply
     }
 
     private func perform(_ request: Request) async throws -> Any {
         let operation: String = try request.required("op")
         let namespace: String = request.optional("namespace") ?? ""
-        let key: String = request.optional("key") ?? ""
-        let options: NodeClient.WriteOptions = request.options
-        let write: @Sendable (NodeClient) async throws -> WriteView
         switch operation {
-        case "get": return try await value(of: key, in: namespace)
-        case "list": return try await list(namespace, prefix: try request.required("prefix"))
+        case "call": return try await call(try request.required("call"), request.flattened)
+        case "get": return try await call(operation, request)
+        case "list": return try await list(namespace, request).records.map(\.key)
         case "query": return try await query(namespace, request)
         case "feed":
             follow(
@@ -62,11 +61,68 @@ struct Driver: Sendable {
                 id: try encodeJSON(request.required("id")))
             return NSNull()
         case "get_file":
-            let path: String = try request.required("path")
-            _ = try await site.ask(within: timeout) {
-                try await $0.files.get(namespace, key, to: path)
-            }
+            _ = try await call(operation, request)
             return NSNull()
+        case "get_files":
+            try await download(
+                try request.required("keys"), of: namespace, to: try request.required("folder"))
+            return NSNull()
+        default:
+            return try await write(
+                operation, request, repeating: request.optional("idempotency_key"))
+        }
+    }
+
+    private func call(_ name: String, _ request: Request) async throws -> Any {
+        let namespace: String = request.optional("namespace") ?? ""
+        let key: String = request.optional("key") ?? ""
+        let owner: String? = request.optional("site")
+        let result: Any
+        switch name {
+        case "get": return try await value(of: key, in: namespace, at: owner)
+        case "get_file":
+            let path: String = try request.required("path")
+            let metadata: RecordMetadata = try await site.ask(within: timeout) {
+                try await $0.files.download(namespace, key, site: owner, to: path)
+            }
+            result = metadata
+        case "list": result = try await list(namespace, request)
+        case "query": result = try await site.query(try request.query(), as: JSONTree?.self)
+        case "sql":
+            let params: [String] = request.optional("params") ?? []
+            result = try await site.sql(
+                try request.required("sql"), params: params.map(JSONTree.string),
+                seconds: request.optional("seconds"), partial: true, within: timeout)
+        case "statement":
+            result = try await site.statement(
+                try request.required("name"), partial: true, within: timeout)
+        case "changes":
+            let feed: SiteFeed = site.changes(
+                since: request.optional("since"), namespace: namespace, options: request.feedOptions
+            )
+            for try await case .change(let record) in feed { return try reflect(record) }
+            return NSNull()
+        case "delegate": result = try await site.delegate(request.delegation, within: timeout)
+        default:
+            // The client refuses a retry without a key.
+            return try await write(
+                name, request, repeating: request.options.retry ? UUID().uuidString : nil)
+        }
+        return try reflect(result)
+    }
+
+    private func write(_ operation: String, _ request: Request, repeating repeated: String?)
+        async throws -> Any
+    {
+        let namespace: String = request.optional("namespace") ?? ""
+        let key: String = request.optional("key") ?? ""
+        let options: NodeClient.WriteOptions = request.options
+        let write: @Sendable (NodeClient) async throws -> WriteView
+        switch operation {
+        case "patch":
+            let patch: [UInt8] = Array(try encodeJSON(request.required("value")))
+            write = { try await $0.patch(namespace, key, patch: patch, options: options) }
+        case "delete_file": write = { try await $0.files.delete(namespace, key, options: options) }
         case "put":
             let body: [UInt8] = Array(try encodeJSON(request.required("value")))
             write = {
@@ -86,42 +142,43 @@ struct Driver: Sendable {
             write = { try await $0.batch(batch, options: options) }
         case "put_file":
             let path: String = try request.required("path")
-            let type: String = try request.required("type")
+            let type: String = request.optional("type") ?? "application/octet-stream"
             write = {
                 try await $0.files.put(
                     namespace, key, from: path, contentType: type, options: options)
             }
         default: throw Request.Malformed(member: "op")
         }
-        let repeated: String? = request.optional("idempotency_key")
-        let view: WriteView = try await site.write(repeating: repeated, within: timeout, write)
-        return try JSONSerialization.jsonObject(with: try MeshJSON.encode(view))
+        return try reflect(await site.write(repeating: repeated, within: timeout, write))
     }
 
-    private func value(of key: String, in namespace: String) async throws -> Any {
-        do {
-            let found: NodeClient.Value = try await site.ask(within: timeout) {
-                try await $0.value(namespace, key)
+    private func value(of key: String, in namespace: String, at owner: String?) async throws -> Any
+    {
+        guard let found = try await site.get(namespace, key, site: owner, within: timeout),
+            var members = try reflect(found.metadata) as? [String: Any]
+        else { return NSNull() }
+        members["value"] = try JSONSerialization.jsonObject(
+            with: Data(found.body), options: .fragmentsAllowed)
+        return members
+    }
+
+    private func download(_ keys: [String], of namespace: String, to folder: String) async throws {
+        try await withThrowingDiscardingTaskGroup { group in
+            for key in keys {
+                group.addTask {
+                    _ = try await site.ask(within: timeout) {
+                        try await $0.files.get(namespace, key, to: "\(folder)/\(key)")
+                    }
+                }
             }
-            let value: Any = try JSONSerialization.jsonObject(
-                with: Data(found.body), options: .fragmentsAllowed)
-            return ["value": value, "etag": "\"\(found.etag)\""] as [String: Any]
-        } catch let problem as Problem where problem.code == ErrorCode.notFound.rawValue {
-            return NSNull()
         }
     }
 
-    private func list(_ namespace: String, prefix: String) async throws -> [String] {
-        var keys: [String] = []
-        var next: String?
-        repeat {
-            let page: RecordsView = try await site.ask(within: timeout) { [next] in
-                try await $0.list(namespace, prefix: prefix, after: next, values: false)
-            }
-            keys += page.records.map(\.key)
-            next = page.next
-        } while next != nil
-        return keys
+    private func list(_ namespace: String, _ request: Request) async throws -> RecordsView {
+        try await site.list(
+            namespace, prefix: request.optional("prefix") ?? "", after: request.optional("after"),
+            site: request.optional("site"), values: request.optional("values") ?? true,
+            within: timeout)
     }
 
     private func query(_ namespace: String, _ request: Request) async throws -> [String] {
@@ -135,7 +192,7 @@ struct Driver: Sendable {
         repeat {
             let page: QueryResult<AnyValue> = try await site.query(query, as: AnyValue.self)
             keys += page.records.map(\.key)
-            query.page = page.nextPage
+            query.page = page.page
         } while query.page != nil
         return keys
     }

@@ -85,7 +85,7 @@ enum ManualExamples {
         repeat {
             let result = try await site.query(query, as: Order.self)
             orders += result.records.map(\.value)
-            query.page = result.nextPage
+            query.page = result.page
         } while query.page != nil
         return orders
     }

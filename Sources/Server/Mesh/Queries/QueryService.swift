@@ -27,7 +27,9 @@ public struct QueryService: Sendable {
         _ query: RecordQuery, as type: Value.Type
     ) async throws(MeshError) -> QueryResult<Value> {
         let json = try await store.readers.perform {
-            try await result(of: try parse(try query.json(), in: query.namespace), as: .local).json
+            try await query.finalResult { body in
+                try await result(of: try parse(body, in: query.namespace), as: .local).json
+            }
         }
         do { return try QueryResult(json: json) } catch {
             throw MeshError(.badJSON, "a value cannot be decoded as \(type): \(error)")
