@@ -74,6 +74,7 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
     private func refuse(_ context: ChannelHandlerContext) {
         let text = """
             HTTP/1.1 503 Service Unavailable\r\nServer: \(serverName)\r\nConnection: close\r
+            Cache-Control: no-store\r
             Retry-After: \(HTTPServer.retryAfterSeconds)\r\nContent-Length: 0\r\n\r\n
             """
         let channel = context.channel

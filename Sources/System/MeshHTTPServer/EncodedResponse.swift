@@ -45,6 +45,10 @@ struct EncodedResponse {
         head.append(UInt8(ascii: " "))
         head.append(line: response.status.reasonPhrase)
         for (name, value) in fields.entries { head.append(field: name, value: value) }
+        // A cache may keep any response that says nothing (RFC 9111, §4.2.2).
+        if !fields.has(.cacheControl) { head.append(line: "Cache-Control: no-store") }
+        // nginx would hold back the events of a feed until they fill its buffer.
+        if needsLength, length == nil { head.append(line: "X-Accel-Buffering: no") }
         dateRange = head.count..<(head.count + dateLines.utf8.count)
         head.append(text: dateLines)
         if let length { head.append(field: .contentLength, value: length) }

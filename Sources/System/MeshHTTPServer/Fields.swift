@@ -75,8 +75,9 @@ package struct FieldName: Equatable, Sendable {
     package static let xContentTypeOptions = FieldName("X-Content-Type-Options")
 
     /// The headers that mark a request as forwarded by a proxy (RFC 7239 and its predecessors).
-    package static let proxyHeaders = ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"]
-        .map { FieldName($0) }
+    package static let proxyHeaders = [
+        "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP", "Via",
+    ].map { FieldName($0) }
 }
 
 /// The header fields of a request or a response.

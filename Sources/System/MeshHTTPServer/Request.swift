@@ -31,6 +31,7 @@ package struct Request: Sendable {
     package var headers: Fields { head.headers }
     /// The host from an absolute target, or else from the `Host` header (RFC 9112, §3.2).
     package var authority: String { head.authority }
+    package var isHTTP10: Bool { head.framing.isHTTP10 }
     /// Whether the server could repeat its response. See `ReplayCache`.
     package var isReplayable: Bool { head.cacheKey != nil }
 

@@ -29,7 +29,6 @@ struct LockedHandler: RequestHandler {
     func response(for error: any Error) -> Response { Response(error: error) }
 
     func decorate(_ response: inout Response, for request: Request) {
-        response.headers[.cacheControl] = "no-store"
         if !response.headers.has(.contentSecurityPolicy) {
             response.headers.add(Gatekeeper.sandboxHeaders)
         }

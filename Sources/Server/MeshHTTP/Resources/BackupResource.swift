@@ -17,7 +17,7 @@ struct BackupResource: Sendable {
         }
         let backup = try await backups.begin(includingContent: includesContent)
         return Response(
-            status: .ok, headers: [.contentType: "application/x-tar", .cacheControl: "no-store"],
+            status: .ok, headers: [.contentType: "application/x-tar"],
             body: .stream { writer in
                 try await backup.send { try await writer.write(ByteBuffer(bytes: $0)) }
             })

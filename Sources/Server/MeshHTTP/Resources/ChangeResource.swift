@@ -56,7 +56,7 @@ extension Response {
         send: @escaping @Sendable (ResponseWriter) async throws -> Void
     ) -> Response {
         var response = Response(
-            status: .ok, headers: [.contentType: type, .cacheControl: "no-store"],
+            status: .ok, headers: [.contentType: type],
             body: .stream { writer in
                 defer { claim.release() }
                 try await send(writer)

@@ -38,7 +38,7 @@ struct ContentPassResource {
             origin: origins.content(for: call.request.authority),
             obstacle: origins.contentObstacle(for: call.request.authority)?.rawValue,
             pages: content.served.filter { Self.hasStartPage($0.value.active) }.keys.sorted())
-        return try .json(view, headers: [.cacheControl: "no-store"])
+        return try .json(view)
     }
 
     /// Moves a link's pass into a cookie, which the page's images and scripts then send too.
@@ -61,7 +61,7 @@ struct ContentPassResource {
             "\(Self.name)=\(secret); Path=/content/; Max-Age=\(seconds); HttpOnly; SameSite=Lax"
         return Response(
             status: .seeOther,
-            headers: [.location: location, .setCookie: cookie, .cacheControl: "no-store"])
+            headers: [.location: location, .setCookie: cookie])
     }
 
     /// The client that was issued the pass in the request's cookie; nil without a valid pass.

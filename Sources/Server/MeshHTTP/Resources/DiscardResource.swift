@@ -26,7 +26,7 @@ enum DiscardResource {
                         from: try call.subject())
                 return Response(
                     status: .ok,
-                    headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],
+                    headers: [.contentType: "application/x-ndjson"],
                     body: .stream { writer in
                         try await export { try await writer.write(ByteBuffer(bytes: $0)) }
                     })

@@ -98,7 +98,7 @@ struct QueryResource: Sendable {
     private func respond(with result: (json: [UInt8], tag: String), _ call: Call) throws -> Response
     {
         let (json, tag) = result
-        let headers: Fields = [.eTag: "\"\(tag)\""]
+        let headers: Fields = [.eTag: "\"\(tag)\"", .cacheControl: "no-cache"]
         if call.request.headers[.ifNoneMatch].flatMap({ TagList($0) })?.contains(tag) == true {
             return Response(status: .notModified, headers: headers)
         }

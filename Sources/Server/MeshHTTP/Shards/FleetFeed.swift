@@ -80,7 +80,7 @@ struct FleetFeed: Sendable {
     func pages() async throws -> Response {
         var response = Response(
             status: .ok,
-            headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],
+            headers: [.contentType: "application/x-ndjson"],
             body: .stream { try await merge(into: $0) })
         response.isEndless = follows
         return try await forwarder.resources.notices.annotated(
