@@ -20,7 +20,8 @@ from pathlib import Path
 
 HOST: str = "127.0.0.1"
 # These are below the ephemeral range, so an outgoing connection cannot take the port of a killed server.
-PORTS: range = range(10_000, 30_000)
+# The next 10,000 are the servers' page ports.
+PORTS: range = range(10_000, 20_000)
 
 
 @dataclass(frozen=True)

@@ -21,7 +21,8 @@ SWIFT_TESTS: Path = TOP / ".build/debug/holdfastPackageTests.xctest"
 T = TypeVar("T")
 
 # Below the kernel's ephemeral range, so an outgoing connection cannot take the port of a stopped server.
-_ports: list[int] = random.SystemRandom().sample(range(10_000, 30_000), 20_000)
+# The next 10,000 are the servers' page ports.
+_ports: list[int] = random.SystemRandom().sample(range(10_000, 20_000), 10_000)
 
 
 @functools.cache

@@ -63,6 +63,10 @@ class Server:
         self.address = f"127.0.0.1:{free_port()}"
 
     @property
+    def page_port(self) -> int:
+        return self.http_port + 10_000
+
+    @property
     def flags(self) -> list[str]:
         return [
             f"--data={self.data}",

@@ -16,13 +16,13 @@ x-server: &server
 services:
   centre:
     <<: *server
-    ports: ["127.0.0.1:7373:7373"]
+    ports: ["127.0.0.1:7373:7373", "127.0.0.1:17373:17373"]
     volumes: ["centre:/var/lib/mesh"]
     secrets: [{source: centre, target: ticket}]
 
   till-1:
     <<: *server
-    ports: ["127.0.0.1:7383:7373"]
+    ports: ["127.0.0.1:7383:7373", "127.0.0.1:17383:17373"]
     volumes: ["till-1:/var/lib/mesh"]
     secrets: [{source: till-1, target: ticket}]
 

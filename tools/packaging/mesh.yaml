@@ -16,6 +16,7 @@
 #  tls: {certificate: /etc/mesh/site.crt, key: /etc/mesh/site.key}
 
 #content:
+#  listen: auto                  # Browsers open published pages on the HTTP port plus 10000, apart from the console.
 #  rate: 0                       # Limit downloads of releases from other sites, in KiB/s. 0 is unlimited.
 #  hours: 22:00-06:00            # Download them only during these hours. By default, at any time.
 

@@ -22,6 +22,8 @@ public struct CallerView: Codable, Sendable {
     public var sharesOrigin = false
     /// Where the API listens, as a URL. Only the admin socket reports it.
     public var listenUrl: String?
+    /// The port of published pages, if `content.listen` is `auto`.
+    public var pagePort: UInt16?
 
     /// Creates a view.
     public init(kind: String, mesh: String, site: String, node: String, role: String) {

@@ -128,7 +128,8 @@ extension RootDocument.Version {
         threshold = fields.threshold
         rootKeys = fields.roots
         enrolKeys = fields.enrol
-        revokeKeys = fields.revoke
+        revokeKeys = fields.revoke.filter { $0 != RootDocument.separatePagesSignal }
+        signalsSeparatePages = revokeKeys.count < fields.revoke.count
         link = fields.link
         self.body = body
         self.signatures = signatures

@@ -4,11 +4,15 @@ import FoundationEssentials
 import Glibc
 import Logging
 import Mesh
+import MeshClient
+import MeshCrypto
 import MeshHTTP
+import MeshIdentity
 import MeshProcess
 import MeshSQLite
 import MeshSetup
 import MeshStore
+import MeshTrust
 import UnixSignals
 
 /// Runs one server in this process, from unlocking to shutdown or reload.
@@ -47,23 +51,39 @@ struct ServerProcess {
         setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
     }
 
+    /// Completes the API's settings with the default that the mesh was created with.
+    private func apiConfiguration() throws -> APIConfiguration {
+        var api: APIConfiguration = settings.api
+        api.logTail = { LogTail.all }
+        let listeners: [Listener] = Listener.all(in: settings)
+        try Sodium.start()
+        // Opening the store explains a missing or corrupt root document, and ends the start.
+        let root: RootDocument? = try? settings.mesh.directory.root()
+        guard api.usesPagePort == nil, root?.separatesPages == true,
+            let http: Listener = listeners.first(where: { $0.setting == "http.listen" })
+        else { return api }
+        // A default must not take a port that the settings give to another listener.
+        let pages: Listener = http.on(port: Int(PagePort.of(apiPort: UInt16(clamping: http.port))))
+        if !listeners.contains(where: pages.collides) { api.usesPagePort = true }
+        return api
+    }
+
     private func serve(ready: @escaping @Sendable () -> Void) async throws {
         let logger = Logger(label: "mesh")
         let files: SettingsWatch = SettingsWatch(source: source, settings: settings)
         let inherited: Result<OpenSockets, any Error> = Result { try OpenSockets() }
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
+        let configuration: APIConfiguration = try apiConfiguration()
         let key = try await Unlocking.key(
             settings.mesh, known: KeyHandover.take(), logger: logger
         ) {
             report("locked; waiting for a server that holds the encryption key")
             ServiceManager.notifyWaiting("locked: waiting for the encryption key")
-        } whileLocked: { [api = settings.api] lock in
-            await LockedAPIServer(lock: lock, configuration: api, logger: logger).run()
+        } whileLocked: { lock in
+            await LockedAPIServer(lock: lock, configuration: configuration, logger: logger).run()
         }
         let node = try await settings.store.open(
             settings.mesh, api: settings.api, key: key, logger: logger)
-        var configuration = settings.api
-        configuration.logTail = { LogTail.all }
         let api = APIServer(node: node, configuration: configuration, logger: logger)
         let readiness = Readiness(expected: 1 + api.endpoints) {
             // A settings check that inherited a listener would block its port during a restart.

@@ -11,6 +11,10 @@ internal import NIOHTTP1
 final class APIHandler: RequestHandler {
     enum Audience {
         case operators, apps, content, monitors
+        /// Published pages on the page port. They get what apps get, except the console.
+        case pages
+
+        var usesAPI: Bool { self == .apps || self == .pages }
     }
 
     /// What admission learns about a request. It survives a thrown error, unlike the verdict.
@@ -69,7 +73,7 @@ final class APIHandler: RequestHandler {
         } catch {
             admission = Admission(.respond(Response(error: error)), headers: findings.headers)
         }
-        if audience == .apps || audience == .content {
+        if audience.usesAPI || audience == .content {
             admission.observer = findings.observer.observe
         }
         return admission
@@ -95,17 +99,23 @@ final class APIHandler: RequestHandler {
         for warning in HeaderCheck.warnings(about: request, given: response) {
             response.addWarning(warning)
         }
-        // Only published content may run as a web page.
-        if !request.path.hasPrefix("/content/") { response.headers.add(Gatekeeper.sandboxHeaders) }
+        // Only published content may run as a page, and only on the page port if there is one.
+        if !request.path.hasPrefix("/content/") {
+            response.headers.add(Gatekeeper.sandboxHeaders)
+        } else if redirectsPages {
+            response.headers.add(.contentSecurityPolicy, "sandbox")
+        }
     }
 
     func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {
         meter.record(status, since: start)
     }
 
+    private var redirectsPages: Bool { audience == .apps && configuration.hasPagePort }
+
     private var servesContent: Bool {
         switch audience {
-        case .operators, .content: true
+        case .operators, .content, .pages: true
         case .apps: configuration.contentListen == nil
         case .monitors: false
         }
@@ -115,7 +125,7 @@ final class APIHandler: RequestHandler {
         if request.path == "/healthz" { return .respond(.plain("ok\n")) }
         if audience == .monitors { return try verdictForMonitor(request) }
         // An encrypted server may get its key from a peer while someone is typing an unlock code.
-        if audience == .apps, request.path == UnlockPage.path {
+        if audience.usesAPI, request.path == UnlockPage.path {
             try gate.checkHost(request)
             try countRequest(request, of: .anonymous)
             return .respond(UnlockPage.unlocked)
@@ -126,23 +136,17 @@ final class APIHandler: RequestHandler {
         if servesContent, request.path.hasPrefix("/content/"),
             request.method == .GET || request.method == .HEAD
         {
-            if let response = try resources.contentPass.redeem(request) {
-                try gate.checkHost(request)
-                try countRequest(request, of: .anonymous)
-                return .respond(response)
-            }
-            findings.client = try viewer(of: request, for: &findings.observer)
-            let answer = try ContentFileResource(content: content).get(request)
-            if case .now(let response) = answer { return .respond(response) }
-            let memory = QuotaClaim(on: limits.bodies, for: Access.anonymous.owner)
-            return .accept(
-                Acceptance(limit: .document, memory: memory, isUrgent: true) { _ in answer })
+            return try verdictForContent(request, findings: &findings)
         }
-        if audience == .apps, ConsoleResource.serves(request) {
+        if audience.usesAPI, ConsoleResource.serves(request) {
             try gate.checkHost(request)
+            if audience == .pages {
+                throw Problem.notFound(
+                    "this port serves pages under /content/; the console is on http.listen")
+            }
             return .respond(try ConsoleResource.get(request))
         }
-        if audience == .apps, RouteTable.isPublic(request) {
+        if audience.usesAPI, RouteTable.isPublic(request) {
             try gate.checkHost(request)
             try countRequest(request, of: .anonymous)
             let match: RouteTable.Match = try RouteTable.match(request)
@@ -190,6 +194,23 @@ final class APIHandler: RequestHandler {
         {
             headers.add([.warning: warning])
         }
+    }
+
+    private func verdictForContent(_ request: Request, findings: inout Findings) throws
+        -> Admission.Verdict
+    {
+        let redirect: Response? = redirectsPages ? try resources.pages.redirect(request) : nil
+        if let response = try redirect ?? resources.contentPass.redeem(request) {
+            try gate.checkHost(request)
+            try countRequest(request, of: .anonymous)
+            return .respond(response)
+        }
+        findings.client = try viewer(of: request, for: &findings.observer)
+        let answer = try ContentFileResource(content: content).get(request)
+        if case .now(let response) = answer { return .respond(response) }
+        let memory = QuotaClaim(on: limits.bodies, for: Access.anonymous.owner)
+        return .accept(
+            Acceptance(limit: .document, memory: memory, isUrgent: true) { _ in answer })
     }
 
     private func verdictForMonitor(_ request: Request) throws -> Admission.Verdict {

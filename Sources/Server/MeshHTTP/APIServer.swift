@@ -4,6 +4,7 @@ internal import FoundationEssentials
 internal import Glibc
 public import Logging
 public import Mesh
+internal import MeshAPI
 internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication
@@ -47,6 +48,9 @@ public struct APIConfiguration: Sendable {
     /// A separate `host:port` for content, which gives its pages their own origin. With nil,
     /// content is served on `listen`.
     public var contentListen: String?
+    /// Whether browsers open published pages on the port of `listen` plus 10,000, which serves the
+    /// API but not the console. Nil is like false, with a warning. `contentListen` overrides it.
+    public var usesPagePort: Bool?
     /// An additional `host:port` that serves metrics and health probes without a token.
     public var metricsListen: String?
 
@@ -58,16 +62,28 @@ public struct APIConfiguration: Sendable {
 
     package var scheme: String { tls == nil ? "http://" : "https://" }
 
+    var hasPagePort: Bool { usesPagePort == true && contentListen == nil && listen != nil }
+
+    /// Whether published pages run on the console's origin.
+    var sharesOrigin: Bool { contentListen == nil && !hasPagePort }
+
     /// Where an audience is served over TCP; nil if it is not.
-    func endpoint(for audience: APIHandler.Audience) -> Endpoint? {
+    func address(for audience: APIHandler.Audience) -> Address? {
         let text: String? =
             switch audience {
             case .operators: nil
             case .apps: listen
+            case .pages: hasPagePort ? listen : nil
             case .content: contentListen
             case .monitors: metricsListen
             }
         guard let address = text.flatMap({ Address($0) }) else { return nil }
+        guard audience == .pages else { return address }
+        return Address(host: address.host, port: PagePort.of(apiPort: address.port))
+    }
+
+    func endpoint(for audience: APIHandler.Audience) -> Endpoint? {
+        guard let address: Address = address(for: audience) else { return nil }
         // Until the host has an IPv4 address, `localhost` resolves only to IPv6.
         let host: String = address.bareHost == "localhost" ? "127.0.0.1" : address.bareHost
         return .tcp(host: host, port: Int(address.port))
@@ -125,6 +141,7 @@ public struct APIServer: Sendable {
     private let limits: APILimits
     private let meter = RequestMeter()
     private let passes = ContentPasses()
+    private let pages: PageOrigin
     private let timeouts: ClientTimeoutLog
 
     /// Makes a server for a node.
@@ -137,6 +154,7 @@ public struct APIServer: Sendable {
         }
         self.configuration = configuration
         self.logger = logger
+        pages = PageOrigin(configuration: configuration, content: node.content)
         timeouts = ClientTimeoutLog(logger: logger)
         node.fleet.inquiries.serveLogs(from: configuration.logTail)
         limits = APILimits(requestsPerSecond: configuration.requestsPerSecond) { node.count($0) }
@@ -144,7 +162,7 @@ public struct APIServer: Sendable {
 
     /// How many endpoints are opened.
     public var endpoints: Int {
-        1
+        (configuration.hasPagePort ? 2 : 1)
             + [configuration.listen, configuration.contentListen, configuration.metricsListen]
             .count { $0 != nil }
     }
@@ -182,6 +200,13 @@ public struct APIServer: Sendable {
                     // The metrics port neither receives nor reveals secrets.
                     let tls = audience == .monitors ? nil : tls
                     try await serve(endpoint, audience, tls: tls, ready: ready)
+                }
+            }
+            if let endpoint = configuration.endpoint(for: .pages) {
+                tasks.addTask {
+                    await pages.listen(logger: logger, ready: ready) {
+                        try await serve(endpoint, .pages, tls: tls, ready: $0)
+                    }
                 }
             }
             // The first failure, such as a port in use, stops all listeners.
@@ -225,6 +250,7 @@ public struct APIServer: Sendable {
         switch audience {
         case .operators: "the admin socket \(configuration.adminSocket)"
         case .apps: "http.listen: \(configuration.listen ?? "-")"
+        case .pages: "the page port \(configuration.address(for: .pages)?.description ?? "-")"
         case .content: "content.listen: \(configuration.contentListen ?? "-")"
         case .monitors: "metrics.listen: \(configuration.metricsListen ?? "-")"
         }
@@ -236,12 +262,12 @@ public struct APIServer: Sendable {
     ) async throws {
         let resources = Resources(
             node: node, configuration: configuration, feeds: limits.feeds, meter: meter,
-            passes: passes)
+            passes: passes, pages: pages)
         let handler = APIHandler(
             disk: node.disk, content: node.content, activity: node.activity,
             gate: Gatekeeper(
                 tokens: node.trust.tokens, siteDirectory: node.siteDirectory,
-                isAdminSocket: audience == .operators, configuration: configuration),
+                audience: audience, configuration: configuration),
             audience: audience, limits: limits, resources: resources, clients: node.clients)
         if audience == .operators {
             let forwarder = ShardForwarder(resources: resources)

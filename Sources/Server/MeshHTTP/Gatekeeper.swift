@@ -2,6 +2,7 @@
 
 internal import Mesh
 internal import MeshAPI
+internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOCore
@@ -11,21 +12,42 @@ internal import NIOHTTP1
 struct Gatekeeper: Sendable {
     let tokens: TokenRegistry
     let siteDirectory: SiteDirectory
-    let isAdminSocket: Bool
+    let audience: APIHandler.Audience
     let configuration: APIConfiguration
 
     /// - Parameter isForDisplay: true for published content, which pages of any origin may embed.
     func access(_ request: Request, isForDisplay: Bool = false) throws -> Access {
-        if isAdminSocket { return .admin }
+        if audience == .operators { return .admin }
         try checkHost(request)
         if !isForDisplay { try checkSite(request) }
         if let secret = Self.secret(of: request), let access = try identify(secret, in: request) {
+            // Browsers send a host's cookies to all its ports.
+            if audience == .pages, !isForDisplay, !request.headers.has(.authorization),
+                access.operatorRight != nil
+            {
+                throw Problem(.unauthorised, "a published page cannot use an operator's cookie")
+            }
             return access
         }
         // An invalid cookie is ignored, but an invalid `Authorization` header is an error.
         if request.headers.has(.authorization) { throw Problem.unauthorised }
-        guard !configuration.loopbackNeedsToken, request.peer.isLoopback, !Self.isForwarded(request)
-        else { throw Problem.unauthorised }
+        guard !configuration.loopbackNeedsToken, request.peer.isLoopback else {
+            throw Problem.unauthorised
+        }
+        if let evidence = ProxyDetection.evidence(
+            in: request, port: configuration.address(for: audience)?.port)
+        {
+            throw Problem(
+                .unauthorised,
+                "a valid token is required, because the request seems to come through a proxy (\(evidence))"
+            )
+        }
+        if audience == .pages, !isForDisplay {
+            throw Problem(
+                .unauthorised,
+                "a published page needs a valid token even on loopback, unless content.listen is 'shared'"
+            )
+        }
         return .local
     }
 
@@ -43,9 +65,8 @@ struct Gatekeeper: Sendable {
         }
         let validity: AccessValidity? = tokens.validity
         guard let token = try lookUp(secret) else { return nil }
-        // Unless the setting `content.listen` gives published pages an origin of their own, they
-        // could steal a persistent session from the browser's storage.
-        if configuration.contentListen == nil, Access.token(token).session?.isPersistent == true {
+        // Pages on the console's origin could steal a persistent session from its storage.
+        if configuration.sharesOrigin, Access.token(token).session?.isPersistent == true {
             throw Problem(.unauthorised, "this session works only at servers with content.listen")
         }
         request.peer.handlerState = ConnectionAuth(
@@ -77,11 +98,6 @@ struct Gatekeeper: Sendable {
         return request.headers[.cookie]?.split(separator: ";").lazy
             .map { $0.drop { $0 == " " } }.first { $0.hasPrefix(cookie + "=") }
             .map { String($0.dropFirst(cookie.utf8.count + 1)) }
-    }
-
-    /// Whether a proxy forwarded the request. It then needs a token even on loopback.
-    static func isForwarded(_ request: Request) -> Bool {
-        FieldName.proxyHeaders.contains { request.headers.has($0) }
     }
 
     /// Refuses an unknown `Host` (DNS rebinding) and an `Origin` that is not allowed (CSRF).
@@ -162,7 +178,7 @@ struct Gatekeeper: Sendable {
 
     /// The headers of the response to a CORS preflight; nil for any other request.
     func preflight(_ request: Request) throws -> Fields? {
-        guard !isAdminSocket, request.method == .OPTIONS,
+        guard audience != .operators, request.method == .OPTIONS,
             request.headers[.accessControlRequestMethod] != nil
         else { return nil }
         try checkHost(request)

@@ -30,6 +30,7 @@ final class Resources: Sendable {
     let feeds: Quota
     let meter: RequestMeter
     private let passes: ContentPasses
+    let pages: PageOrigin
     let shards: ShardService
     let writes: WriteResource
     let notices: SiteNotices
@@ -37,11 +38,12 @@ final class Resources: Sendable {
 
     init(
         node: MeshNode, configuration: APIConfiguration, feeds: Quota, meter: RequestMeter,
-        passes: ContentPasses,
+        passes: ContentPasses, pages: PageOrigin,
         reports: ResponseCache? = nil, sharedFleet: FleetService? = nil
     ) {
         (self.node, self.configuration, self.passes) = (node, configuration, passes)
         (self.feeds, self.meter, self.sharedFleet) = (feeds, meter, sharedFleet)
+        self.pages = pages
         self.reports = reports ?? ResponseCache(fleet: node.fleet, readers: node.disk.readers)
         let own: Certificate = node.certificate
         isShard = own.ticket.isCentral && own.ticket.shard != nil
@@ -61,7 +63,7 @@ final class Resources: Sendable {
     func sharing(_ fleet: FleetService) -> Resources {
         Resources(
             node: node, configuration: configuration, feeds: feeds, meter: meter, passes: passes,
-            reports: reports,
+            pages: pages, reports: reports,
             sharedFleet: fleet)
     }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
 internal import MeshCore
 internal import MeshHTTPServer
 
@@ -13,11 +14,13 @@ struct SiteOrigins {
         case forwarded
     }
 
+    private static let forwardedProto: FieldName = FieldName("X-Forwarded-Proto")
+
     let configuration: APIConfiguration
 
     private var scheme: String { configuration.scheme }
-    private var apiListener: Address? { configuration.listen.flatMap { Address($0) } }
-    private var contentListener: Address? { configuration.contentListen.flatMap { Address($0) } }
+    private var apiListener: Address? { configuration.address(for: .apps) }
+    private var contentListener: Address? { configuration.address(for: .content) }
 
     /// Whether a page of this origin came from a server of the site, by an address or by a name in
     /// `http.hosts`. The other servers are assumed to use this one's port for content.
@@ -26,6 +29,20 @@ struct SiteOrigins {
     ///   - urls: what the site's servers advertise.
     ///   - authority: the name by which the page calls this server.
     func contains(_ origin: String, urls: [String], authority: String) -> Bool {
+        if isListed(origin, urls: urls, authority: authority) { return true }
+        guard configuration.hasPagePort, let (scheme, page) = Self.parts(of: origin) else {
+            return false
+        }
+        // A page port counts if the API port that it belongs to does.
+        let apis: [String] = (urls + configuration.origins + [scheme + authority]).compactMap {
+            Self.parts(of: $0).map { "\($0.scheme)\($0.address)" }
+        }
+        return PagePort.apiPorts(of: page.port).contains {
+            isListed("\(scheme)\(page.host):\($0)", urls: apis, authority: authority)
+        }
+    }
+
+    private func isListed(_ origin: String, urls: [String], authority: String) -> Bool {
         // Browsers leave out the default port of a scheme.
         let spellings: [String] = [origin, origin + (origin.hasPrefix("https:") ? ":443" : ":80")]
         if urls.contains(where: spellings.contains) { return true }
@@ -46,14 +63,41 @@ struct SiteOrigins {
         return configuration.urls.first ?? origin(of: listener, for: authority)
     }
 
-    /// The origin of `content.listen` for a client that reached the API under this authority.
-    func content(for authority: String) -> String? {
-        contentListener.map { origin(of: $0, for: authority) }
+    /// The origin of published pages for a client of the API; nil if it is the API's.
+    func content(for request: Request) -> String? {
+        guard configuration.hasPagePort else {
+            return contentListener.map { origin(of: $0, for: request.authority) }
+        }
+        let isSecure: Bool = request.headers[Self.forwardedProto] == "https"
+        return Self.pageOrigin(of: (isSecure ? "https://" : scheme) + request.authority)
+    }
+
+    /// The origin of the page port that belongs to an origin of the API.
+    static func pageOrigin(of api: String) -> String? {
+        parts(of: api).map {
+            "\($0.scheme)\($0.address.host):\(PagePort.of(apiPort: $0.address.port))"
+        }
+    }
+
+    /// An advertised URL as a client of `authority` should use it. A page would otherwise take the
+    /// two ports of its server for two servers, and wait for each when that server hangs.
+    static func url(_ url: String, seenFrom authority: String) -> String {
+        pageOrigin(of: url).flatMap { $0.hasSuffix("//" + authority) ? $0 : nil } ?? url
+    }
+
+    private static func parts(of origin: String) -> (scheme: String, address: Address)? {
+        for (scheme, port) in [("http://", 80), ("https://", 443)] where origin.hasPrefix(scheme) {
+            let authority = String(origin.dropFirst(scheme.count))
+            return (Address(authority) ?? Address("\(authority):\(port)")).map { (scheme, $0) }
+        }
+        return nil
     }
 
     func contentObstacle(for authority: String) -> Obstacle? {
-        guard let listener = contentListener else { return nil }
-        if Self.isLoopback(listener.bareHost), !Self.isLoopback(Gatekeeper.host(of: authority)) {
+        if configuration.sharesOrigin { return nil }
+        if let listener = contentListener, Self.isLoopback(listener.bareHost),
+            !Self.isLoopback(Gatekeeper.host(of: authority))
+        {
             return .loopback
         }
         let defaultPort: String = configuration.tls == nil ? ":80" : ":443"
@@ -61,7 +105,7 @@ struct SiteOrigins {
         return called?.port == apiListener?.port ? nil : .forwarded
     }
 
-    private static func isLoopback(_ host: String) -> Bool {
+    static func isLoopback(_ host: String) -> Bool {
         host == "localhost" || ConnectionLimiter.isLoopback(host)
     }
 

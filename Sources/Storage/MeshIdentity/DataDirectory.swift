@@ -138,7 +138,7 @@ package struct DataDirectory: Sendable {
     }
 
     /// Reads the root document, with its allowlist if that has been received.
-    private func root() throws -> RootDocument {
+    package func root() throws -> RootDocument {
         let root = try RootDocument(decoding: try Self.read(file("root")))
         guard let name = root.allowlistFile, hasFile(name),
             let allowlist = try? Allowlist(decoding: try Self.read(file(name)))

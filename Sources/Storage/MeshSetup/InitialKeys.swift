@@ -23,7 +23,8 @@ package struct InitialKeys {
         secret = MeshSecret(epoch: 1, value: try Self.randomSeed())
         root = RootDocument(
             name: name, created: created, threshold: threshold, roots: rootKeys,
-            enrol: [enrol.publicKey.id], revoke: [revoke.publicKey.id])
+            enrol: [enrol.publicKey.id],
+            revoke: [revoke.publicKey.id, RootDocument.separatePagesSignal])
     }
 
     /// The secret files of a key directory, before any encryption under a passphrase.

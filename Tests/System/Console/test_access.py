@@ -4,7 +4,7 @@
 import time
 from pathlib import Path
 
-from harness import eventually, free_port
+from harness import eventually
 from harness.webdriver import LAN_HOST
 from selenium.webdriver.common.keys import Keys
 
@@ -16,7 +16,8 @@ class Access(ConsoleTest):
     def setUpClass(cls):
         super().setUpClass()
         cls.centre = cls.mesh.join("centre")
-        cls.centre.start("--http-loopback=token", "--content-open=true", f"--http-hosts={LAN_HOST}")
+        flags = ["--http-loopback=token", "--content-open=true", "--content-listen=shared"]
+        cls.centre.start(*flags, f"--http-hosts={LAN_HOST}")
         for name in ("menu", "wages"):
             cls.mesh.namespace(cls.centre, name, "register")
             cls.centre.ctl("put", name, "pos/1", "one")
@@ -132,9 +133,9 @@ class Access(ConsoleTest):
         self.see("Everything is working.")
         self.browser.get_log("browser")  # It reports that it ignores the opener policy.
 
-    def test_a_session_survives_a_reload_where_content_has_its_own_port(self):
+    def test_a_session_survives_a_reload_by_default(self):
         other = self.mesh.join("second")
-        other.start("--http-loopback=token", f"--content-listen=127.0.0.1:{free_port()}")
+        other.start("--http-loopback=token")
         self.open(other, token(other, "reloaded", OPERATOR))
         self.click("Access")
         self.browser.refresh()

@@ -29,7 +29,8 @@ class Pairing(ConsoleTest):
     @classmethod
     def start(cls, shares_origin=False):
         flags = ["--http-loopback=token", "--content-open=true", f"--http-hosts={LAN_HOST}", f"--http-urls={cls.lan}"]
-        cls.centre.start(*flags, *([] if shares_origin else [f"--content-listen=127.0.0.1:{cls.content_port}"]))
+        pages = "shared" if shares_origin else f"127.0.0.1:{cls.content_port}"
+        cls.centre.start(*flags, f"--content-listen={pages}")
 
     def restart(self, shares_origin=False):
         self.centre.stop()

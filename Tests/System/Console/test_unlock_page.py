@@ -4,7 +4,7 @@
 import unittest
 from contextlib import suppress
 
-from harness import Mesh, Sandbox, eventually
+from harness import Mesh, Sandbox, eventually, request
 from harness.webdriver import LAN_HOST, chromium
 from selenium.webdriver.common.by import By
 
@@ -33,7 +33,8 @@ class UnlockPage(unittest.TestCase):
             eventually(lambda: expected in browser.page_source, expected)
 
         eventually(is_listening, "the locked server's port")
-        browser.get(f"http://{LAN_HOST}:{shop.http_port}/content/till/")
+        eventually(lambda: request(shop.page_port, "GET", "/livez").status == 200, "the page port")
+        browser.get(f"http://{LAN_HOST}:{shop.page_port}/content/till/")
         browser.get(browser.execute_script("return document.links[0].href"))
         challenge = browser.find_element(By.ID, "challenge").text
         code = centre.ctl("unlock", "shop/a", f"--challenge={challenge}", "--confirm=a").stdout.strip().split("-")

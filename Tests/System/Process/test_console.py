@@ -205,6 +205,8 @@ class Console(unittest.TestCase):
         ui, port, auth = self.session("--context=hq", "--no-browser")
         self.assertNotEqual(port, self.centre.http_port)
         self.assertEqual(request(port, "GET", "/v1/whoami", headers=auth).json()["operator"], "act")
+        pages = request(port, "POST", "/v1/content/pass", headers=auth).json()["origin"]
+        self.assertEqual(request(int(pages.split(":")[2]), "GET", "/content/page/", headers=auth).status, 200)
         self.assertEqual(ui.stop(signal.SIGINT), 0)
         self.assertEqual(self.centre.http("GET", "/v1/whoami", headers=auth).status, 401)
 

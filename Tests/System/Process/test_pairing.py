@@ -36,7 +36,11 @@ class Pairing(unittest.TestCase):
             cls.server.ctl("put", name, "a/1", "one")
         # It advertises no address, and its published pages share the console's origin.
         cls.neighbour = cls.mesh.join("second")
-        cls.neighbour_flags = ["--http-hosts=shop.test", f"--mesh-seeds={cls.server.address}"]
+        cls.neighbour_flags = [
+            "--content-listen=shared",
+            "--http-hosts=shop.test",
+            f"--mesh-seeds={cls.server.address}",
+        ]
         cls.neighbour.start(*cls.neighbour_flags)
         cls.neighbour.wait_until_caught_up()
 

@@ -94,7 +94,7 @@ class SlowLink(unittest.TestCase):
         self.assertNotIn("client_timed_out", self.server.log.read_text())
 
         def transfers():
-            sockets = ["-Htn", "state", "established", f"sport = :{self.server.http_port}"]
+            sockets = ["-Htn", "state", "established", f"sport = :{self.server.page_port}"]
             lines = self.sandbox.run("/bin/ss", *sockets).stdout.splitlines()
             return [line for line in lines if line.split()[1] != "0"]
 

@@ -138,6 +138,9 @@ struct Check: AsyncParsableCommand {
     }
 
     private func checkServer(_ client: NodeClient) async throws -> (Verdict, String) {
+        // cron would mail a warning at every run, although it does not change the verdict.
+        var client: NodeClient = client
+        if !Console.isErrorTerminal { client.onWarning = nil }
         let status = try await client.status()
         let perfData =
             "linked=\(status.linked) trouble=\(status.trouble.count) disk_free=\(status.diskFreeBytes)B"

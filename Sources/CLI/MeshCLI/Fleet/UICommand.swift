@@ -73,8 +73,10 @@ struct UICommand: AsyncParsableCommand {
             let colon = url[1].lastIndex(of: ":")
         else { throw Failure("the server has no HTTP port; set http.listen") }
         let (host, port) = (String(url[1][..<colon]), url[1][colon...])
-        let target = (["0.0.0.0": "127.0.0.1", "[::]": "[::1]"][host] ?? host) + port
-        let local = try ssh.map { try SSHTunnel.open(to: $0, address: target) }
+        let server: String = ["0.0.0.0": "127.0.0.1", "[::]": "[::1]"][host] ?? host
+        let target: String = server + port
+        let pages: String? = caller.pagePort.map { "\(server):\($0)" }
+        let local = try ssh.map { try SSHTunnel.open(to: $0, address: target, pages: pages) }
         return "\(url[0])://\(local ?? target)/ui"
     }
 

@@ -58,7 +58,7 @@ struct SessionCommand: AsyncParsableCommand {
             }
             if !session.persistent {
                 Console.report(
-                    "! a reload will sign the phone out, because published pages share the console's address; set content.listen to keep it signed in"
+                    "! a reload will sign the phone out, because published pages share the console's address; set content.listen to auto to keep it signed in"
                 )
             }
         }

@@ -55,6 +55,12 @@ package struct ServedRelease: Sendable {
     /// The paths on disk of the files that await repair.
     let damaged: Set<String>
 
+    package var hasPages: Bool {
+        tree.layout.manifest.files.contains {
+            $0.path.hasSuffix(".html") || $0.path.hasSuffix(".htm")
+        }
+    }
+
     /// Looks a file up by its path, in composed or decomposed form.
     package func file(_ path: String) -> File? {
         let files = tree.layout.manifest.files

@@ -89,6 +89,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case probeFailed = "probe_failed"
 
     // The HTTP API.
+    case pagePortClosed = "page_port_closed"
     /// The TLS certificate is expiring, or cannot be read.
     case certificateEnds = "certificate_ends"
     case certificateUnread = "certificate_unread"
@@ -130,7 +131,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .probeFailed:
             .content
         case .certificateEnds, .certificateUnread, .certificateRenewed, .renewalIgnored,
-            .renewalFailed, .clientTimedOut, .operatorAction:
+            .renewalFailed, .clientTimedOut, .operatorAction, .pagePortClosed:
             .http
         case .settingsRead, .settingsWrong: .program
         }
@@ -150,7 +151,8 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .peerOutdated, .addressCacheFailed, .gatewayBypassed, .ticketUsedTwice,
             .retentionFailed, .expiryFailed, .databaseRebuilt, .localStateCorrupt, .retryUnverified,
             .housekeepingFailed, .storeOperationFailed, .writtenTwice, .folderUnused,
-            .erasureDelayed, .contentLinkClosed, .releaseEarly, .certificateEnds, .renewalFailed:
+            .erasureDelayed, .contentLinkClosed, .releaseEarly, .certificateEnds, .renewalFailed,
+            .pagePortClosed:
             .warning
         case .seedWrong, .fleetNotSaved, .addressFailed, .rootNotKept, .secretNotKept,
             .approvalNotKept, .keySlotNotKept, .diskFull, .databaseCorrupt, .backupFailed,

@@ -364,6 +364,13 @@ export function channelView(page) {
             : muted("Rolling back needs _operator:w"),
         ),
         obstacle && h("p.page-obstacle", null, obstacle),
+        me().shares_origin &&
+          pass.data?.pages.includes(name) &&
+          h(
+            "p.page-obstacle",
+            null,
+            "This page shares the console's address and could take it over. Ask your operator to set content.listen to auto.",
+          ),
         problemCard([...rolloutProblems(channel), ...silence(data)]),
         latest.stages && card(`Stages of ${latest.release}`, stageList(latest, servers)),
         card("Progress by site", [

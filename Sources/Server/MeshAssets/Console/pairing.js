@@ -154,7 +154,7 @@ export function pairingCards(page) {
             "p.note",
             null,
             "A reload will sign the phone out, because published pages share this address. ",
-            "To keep it signed in, ask your operator to set content.listen.",
+            "To keep it signed in, ask your operator to set content.listen to auto.",
           ),
       ),
     ),

@@ -5,6 +5,7 @@ import Mesh
 import MeshBasics
 import MeshProcess
 import MeshReplication
+import MeshHTTP
 import MeshSetup
 
 /// `meshd --dev`: a throwaway mesh on loopback.
@@ -25,7 +26,9 @@ struct DevMesh {
         let layout: DevLayout = try await DevProvisioning(directory: directory).prepare(wanted)
         let count: Int = layout.servers.count
         let perNode: [String: GivenSetting] = settings.given.byKey.filter {
+            // `auto` and `shared` name no port, so all servers can have them.
             $1.setting.traits.contains(.perNode)
+                && ($0 != "content.listen" || settings.api.usesPagePort == nil)
         }
         if count > 1, let key = perNode.keys.min() {
             throw SettingsError("\(key) cannot be set for more than one server")

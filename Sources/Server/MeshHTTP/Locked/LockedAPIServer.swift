@@ -19,7 +19,7 @@ package struct LockedAPIServer: Sendable {
     /// Serves until cancelled. The content port is for public screens, and stays shut.
     package func run() async {
         await withDiscardingTaskGroup { tasks in
-            for audience: APIHandler.Audience in [.operators, .apps, .monitors] {
+            for audience: APIHandler.Audience in [.operators, .apps, .pages, .monitors] {
                 tasks.addTask { await serve(audience) }
             }
         }

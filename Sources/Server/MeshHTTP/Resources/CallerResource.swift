@@ -2,6 +2,7 @@
 
 internal import Mesh
 internal import MeshAPI
+internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication
 internal import MeshTrust
@@ -24,7 +25,8 @@ struct CallerResource: Sendable {
                 expiresMs: token.expires == 0 ? nil : token.expires)
         }
         view.operator = call.access.operatorRight.map { $0 == .write ? "act" : "view" }
-        view.sharesOrigin = configuration.contentListen == nil
+        view.sharesOrigin = configuration.sharesOrigin
+        view.pagePort = configuration.address(for: .pages)?.port
         if call.access.isAdmin {
             view.listenUrl = configuration.listen.map { configuration.scheme + $0 }
         }

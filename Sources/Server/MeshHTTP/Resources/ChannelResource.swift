@@ -80,7 +80,7 @@ extension ChannelResource {
             summary: "List content channels.",
             permission: .readsContent, placement: .allShards { try await $0.content() },
             responses: [.ok()],
-            build: { api, _ in try await api.channels.list() }),
+            build: { api, _ in api.pages.addingWarning(to: try await api.channels.list()) }),
         Route(
             .POST, "/v1/content/rollback/\(.channel)",
             summary: "Roll back to the previous release.",

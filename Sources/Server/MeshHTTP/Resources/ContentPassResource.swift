@@ -35,7 +35,7 @@ struct ContentPassResource {
         let origins = SiteOrigins(configuration: configuration)
         let view = View(
             pass: configuration.contentOpen ? nil : passes.issue(for: token).secret,
-            origin: origins.content(for: call.request.authority),
+            origin: origins.content(for: call.request),
             obstacle: origins.contentObstacle(for: call.request.authority)?.rawValue,
             pages: content.served.filter { Self.hasStartPage($0.value.active) }.keys.sorted())
         return try .json(view)

@@ -115,7 +115,9 @@ extension FleetResource {
             summary: "Get the state and health of this server.",
             permission: .readsMeshNamespace, placement: .local,
             responses: [.ok(FleetSchemas.status)],
-            build: { api, _ in try .json(try await api.fleet.service.statusView()) }),
+            build: { api, _ in
+                api.pages.addingWarning(to: try .json(try await api.fleet.service.statusView()))
+            }),
         Route(
             .GET, "/v1/discovery",
             summary: "Get the state of peer discovery.",

@@ -29,7 +29,7 @@ struct PairingResource: Sendable {
             $0.hasSuffix("://" + call.request.authority) ? $0 : nil
         }
         let view: PairingView = try service.createCode(
-            request, by: call.access, isPersistent: configuration.contentListen != nil
+            request, by: call.access, isPersistent: !configuration.sharesOrigin
         ) { code in
             try addresses.origins(wanted: request.url, page: page).map { origin in
                 // Browsers send no fragment, so the code reaches no log, proxy or Referer. `/ui/`

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Mesh
+internal import MeshAPI
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshHTTPServer
@@ -26,7 +27,15 @@ struct ServerResource: Sendable {
         return Response(status: .ok, headers: headers, body: .bytes(Self.clientScript))
     }
 
-    func list() async throws -> Response { try .json(try await siteDirectory.servers()) }
+    func list(_ call: Call) async throws -> Response {
+        var view: ServersView = try await siteDirectory.servers()
+        for (index, server) in view.servers.enumerated() where server.here {
+            view.servers[index].urls = server.urls.map {
+                SiteOrigins.url($0, seenFrom: call.request.authority)
+            }
+        }
+        return try .json(view)
+    }
 
     /// A server that fails this probe should be restarted.
     func liveness() async -> Response {
@@ -74,7 +83,7 @@ extension ServerResource {
             summary: "List the servers of the site and their API addresses.",
             permission: .anybody, placement: .local,
             responses: [.ok(AppSchemas.servers)],
-            handler: .task { api, _ in try await api.servers.list() }),
+            handler: .task { try await $0.servers.list($1) }),
         Route(
             .GET, "/client.js",
             summary:

@@ -57,8 +57,14 @@ enum ContentGroup: SettingGroup {
         ) { $0.api.contentOpen = $1 },
         .text(
             "content.listen", traits: [.perNode],
-            help: "A separate HOST:PORT to serve content on. Default: the API's address."
-        ) { $0.api.contentListen = $1 },
+            help: """
+                Where browsers open published pages: auto (the API's port plus 10000), shared (the \
+                API's port) or HOST:PORT. Default: auto, or shared in a mesh created by 0.3.0 or earlier.
+                """
+        ) { settings, text in
+            settings.api.usesPagePort = ["auto": true, "shared": false][text]
+            settings.api.contentListen = settings.api.usesPagePort == nil ? text : nil
+        },
     ]
 
     private static func isTimeOfDay(_ text: String) -> Bool {

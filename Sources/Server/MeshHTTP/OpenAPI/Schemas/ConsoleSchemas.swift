@@ -15,6 +15,10 @@ enum ConsoleSchemas {
                 "token": AppSchemas.token,
                 "operator": ["type": "string", "enum": ["view", "act"]],
                 "listen_url": .text("Where the API listens. Only on the admin socket."),
+                "page_port": [
+                    "type": "integer",
+                    "description": "The port of published pages, if `content.listen` is `auto`.",
+                ],
             ]))
 
     static let history: Schema = {

@@ -21,7 +21,8 @@ enum PairingSchemas {
                 "name": .text("The name of the session's token."),
                 "allow": .texts("Its grants."),
                 "expires_ms": .count("The expiry time, in milliseconds since 1970."),
-                "persistent": .flag("Whether a browser may store it. It needs `content.listen`."),
+                "persistent": .flag(
+                    "Whether a browser may store it. Pages must have their own origin."),
             ],
             optional: ["paired_by": .text("The token that paired it, and with which it ends.")]))
 
