@@ -6,6 +6,8 @@ public struct CallerView: Codable, Sendable {
     public var v = meshAPIVersion
     /// `admin` on the admin socket, `local` on loopback without a token, or `token`.
     public var kind: String
+    /// Callers with the same identity share their idempotency keys. Servers up to 0.3.0 omit it.
+    public var identity: String?
     /// The caller's token, without its secret.
     public var token: TokenView?
     /// `view` or `act` if the caller has operator rights.

@@ -7,6 +7,7 @@ enum ConsoleSchemas {
         .versioned(
             required: [
                 "kind": ["type": "string", "enum": ["admin", "local", "token"]],
+                "identity": .text("Callers with the same identity share their idempotency keys."),
                 "mesh": .text("The mesh's name."), "site": .text("The server's site."),
                 "node": .text("The server's name."), "role": FleetSchemas.role,
                 "shares_origin": .flag("Whether published pages have the API's origin."),
