@@ -3,7 +3,7 @@
 
 from ._batch import Write, delete, increment, patch, put
 from ._errors import HoldfastError, OutcomeUnknown, QueueFull, Refused, SoldOut, Unreachable
-from ._outbox import RefusedBatch
+from ._outbox import PendingBatch, RefusedBatch
 from ._queue import Queue
 from ._results import Checkpoint, FileInfo, Number, Page, Record, Table, Written
 from ._site import AsyncSite, Site
@@ -16,6 +16,7 @@ __all__ = [
     "Number",
     "OutcomeUnknown",
     "Page",
+    "PendingBatch",
     "Queue",
     "QueueFull",
     "Record",

@@ -12,10 +12,12 @@ from ._errors import HoldfastError, QueueFull
 from ._request import JSON, Request
 
 # The exclusive lock keeps a second process from sending the same batches in another order.
+# The senders have a table of their own, because release 0.3.0 cannot read batches with another column.
 _SCHEMA = """
 PRAGMA locking_mode = EXCLUSIVE;
 PRAGMA synchronous = FULL;
 PRAGMA secure_delete = ON;
+PRAGMA foreign_keys = ON;
 BEGIN EXCLUSIVE;
 CREATE TABLE IF NOT EXISTS batches (
     id INTEGER PRIMARY KEY AUTOINCREMENT,
@@ -26,8 +28,20 @@ CREATE TABLE IF NOT EXISTS batches (
     may_have_landed INTEGER NOT NULL,
     reason TEXT
 );
+CREATE TABLE IF NOT EXISTS senders (
+    batch INTEGER PRIMARY KEY REFERENCES batches ON DELETE CASCADE,
+    identity TEXT NOT NULL
+);
 COMMIT;
 """
+
+
+@dataclass(frozen=True)
+class PendingBatch:
+    id: int
+    writes: list[Write]
+    sent: bool
+    """This is true if a server may have applied the batch."""
 
 
 @dataclass(frozen=True)
@@ -53,13 +67,15 @@ class Outbox:
     def close(self) -> None:
         self._database.close()
 
-    def add(self, request: Request) -> None:
+    def add(self, request: Request) -> int:
         assert isinstance(request.body, bytes)
         if self._bytes + len(request.body) > self._max_bytes:
             raise QueueFull(f"the waiting and refused batches would exceed {self._max_bytes} bytes")
         row = (request.target, request.body, request.delay, request.idempotency_key, request.may_have_landed)
-        self._database.execute("INSERT INTO batches VALUES (NULL, ?, ?, ?, ?, ?, NULL)", row)
+        batch = self._database.execute("INSERT INTO batches VALUES (NULL, ?, ?, ?, ?, ?, NULL)", row).lastrowid
+        assert batch is not None
         self._bytes += len(request.body)
+        return batch
 
     def first(self) -> tuple[int, Request] | None:
         row = self._database.execute("SELECT * FROM batches WHERE reason IS NULL ORDER BY id LIMIT 1").fetchone()
@@ -71,6 +87,30 @@ class Outbox:
     def count(self) -> int:
         return int(self._database.execute("SELECT count(*) FROM batches WHERE reason IS NULL").fetchone()[0])
 
+    def pending(self) -> list[PendingBatch]:
+        statement = "SELECT id, body, may_have_landed FROM batches WHERE reason IS NULL ORDER BY id"
+        return [
+            PendingBatch(batch, json.loads(body)["writes"], bool(sent))
+            for batch, body, sent in self._database.execute(statement)
+        ]
+
+    def is_unsent(self, batch: int) -> bool:
+        statement = "SELECT 1 FROM batches WHERE id = ? AND reason IS NULL AND NOT may_have_landed"
+        return self._database.execute(statement, (batch,)).fetchone() is not None
+
+    def sender(self, batch: int) -> str | None:
+        """Return the identity under which the batch may have been applied, if that is known."""
+        statement = "SELECT identity FROM senders JOIN batches ON id = batch WHERE id = ? AND may_have_landed"
+        row = self._database.execute(statement, (batch,)).fetchone()
+        return str(row[0]) if row else None
+
+    def mark_sent(self, batch: int, identity: str | None) -> None:
+        with self._database:
+            self._database.execute("BEGIN")
+            self.update(batch, may_have_landed=True)
+            if identity is not None:
+                self._database.execute("REPLACE INTO senders VALUES (?, ?)", (batch, identity))
+
     def update(self, batch: int, may_have_landed: bool, reason: str | None = None) -> None:
         """A batch with a reason is refused, and one without waits."""
         statement = "UPDATE batches SET may_have_landed = ?, reason = ? WHERE id = ?"
@@ -80,7 +120,8 @@ class Outbox:
         """A key stays refused after a final refusal, so the batch then gets a new one."""
         statement = """UPDATE batches SET reason = NULL, idempotency_key = iif(may_have_landed, idempotency_key, ?)
             WHERE id = ? AND reason IS NOT NULL"""
-        self._database.execute(statement, (uuid.uuid4().hex, batch))
+        if self._database.execute(statement, (uuid.uuid4().hex, batch)).rowcount:
+            self._database.execute("DELETE FROM senders WHERE batch = ?", (batch,))
 
     def remove(self, batch: int) -> None:
         size = self._database.execute("SELECT total(length(body)) FROM batches WHERE id = ?", (batch,)).fetchone()[0]

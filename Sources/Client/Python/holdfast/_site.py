@@ -9,7 +9,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 import httpx
 
-from . import _files, _reads, _subscriptions, _writes
+from . import _files, _identity, _reads, _subscriptions, _writes
 from ._effects import Call, Stream, T
 from ._runners import as_stream, run, run_async
 from ._session import Session
@@ -117,6 +117,7 @@ class Site(_Client[httpx.Client]):
     changes = _stream(_subscriptions.changes)
     live = _stream(_subscriptions.live)
     _submit = _call(_writes.submit)
+    _identify = _call(_identity.identify)
 
     def close(self) -> None:
         self._http.close()
