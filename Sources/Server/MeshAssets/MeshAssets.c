@@ -143,6 +143,8 @@ NEXT("fallback.js")
 #embed "../../Client/JavaScript/src/fallback.js"
 NEXT("feed.js")
 #embed "../../Client/JavaScript/src/feed.js"
+NEXT("identity.js")
+#embed "../../Client/JavaScript/src/identity.js"
 NEXT("index.js")
 #embed "../../Client/JavaScript/src/index.js"
 NEXT("indexeddb.js")
@@ -155,14 +157,20 @@ NEXT("ordering.js")
 #embed "../../Client/JavaScript/src/ordering.js"
 NEXT("outbox.js")
 #embed "../../Client/JavaScript/src/outbox.js"
+NEXT("owned.js")
+#embed "../../Client/JavaScript/src/owned.js"
 NEXT("paths.js")
 #embed "../../Client/JavaScript/src/paths.js"
 NEXT("queue.js")
 #embed "../../Client/JavaScript/src/queue.js"
 NEXT("reads.js")
 #embed "../../Client/JavaScript/src/reads.js"
+NEXT("rows.js")
+#embed "../../Client/JavaScript/src/rows.js"
 NEXT("site.js")
 #embed "../../Client/JavaScript/src/site.js"
+NEXT("storage.js")
+#embed "../../Client/JavaScript/src/storage.js"
 NEXT("subscription.js")
 #embed "../../Client/JavaScript/src/subscription.js"
 NEXT("tasks.js")

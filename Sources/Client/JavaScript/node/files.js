@@ -5,10 +5,12 @@ import { randomUUID } from 'node:crypto';
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { QueueFull } from '../src/errors.js';
+import { sleep } from '../src/tasks.js';
 
 const rowName = /^\d{15}-[\da-f-]+\.json$/;
-const temporaryName = /^[\da-f-]{36}\.tmp$/;
+const temporaryName = /^(.+\.json\.)?[\da-f-]{36}\.tmp$/;
 const temporaryLifetime = 3600_000;
+const updateAttemptsMax = 10;
 
 /** @param {{code?: string}} error */
 function ignoreMissing(error) {
@@ -101,14 +103,56 @@ class FileTable {
   }
 
   /** @param {Api.TableKey} key @param {Api.StoredWrite} row */
-  async replace(key, row) {
-    const content = await encodeRow(row);
-    if (await stat(this.#path(key)).catch(ignoreMissing)) await this.#store(key, content);
+  async replace(key, row) { await this.update(key, () => row); }
+
+  /** @param {Api.TableKey} key @param {Api.RowChange} change */
+  async update(key, change) {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#tryUpdate(key, change);
+      } catch (error) {
+        const isContended = ['ENOENT', 'ENOTEMPTY'].includes(error.code);
+        if (!isContended || attempt === updateAttemptsMax) throw error;
+      }
+      await sleep(Math.random() * 5 * 2 ** attempt);
+    }
   }
+
+  /**
+   * An update commits by a rename into or out of a staging folder, and removes those of its rivals
+   * before it reads the row. A rival has then committed or will fail, and a crash blocks nobody.
+   * @param {Api.TableKey} key
+   * @param {Api.RowChange} change
+   */
+  async #tryUpdate(key, change) {
+    const staging = `${key}.${randomUUID()}.tmp`;
+    const staged = join(this.#path(staging), 'row');
+    await mkdir(this.#path(staging), { recursive: true, mode: 0o700 });
+    try {
+      for (const name of await readdir(this.#folder)) {
+        const isRival = name !== staging && name.startsWith(`${key}.`) && temporaryName.test(name);
+        if (isRival) await this.#discard(name);
+      }
+      const row = await this.get(key);
+      const changed = row && change(row);
+      if (changed === null) {
+        await rename(this.#path(key), staged);
+        await syncFolder(this.#folder);
+      } else if (changed !== row) {
+        await this.#store(key, await encodeRow(changed), staged);
+      }
+      return changed;
+    } finally {
+      await this.#discard(staging);
+    }
+  }
+
+  /** @param {Api.TableKey} name */
+  #discard(name) { return rm(this.#path(name), { force: true, recursive: true }); }
 
   /** @param {Api.TableKey} key */
   async delete(key) {
-    await rm(this.#path(key), { force: true });
+    await this.#discard(key);
     await syncFolder(this.#folder);
   }
 
@@ -129,8 +173,7 @@ class FileTable {
   }
 
   /** @param {Api.TableKey} key @param {Uint8Array} content */
-  async #store(key, content) {
-    const temporary = this.#path(`${randomUUID()}.tmp`);
+  async #store(key, content, temporary = this.#path(`${randomUUID()}.tmp`)) {
     const handle = await open(temporary, 'wx');
     try {
       await handle.writeFile(content);

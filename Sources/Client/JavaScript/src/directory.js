@@ -30,7 +30,7 @@ export class Directory {
   /**
    * @param {string[]} seeds
    * @param {number} patience
-   * @param {Api.Table | null} cache lets a page or a service worker start while its seeds are down
+   * @param {RowTable | null} cache lets a page or a service worker start while its seeds are down
    */
   constructor(seeds, patience, cache) {
     const isURL = (/** @type {string} */ url) =>

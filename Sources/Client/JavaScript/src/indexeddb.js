@@ -5,7 +5,7 @@ const openTimeout = 3000;
 
 /**
  * An object store in a database of its own, which all pages of an origin share.
- * @implements {Api.Table}
+ * @implements {RowTable}
  */
 class IndexedTable {
   #name;
@@ -29,13 +29,20 @@ class IndexedTable {
   /** @param {object} row */
   add(row) { return this.#transact('readwrite', store => store.put(row)); }
 
-  /** @param {Api.TableKey} key @param {object} row */
-  async replace(key, row) {
+  /** @param {Api.TableKey} key @param {Api.RowChange} change */
+  async update(key, change) {
+    /** @type {Api.StoredWrite | null | undefined} */
+    let changed;
     await this.#transact('readwrite', store => {
-      const request = store.openCursor(key);
-      request.onsuccess = () => request.result?.update(row);
+      const request = store.get(key);
+      request.onsuccess = () => {
+        changed = request.result && change(request.result);
+        if (changed === null) store.delete(key);
+        else if (changed !== request.result) store.put(changed);
+      };
       return request;
     });
+    return changed;
   }
 
   /** @param {Api.TableKey} key */
@@ -43,53 +50,86 @@ class IndexedTable {
 
   /** @returns {Promise<IDBDatabase>} */
   #open() {
-    return new Promise((resolve, reject) => {
+    return unlessHung(new Promise((resolve, reject) => {
       const request = indexedDB.open(this.#name, 1);
-      const timer = setTimeout(() => reject(new Error('IndexedDB does not open')), openTimeout);
       request.onupgradeneeded = () => request.result.createObjectStore(this.#store, this.#keying);
       request.onerror = () => reject(request.error);
       request.onsuccess = () => {
-        clearTimeout(timer);
         request.result.onclose = request.result.onversionchange = () => {
           request.result.close();
           this.#database = null;
         };
         resolve(request.result);
       };
-    });
+    }));
   }
 
   /**
+   * A browser can drop an idle connection, so a failed transaction is retried on a new one.
    * @param {IDBTransactionMode} mode
    * @param {(store: IDBObjectStore) => IDBRequest} operation
    * @returns {Promise<any>}
    */
-  async #transact(mode, operation) {
+  async #transact(mode, operation, mayRetry = true) {
+    /** @type {IDBDatabase | undefined} */
+    let database;
     try {
-      const database = await (this.#database ??= this.#open());
+      database = await (this.#database ??= this.#open());
+      const transaction = database.transaction(this.#store, mode, { durability: 'strict' });
       return await new Promise((resolve, reject) => {
-        const transaction = database.transaction(this.#store, mode, { durability: 'strict' });
         const request = operation(transaction.objectStore(this.#store));
         transaction.oncomplete = () => resolve(request.result);
-        transaction.onabort = () => reject(transaction.error);
+        transaction.onabort = () => reject(transaction.error ?? new Error('IndexedDB aborted'));
       });
     } catch (error) {
+      database?.close();
       this.#database = null;
+      if (database && mayRetry) return this.#transact(mode, operation, false);
       throw error;
     }
   }
 }
 
+/** @template T @param {Promise<T>} operation @returns {Promise<T>} */
+const unlessHung = operation => new Promise((resolve, reject) => {
+  const timer = setTimeout(() => reject(new Error('IndexedDB does not open')), openTimeout);
+  operation.then(resolve, reject).finally(() => clearTimeout(timer));
+});
+
+/** The default queue holds the writes of all identities, whose idempotency keys may coincide. */
+export const indexedOriginQueue = () => ({
+  waiting: new IndexedTable('holdfast-queue', 'writes', { keyPath: 'number', autoIncrement: true }),
+  refused: new IndexedTable('holdfast-refused', 'refused', { keyPath: 'id' }),
+});
+
 /**
  * Released clients use the same databases, so their names, versions and keys cannot change.
  * @param {string} name
- * @returns {Api.QueueStorage}
  */
 export const indexedQueue = name => ({
   waiting:
     new IndexedTable(`holdfast ${name}`, 'writes', { keyPath: 'number', autoIncrement: true }),
   refused: new IndexedTable(`holdfast ${name} refused`, 'refused', { keyPath: 'name' }),
 });
+
+/** Returns undefined in a browser that cannot list its databases. */
+export async function indexedQueueNames() {
+  const databases = indexedDB.databases && await unlessHung(indexedDB.databases());
+  return databases?.flatMap(({ name }) => name?.match(/^holdfast (.*)/)?.[1] ?? []);
+}
+
+let hasRequestedPersistence = false;
+
+/** Asks the browser not to evict the queue. Firefox asks the user, so this waits for an outage. */
+export function requestPersistence() {
+  if (hasRequestedPersistence) return;
+  hasRequestedPersistence = true;
+  // The queue works either way, and the application can call `persisted` to find out.
+  globalThis.navigator?.storage?.persist?.().catch(() => false);
+}
+
+export const indexedIdentities = () =>
+  new IndexedTable('holdfast-identities', 'identities', { keyPath: 'name' });
 
 export const indexedServers = () =>
   new IndexedTable('holdfast-servers', 'servers', { keyPath: 'seeds' });

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+import { operationsOf } from './rows.js';
 import { isServerSpecific } from './verdicts.js';
 
 /** During one pass through the queue, decides which writes must wait behind a deferred one. */
@@ -24,12 +25,8 @@ export class Ordering {
  * Increments commute, so they are not among the records.
  * @param {Api.StoredWrite} write
  */
-function targetsOf({ method, path, body }) {
-  const [, , resource, namespace, ...key] = path.split('?')[0].split('/');
-  const op = method === 'POST' ? 'increment' : 'put';
-  const writes = resource === 'batch'
-    ? [JSON.parse(String(body)).writes].flat().filter(Boolean)
-    : [{ namespace, key: decodeURIComponent(key.join('/')), op }];
+function targetsOf(write) {
+  const writes = operationsOf(write);
   return {
     namespaces: [...new Set(writes.map(one => one.namespace))].sort().join(),
     records: writes.filter(one => one.op !== 'increment').map(one => `${one.namespace}/${one.key}`),

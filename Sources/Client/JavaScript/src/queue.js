@@ -1,19 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
-/* global clearTimeout, setTimeout */
+/* global BroadcastChannel, clearTimeout, setTimeout */
 import { OutcomeUnknown } from './errors.js';
+import { Identity } from './identity.js';
+import { indexedIdentities, requestPersistence } from './indexeddb.js';
 import { Ordering } from './ordering.js';
+import { Outbox } from './outbox.js';
+import { isOwn, mayBeOwn } from './owned.js';
+import { describeRow, timeAwaited, writeID } from './rows.js';
 import { childController, FailureReporter, notify, sleep } from './tasks.js';
 import { concernsRequestOnly, hasCode, isFinal } from './verdicts.js';
 import { Delivery, randomKey } from './writes.js';
 
 const drainInterval = 500;
+const cancelWaitMax = 10_000;
 
 /** Sends the writes of an outbox in order. Other pages or processes may be doing the same. */
 export class WriteQueue {
+  #client = randomKey();
   #failover;
-  #outbox;
-  #onrefused;
+  #identity;
+  #handlers;
   #reporter;
+  /** Takes a late result to the page that made the write, if another page has delivered it. */
+  #results = globalThis.location && globalThis.BroadcastChannel
+    ? new BroadcastChannel('holdfast-results') : null;
   /**
    * The writes that this client has added or tried, by their ID.
    * @type {Map<string, Pending>}
@@ -21,43 +31,56 @@ export class WriteQueue {
   #pending = new Map();
   /**
    * The writes that need an unreachable server. Their attempts are slow, so passes skip them.
-   * @type {Map<Api.TableKey, Pending>}
+   * @type {Set<Api.TableKey>}
    */
-  #undecided = new Map();
+  #undecided = new Set();
   #isRetrying = false;
   #isDraining = false;
   #isDue = false;
   #timer = 0;
+  #strandedMax = 0;
 
   /**
    * @param {Failover} failover
-   * @param {import('./outbox.js').Outbox} outbox
-   * @param {Api.Site['onrefused']} onrefused
+   * @param {QueueTables} storage
+   * @param {number} limit
+   * @param {Pick<Api.Site, 'ondelivered' | 'onrefused'>} handlers
    */
-  constructor(failover, outbox, onrefused) {
+  constructor(failover, storage, limit, handlers) {
     this.#failover = failover;
-    this.#outbox = outbox;
-    this.#onrefused = onrefused;
+    this.#identity = new Identity(failover, storage.isOfOrigin ? indexedIdentities() : null);
+    this.outbox = new Outbox(storage, this.#identity, limit);
+    this.#handlers = handlers;
     this.#reporter = new FailureReporter(failover.settings.trouble);
+    this.#results?.addEventListener('message', ({ data: { write, result } }) => {
+      if (write.author !== this.#client) return;
+      const settle = this.#pending.get(write.id)?.settle;
+      if (settle) settle({ result });
+      else handlers.ondelivered(write, result);
+    });
+    failover.settings.closed.addEventListener('abort', () => {
+      this.#results?.close();
+      this.#results = null;
+    });
   }
 
   /**
    * Stores a write, and awaits its outcome for up to `timeout` milliseconds.
-   * @param {Api.StoredWrite} write
+   * @param {Api.StoredWrite} request
    * @param {number} timeout
    * @returns {Promise<Api.WriteResult>}
    */
-  async submit(write, timeout) {
+  async submit(request, timeout) {
     const { closed } = this.#failover.settings;
     closed.throwIfAborted();
     const id = randomKey();
-    /** @type {Pending} */
-    const pending = { write: { ...write, id }, delivery: new Delivery(this.#failover, write) };
+    const awaitedUntil = Math.min(Date.now() + Number(timeout), Number.MAX_SAFE_INTEGER);
+    const write = { ...request, id, author: this.#client, awaitedUntil, sender: null };
+    const pending = this.#track(write);
     /** @type {Promise<Outcome>} */
     const settled = new Promise(resolve => { pending.settle = resolve; });
-    this.#pending.set(id, pending);
     try {
-      pending.key = await this.#outbox.add(pending.write);
+      pending.key = await this.outbox.add(write);
     } catch (error) {
       this.#pending.delete(id);
       throw error;
@@ -69,7 +92,22 @@ export class WriteQueue {
     pending.settle = undefined;
     await outcome?.removed;
     if (outcome?.error) throw outcome.error;
-    return outcome?.result ?? { kept: true };
+    if (outcome?.result) return outcome.result;
+    // Programs for 0.3.0 compare the result with `{ kept: true }`.
+    return Object.defineProperty({ kept: true, id }, 'id', { enumerable: false });
+  }
+
+  /** @param {string} id */
+  async cancel(id) {
+    const entries = (await this.outbox.entries()).filter(isOwn);
+    const entry = entries.find(({ row }) => row && writeID(row) === id);
+    if (!entry?.row || timeAwaited(entry.row) > cancelWaitMax) return false;
+    while (timeAwaited(entry.row)) await sleep(timeAwaited(entry.row));
+    // A running attempt may turn out to have no effect. Its failure is reported where it started.
+    await this.#pending.get(id)?.attempt?.catch(() => null);
+    const isCancelled = await this.outbox.cancel(entry.key);
+    if (isCancelled) this.#pending.delete(id);
+    return isCancelled;
   }
 
   /** Sends what is waiting, and keeps trying until nothing is. */
@@ -81,10 +119,10 @@ export class WriteQueue {
     while (this.#isDue && !closed.aborted) {
       this.#isDue = false;
       clearTimeout(this.#timer);
-      this.#retryUndecided();
       const isEmpty = await this.#pass().catch(error => this.#report(error));
       if (isEmpty) this.#reporter.recovered();
       else if (!closed.aborted) this.#timer = setTimeout(() => this.drain(), drainInterval);
+      if (!isEmpty && this.#pending.size) requestPersistence();
     }
     this.#isDraining = false;
   }
@@ -92,59 +130,97 @@ export class WriteQueue {
   /** Goes through the outbox once, and returns whether every write was settled. */
   async #pass() {
     const ordering = new Ordering();
-    const known = [...this.#pending];
-    const deferred = new Set(this.#undecided.keys());
-    for (const key of await this.#outbox.keys()) {
-      const write = await this.#outbox.get(key).catch(error => this.#report(error) ?? null);
-      // An unreadable write must not hold up the others for ever.
-      if (write === null) deferred.add(key);
-      if (!write) continue;
+    const known = [...this.#pending.values()];
+    const entries = await this.outbox.entries();
+    const isComplete = !this.outbox.isFailing;
+    const candidates = entries.filter(mayBeOwn);
+    this.#warnOfStranded(entries.length - candidates.length);
+    // This is also a probe. Unlike an unanswered write, it leaves the writes cancellable.
+    if (candidates.length) await this.#identity.verify();
+    this.#retryUndecided();
+    const deferred = new Set(this.#undecided);
+    for (const { key, row } of candidates) {
+      const write = await this.outbox.get(key).catch(error => this.#report(error) ?? null);
+      if (write === undefined) continue;
       let reason;
-      if (!deferred.has(key) && !ordering.mustWait(write)) {
-        const pending = await this.#adopt(key, write);
-        reason = await this.#send(key, pending);
+      if (write && !deferred.has(key) && !ordering.mustWait(write)) {
+        reason = await this.#attempt(key, write);
         if (!reason) continue;
-        if (hasCode(reason, 'outcome_unknown')) this.#undecided.set(key, pending);
+        if (hasCode(reason, 'outcome_unknown')) this.#undecided.add(key);
         if (!concernsRequestOnly(reason)) return false;
       }
-      ordering.defer(write, reason);
+      // A write that was never readable must not hold up the others for ever.
+      const held = write ?? row;
+      if (held) ordering.defer(held, reason);
       deferred.add(key);
     }
-    for (const [id, pending] of known) {
-      const { key } = pending;
-      if (key === undefined || deferred.has(key) || !this.#pending.has(id)) continue;
-      if (await this.#outbox.get(key)) continue;
-      // Another page has settled this write. A server repeats its response for our caller.
-      pending.delivery.isShared = true;
-      if (pending.settle) await this.#send(key, pending);
-      this.#pending.delete(id);
+    for (const pending of known) {
+      if (!deferred.has(pending.key ?? '')) await this.#followUp(pending);
     }
-    return deferred.size === 0;
+    return isComplete && deferred.size === 0 && candidates.every(isOwn);
+  }
+
+  /**
+   * If another page has settled a write, a server repeats its response for our caller.
+   * @param {Pending} pending
+   */
+  async #followUp(pending) {
+    const { key, write } = pending;
+    if (key === undefined || !this.#pending.has(writeID(write))) return;
+    if (await this.outbox.get(key)) return;
+    pending.delivery.isShared = true;
+    if (pending.settle && timeAwaited(write)) await this.#send(key, pending);
+    this.#pending.delete(writeID(write));
   }
 
   async #retryUndecided() {
     if (this.#isRetrying) return;
     this.#isRetrying = true;
-    for (const [key, pending] of this.#undecided) {
-      const reason = await this.#outbox.get(key).then(write => write && this.#send(key, pending))
+    for (const key of this.#undecided) {
+      const reason = await this.outbox.get(key).then(write => write && this.#attempt(key, write))
         .catch(error => this.#report(error));
       if (!hasCode(reason, 'outcome_unknown')) this.#undecided.delete(key);
     }
     this.#isRetrying = false;
   }
 
-  /** @param {Api.TableKey} key @param {Api.StoredWrite} write */
-  async #adopt(key, write) {
-    let pending = this.#pending.get(write.id ?? write.name);
-    if (!pending) {
-      // The page that added the write must learn that its own attempts are not the only ones.
-      if (!write.isShared) await this.#outbox.markShared(key, write);
-      const delivery = new Delivery(this.#failover, { ...write, isShared: true });
-      pending = { key, write, delivery };
-      this.#pending.set(write.id ?? write.name, pending);
-    }
-    pending.delivery.isShared ||= Boolean(write.isShared);
+  /** @param {Api.StoredWrite} write @returns {Pending} */
+  #track(write) {
+    const id = writeID(write);
+    const pending =
+      this.#pending.get(id) ?? { write, delivery: new Delivery(this.#failover, write) };
+    this.#pending.set(id, pending);
     return pending;
+  }
+
+  /**
+   * Returns the reason if the write stays queued for this identity.
+   * @param {Api.TableKey} key
+   * @param {Api.StoredWrite} write
+   * @returns {Promise<Error | undefined>}
+   */
+  async #attempt(key, write) {
+    if (!await this.#identity.owns(write)) return undefined;
+    const pending = this.#track(write);
+    pending.key = key;
+    pending.attempt = this.outbox.claim(key, write, this.#client).then(async claimed => {
+      if (!claimed) {
+        const changed = await this.outbox.get(key);
+        return changed && this.#attempt(key, changed);
+      }
+      pending.delivery.isShared ||= Boolean(claimed.isShared);
+      const reason = await this.#send(key, pending);
+      if (reason && pending.delivery.isUnapplied) await this.outbox.release(key, this.#client);
+      return reason;
+    });
+    return pending.attempt;
+  }
+
+  /** @param {number} count */
+  #warnOfStranded(count) {
+    if (count <= this.#strandedMax) return;
+    this.#strandedMax = count;
+    this.#failover.settings.warn(`queued writes wait for another token (${count}); see stranded()`);
   }
 
   /**
@@ -168,24 +244,38 @@ export class WriteQueue {
       this.#report(reason);
       return reason;
     }
-    if (error && !delivery.isShared && ((await this.#outbox.get(key))?.isShared ?? true)) {
+    if (error && !delivery.isShared && ((await this.outbox.get(key))?.isShared ?? true)) {
       // Another page has sent the write meanwhile, and this refusal does not cover its attempt.
       delivery.isShared = true;
       return this.#send(key, pending);
     }
     if (error && !pending.settle) {
       // The caller was told that the write is kept, so only the application may drop it.
-      const refused = { ...write, code: reason.code, detail: reason.message, isOutcomeUnknown };
-      await this.#outbox.refuse(key, refused);
-      notify(() => this.#onrefused(refused, error));
+      const { code, message: detail, problem } = reason;
+      const refused = { ...write, code, detail, problem, isOutcomeUnknown };
+      const described = await describeRow(refused);
+      await this.outbox.refuse(key, refused);
+      notify(() => this.#handlers.onrefused(described, error));
     } else {
-      const removed = this.#outbox.remove(key);
+      if (outcome.result && !pending.settle) await this.#announce(write, outcome.result);
+      const removed = this.outbox.remove(key);
       // A refused write that stayed in the outbox would be sent again, so the caller waits.
       pending.settle?.({ ...outcome, error, removed: error && removed });
       await removed;
-      if (write.isAgain || (error && delivery.isShared)) await this.#outbox.forget(write);
+      if (write.isAgain || (error && delivery.isShared)) await this.outbox.forgetRefusal(write);
     }
-    this.#pending.delete(write.id ?? write.name);
+    this.#pending.delete(writeID(write));
+  }
+
+  /**
+   * This precedes the removal of the row, so that a crash repeats the result rather than lose it.
+   * @param {Api.StoredWrite} row
+   * @param {Api.Written} result
+   */
+  async #announce(row, result) {
+    const write = { ...await describeRow(row), sent: true };
+    if (row.author !== this.#client) this.#results?.postMessage({ write, result });
+    notify(() => this.#handlers.ondelivered(write, result));
   }
 
   /** @param {Error} error @returns {undefined} */

@@ -3,15 +3,14 @@
 import { Directory } from './directory.js';
 import { downloadFile, fetchPath } from './downloads.js';
 import { Failover } from './failover.js';
-import { MemoryFallback } from './fallback.js';
 import { followFeed } from './feed.js';
-import { indexedQueue, indexedServers } from './indexeddb.js';
+import { indexedServers } from './indexeddb.js';
 import { SharedFeed } from './live.js';
 import { optionChecker } from './options.js';
-import { Outbox } from './outbox.js';
 import { keyPath, queryString, segment } from './paths.js';
 import { WriteQueue } from './queue.js';
 import { decodeRows, jsonQuery, listPages, Page, postJSON, readRecord, urlQuery } from './reads.js';
+import { queueStorage } from './storage.js';
 import { notify, sleep } from './tasks.js';
 import { asBlob } from './values.js';
 import { ListView, QueryView } from './views.js';
@@ -24,6 +23,8 @@ export const version = '1';
  * @implements {Api.Site}
  */
 export class Site {
+  /** @type {Api.Site['ondelivered']} */
+  ondelivered = () => {};
   /** @type {Api.Site['onrefused']} */
   onrefused = (write, error) => console.error('refused', write, error);
   /** @type {Api.Site['ontrouble']} */
@@ -58,9 +59,8 @@ export class Site {
       trouble: error => this.ontrouble(error),
     });
     const storage = queueStorage(checked, warn);
-    this.#outbox = storage && new Outbox(storage, queueLimit);
-    this.#queue = this.#outbox &&
-      new WriteQueue(this.#failover, this.#outbox, (write, error) => this.onrefused(write, error));
+    this.#queue = storage && new WriteQueue(this.#failover, storage, queueLimit, this);
+    this.#outbox = this.#queue?.outbox;
     directory.refresh();
     this.#queue?.drain();
   }
@@ -200,6 +200,16 @@ export class Site {
 
   async waiting() { return this.#outbox?.count() ?? 0; }
 
+  async pending() { return this.#outbox?.pending() ?? []; }
+
+  /** @type {Api.Site['cancel']} */
+  async cancel(write) {
+    if (typeof write?.id !== 'string') throw new TypeError('cancel takes a pending or kept write');
+    return this.#queue?.cancel(write.id) ?? false;
+  }
+
+  async stranded() { return this.#outbox?.stranded() ?? []; }
+
   async flush() {
     while (await this.waiting()) {
       this.#life.signal.throwIfAborted();
@@ -210,15 +220,21 @@ export class Site {
 
   async refused() { return this.#outbox?.refused() ?? []; }
 
-  /** @type {Api.Site['again']} */
-  async again(write) {
+  /** @type {Api.Site['requeue']} */
+  async requeue(write) {
     if (!this.#outbox) throw new TypeError('this Site has no queue');
-    await this.#outbox.again(write);
+    await this.#outbox.requeue(write);
     this.#queue?.drain();
   }
 
+  /** @type {Api.Site['discard']} */
+  async discard(write) { await this.#outbox?.discard(write); }
+
+  /** @type {Api.Site['again']} */
+  again(write) { return this.requeue(write); }
+
   /** @type {Api.Site['forget']} */
-  async forget(write) { await this.#outbox?.forget(write); }
+  forget(write) { return this.discard(write); }
 
   /**
    * Only a feed that names its site reaches that site's partition of the centre.
@@ -255,22 +271,4 @@ export class Site {
     if (message !== this.#lastWarning) notify(() => this.onwarning(message));
     this.#lastWarning = message;
   }
-}
-
-/** @param {Api.SiteOptions} options @param {(message: string) => void} warn */
-function queueStorage({ queue = Boolean(globalThis.location), name, queueLimit }, warn) {
-  if (queue === true && globalThis.location) {
-    // By default, each published channel has a queue of its own.
-    const channel = globalThis.location.pathname.split('/').slice(0, 3).join('/');
-    const { waiting, refused } = indexedQueue(name === undefined ? channel : name);
-    return {
-      waiting: new MemoryFallback(waiting, warn),
-      refused: new MemoryFallback(refused, warn),
-    };
-  }
-  if (name !== undefined) warn("'name' has no effect without a queue in IndexedDB");
-  if (!queue && queueLimit !== undefined) warn("'queueLimit' has no effect without a queue");
-  if (!queue) return null;
-  if (queue !== true && queue.waiting) return queue;
-  throw new TypeError("'queue' must be false, fileQueue(folder) in Node, or true in a browser");
 }

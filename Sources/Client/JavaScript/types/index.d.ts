@@ -9,6 +9,11 @@ export class Site {
 
   /** The URLs of the known servers, starting with the one in use. */
   readonly servers: string[];
+  /**
+   * Receives the result of a kept write, in the page that delivers it and in the one that made it.
+   * A write can be reported again after a crash, or if two pages send it.
+   */
+  ondelivered: (write: PendingWrite, result: Written) => void;
   /** Receives a queued write that failed after its call had returned `{ kept: true }`. */
   onrefused: (write: RefusedWrite, error: Refused | OutcomeUnknown) => void;
   /** Receives the reason why the queue, a feed or a live result is waiting, once for each. */
@@ -69,13 +74,30 @@ export class Site {
   /** Gets any path with the token and with failover. A refusal is a response, as in `fetch`. */
   fetch(path: string, options?: FetchOptions): Promise<Response>;
 
-  /** Counts the queued writes. */
+  /** Counts the queued writes. Until a server has identified a new token, those of others count. */
   waiting(): Promise<number>;
+  /** Lists the queued writes in order. */
+  pending(): Promise<PendingWrite[]>;
+  /**
+   * Removes a kept write unless it may have been applied, and returns whether it did. It waits for
+   * an attempt in progress, and for up to 10 s until the `timeout` of the write's call has passed.
+   */
+  cancel(write: { id: string }): Promise<boolean>;
+  /** Lists the waiting and refused writes of other identities, which this client does not send. */
+  stranded(): Promise<(PendingWrite & Partial<RefusedWrite>)[]>;
   /** Resolves once every queued write is accepted or among `refused()`. */
   flush(): Promise<void>;
   refused(): Promise<RefusedWrite[]>;
-  /** Queues a refused write again. It counts once, however often this is called. */
+  /**
+   * Queues a refused or stranded write under this identity. It counts once, however often this is
+   * called, unless another identity has `sent` it.
+   */
+  requeue(write: RefusedWrite | PendingWrite): Promise<void>;
+  /** Drops a refused or stranded write. */
+  discard(write: RefusedWrite | PendingWrite): Promise<void>;
+  /** @deprecated Use `requeue`. */
   again(write: RefusedWrite): Promise<void>;
+  /** @deprecated Use `discard`. */
   forget(write: RefusedWrite): Promise<void>;
 }
 
@@ -115,7 +137,7 @@ export interface SiteOptions {
   timeout?: number;
   /** The default is true (IndexedDB) in a browser, and false in Node. */
   queue?: boolean | QueueStorage;
-  /** The name of the queue in IndexedDB. Each token needs its own. */
+  /** Selects a separate queue in IndexedDB, whose unsent writes go out with any token. */
   name?: string;
   /** The limit on waiting and refused writes. The default is 10,000. */
   queueLimit?: number;
@@ -211,7 +233,7 @@ export interface Written {
   [member: string]: unknown;
 }
 
-export type WriteResult = Written | { kept: true };
+export type WriteResult = Written | { kept: true; id: string };
 
 export interface Problem {
   code?: string;
@@ -334,11 +356,33 @@ export interface StoredWrite {
   replaces?: string;
   /** Whether more than one page or process may have sent it. */
   isShared?: boolean;
+  /** A write without an owner belongs to whoever opens the queue. */
+  owner?: Owner;
+  /** The client that made the write, and the time until which its call waits. */
+  author?: string;
+  awaitedUntil?: number;
+  /** The last client to send the write, or null if no attempt can have been applied. */
+  sender?: string | null;
+}
+
+export interface Owner {
+  /** A short hash of the token. */
+  fingerprint: string;
+  identity?: string;
+}
+
+export interface PendingWrite extends StoredWrite {
+  id: string;
+  writes: BatchWrite[];
+  /** Whether a server may have applied it. */
+  sent: boolean;
 }
 
 export interface RefusedWrite extends StoredWrite {
   code: string;
   detail: string;
+  problem?: Problem;
+  writes?: BatchWrite[];
   /** Whether a server that does not respond may have applied the write all the same. */
   isOutcomeUnknown?: boolean;
 }
@@ -350,6 +394,9 @@ export interface QueueStorage {
 
 export type TableKey = string | number;
 
+/** Returns the new row, the same one to leave it, or null to delete it. */
+export type RowChange = (row: StoredWrite) => StoredWrite | null;
+
 /** Rows in durable storage. A change is on disk when its promise resolves. */
 export interface Table {
   /** The keys of waiting writes are in the order in which they were added. */
@@ -358,6 +405,11 @@ export interface Table {
   add(row: object): Promise<TableKey>;
   /** Does nothing if the row is gone. */
   replace(key: TableKey, row: object): Promise<void>;
+  /**
+   * Changes a row atomically, and returns what `change` did, or undefined if the row is gone.
+   * Without this, `cancel` is safe only while one client uses the table.
+   */
+  update?(key: TableKey, change: RowChange): Promise<StoredWrite | null | undefined>;
   delete(key: TableKey): Promise<void>;
   isVolatile?(key: TableKey): boolean;
 }

@@ -4,6 +4,8 @@
 type Attempts = import('../src/verdicts.js').Attempts;
 type Directory = import('../src/directory.js').Directory;
 type Failover = import('../src/failover.js').Failover;
+type Identity = import('../src/identity.js').Identity;
+type IndexedQueue = ReturnType<typeof import('../src/indexeddb.js').indexedQueue>;
 
 interface JSON {
   rawJSON?(text: string): unknown;
@@ -89,10 +91,35 @@ interface Outcome {
   removed?: Promise<void>;
 }
 
+/** A table that has `update` needs no `replace`. */
+interface RowTable extends Omit<Api.Table, 'replace'>, Partial<Pick<Api.Table, 'replace'>> {
+  isFailing?: boolean;
+}
+
+interface QueueTables {
+  waiting: RowTable;
+  refused: RowTable;
+  /** Whether this is a browser's default queue, which all users and applications share. */
+  isOfOrigin?: boolean;
+}
+
+interface Entry {
+  key: Api.TableKey;
+  /** This may be out of date, and is null if the row is unreadable. */
+  row: Api.StoredWrite | null;
+  /** This is undefined while the client's identity is unknown. */
+  isOwn?: boolean;
+}
+
+interface RememberedToken extends Api.Owner {
+  expires: number;
+}
+
 interface Pending {
   write: Api.StoredWrite;
   delivery: import('../src/writes.js').Delivery;
   key?: Api.TableKey;
+  attempt?: Promise<Error | undefined>;
   /** This is set while the caller awaits the outcome. */
   settle?: (outcome: Outcome) => void;
 }

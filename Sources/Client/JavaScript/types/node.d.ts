@@ -30,6 +30,6 @@ declare module 'node:fs/promises' {
   function readdir(path: string): Promise<string[]>;
   function readFile(path: string, encoding: 'utf8'): Promise<string>;
   function rename(from: string, to: string): Promise<void>;
-  function rm(path: string, how: { force: true }): Promise<void>;
+  function rm(path: string, how: { force: true; recursive?: true }): Promise<void>;
   function stat(path: string): Promise<{ mtimeMs: number; size: number }>;
 }

@@ -74,7 +74,7 @@ async function sendsPastAnUndeletableWrite() {
 }
 
 async function sendsAFencedWriteAgain() {
-  const sale = { floor: 0, wait: '20s', timeout: 0 };
+  const sale = { floor: 0, wait: '20s', timeout: 0, retry: true };
   const stuck = open({ token: 'expired', queue: fileQueue('fenced') });
   await stuck.increment('stock', 'restocked', -1, sale);
   stuck.close();

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+// Two users take turns at a queue in files. The response to the first write is lost.
+/* global process */
+import assert from 'node:assert/strict';
+import { fileQueue, Site } from '../../../../Sources/Client/JavaScript/node/index.js';
+
+const [server, anna, ben] = process.argv.slice(2);
+const open = token =>
+  new Site({ servers: [server], token, patience: 20_000, queue: fileQueue('shifts') });
+
+const { fetch } = globalThis;
+globalThis.fetch = async (url, request) => {
+  const response = await fetch(url, request);
+  if (request.body) throw new TypeError('the response is lost');
+  return response;
+};
+const first = open(anna);
+const trouble = new Promise(resolve => { first.ontrouble = resolve; });
+const sent = await first.increment('stock', 'node', 1, { timeout: 0 });
+await first.increment('stock', 'node', 10, { timeout: 0 });
+await trouble;
+first.close();
+globalThis.fetch = fetch;
+
+const second = open(ben);
+await second.flush();
+assert.deepEqual((await second.get('stock', 'node')).value, { value: 11 });
+assert.deepEqual((await second.stranded()).map(write => write.id), [sent.id]);
+await open(anna).flush();
+assert.deepEqual(await second.stranded(), []);
