@@ -32,6 +32,18 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         }
     },
     "secret": { _ = try? SecretDocument(decoding: $0, root: FuzzFixture.root) },
+    "delegation": { bytes in
+        if let terms = try? Delegation(decoding: bytes) {
+            checkRoundTrip(terms.encoded, bytes)
+            let grants: [AppGrant] =
+                terms.grants.prefix(8) + [AppGrant("_delegate:w")].compactMap { $0 }
+            _ = terms.isAllowed(
+                by: AppToken(name: "a", hash: terms.parent, expires: 0, grants: grants))
+        }
+        for text in [Base32.encode(bytes), String(decoding: bytes, as: UTF8.self)] {
+            _ = SignedDelegation(secret: SignedDelegation.prefix + text)?.isSigned(in: .zero)
+        }
+    },
     "fleet-change": { bytes in
         if let change = try? FleetChange(verified: bytes) { checkRoundTrip(change.encoded, bytes) }
         _ = try? FleetChange(decoding: bytes, root: FuzzFixture.root)

@@ -263,6 +263,17 @@ def write_permanent_records() -> None:
     write(kind, "trailing", "A byte follows the endorsement.", endorsed + b"\0", "trailing(1)")
 
 
+def write_delegations() -> None:
+    def terms(expires: int = TIME + 3_600_000, rate: int = 50) -> bytes:
+        head = b"\1" + digest(b"parent") + bytes8(b"s1") + bytes8(b"ann") + pack("<QQII", TIME, expires, 16384, rate)
+        return head + varint(1) + bytes8(b"orders") + b"\2" + bytes16(b"guests/ann/")
+
+    write("delegation", "ok", "The terms of a token that may add orders under guests/ann/ for an hour.", terms())
+    write("delegation", "period", "It expires when it is issued.", terms(expires=TIME), 'invalid("period")')
+    write("delegation", "rate", "A rate of 0.", terms(rate=0), 'invalid("limits")')
+    write("delegation", "trailing", "A byte follows the grants.", terms() + b"\0", "trailing(1)")
+
+
 def base36(number: int) -> str:
     return (base36(number // 36) if number >= 36 else "") + "0123456789abcdefghijklmnopqrstuvwxyz"[number % 36]
 
@@ -358,6 +369,7 @@ if __name__ == "__main__":
     write_policy_extensions()
     write_purge_lists()
     write_permanent_records()
+    write_delegations()
     write_feed_progress()
     write_event_ids()
     write_file_records()

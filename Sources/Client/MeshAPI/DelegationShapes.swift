@@ -13,6 +13,7 @@ public struct DelegationRequest: Codable, Sendable, Equatable {
     /// The most requests per second at each server.
     public var rate: Int?
 
+    /// Creates a request.
     public init(
         name: String? = nil, allow: [String]? = nil, ttl: String? = nil, maxBytes: Int? = nil,
         rate: Int? = nil
@@ -27,17 +28,22 @@ public struct DelegationRequest: Codable, Sendable, Equatable {
 
 /// A short-lived token that works at every server of one site, and ends with its parent.
 public struct DelegatedToken: Codable, Sendable, Equatable {
+    /// The name that replaced `{name}` in the grants.
     public var name: String
     /// The secret is URL-safe. No server stores it.
     public var secret: String
+    /// The grants, such as `orders:a:guests/ann/`.
     public var allow: [String]
     /// In milliseconds since 1970.
     public var expiresMs: UInt64
+    /// The largest record, batch or file.
     public var maxBytes: Int
+    /// The most requests per second at each server.
     public var rate: Int
     /// The client fills this from the header `Mesh-Warning`.
     public var warnings: [QueryWarning]?
 
+    /// Creates a token from its members.
     public init(
         name: String, secret: String, allow: [String], expiresMs: UInt64, maxBytes: Int, rate: Int
     ) {

@@ -210,7 +210,9 @@ enum ErrorCatalog {
         .policyConflict: Entry(
             409, "Policy conflict", meaning: "The new policy would hide or strand records."),
         .rateLimited: Entry(
-            429, "Too many requests", meaning: "The client exceeded `http.rate`.", again: .same),
+            429, "Too many requests",
+            meaning: "The client exceeded `http.rate`, or the rate of a delegated token.",
+            again: .same),
         .notImplemented: Entry(
             501, "Not implemented",
             meaning:

@@ -33,6 +33,8 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case erasedKey = "MESH1 erased key"
     /// A central server's signature of a token's revocation.
     case endorsement = "MESH1 endorse"
+    /// A server's signature of a delegated API token.
+    case delegation = "MESH1 delegate"
 
     package var label: [UInt8] {
         var label = [UInt8](repeating: 0, count: 32)

@@ -3,9 +3,9 @@
 package import MeshCore
 package import MeshCrypto
 
-/// A body with one signature by a key of the root document. Revocations, policies and secret
-/// rotations use this envelope, each with its own `SigningContext`. The format is in the article
-/// `TrustDocuments`.
+/// A body with one signature, usually by a key of the root document. Revocations, policies, secret
+/// rotations and delegated tokens use this envelope, each with its own `SigningContext`. The format
+/// is in the article `TrustDocuments`.
 package struct SignedDocument: Hashable, Sendable {
     /// The signed bytes.
     package let body: [UInt8]
@@ -49,10 +49,13 @@ package struct SignedDocument: Hashable, Sendable {
     ) throws(TrustError) -> RootDocument.SignatureStatus {
         let status = root.status(of: key, as: role, of: body, for: context)
         guard let status else { throw unknown }
-        let verifying = VerifyingKey(key)
-        guard verifying.isValid,
-            verifying.verify(signature, of: body, for: context, in: root.meshID)
-        else { throw .badSignature(name) }
+        guard isSigned(for: context, in: root.meshID) else { throw .badSignature(name) }
         return status
+    }
+
+    /// Verifies the signature, whoever owns the key.
+    package func isSigned(for context: SigningContext, in mesh: MeshID) -> Bool {
+        let verifying = VerifyingKey(key)
+        return verifying.isValid && verifying.verify(signature, of: body, for: context, in: mesh)
     }
 }

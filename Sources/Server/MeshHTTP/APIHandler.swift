@@ -168,7 +168,7 @@ final class APIHandler: RequestHandler {
             findings.headers[.warning] = warning
         }
         try countRequest(request, of: access)
-        try countConnection(of: request)
+        try countConnection(of: request, as: access)
         if audience == .content {
             throw Problem.notFound("this port serves only /content; the API is on http.listen")
         }
@@ -178,7 +178,7 @@ final class APIHandler: RequestHandler {
         {
             return .respond(Response(status: .noContent, headers: [.allow: refused.allow]))
         }
-        try access.require(match.route.permission)
+        try access.require(match.route)
         try checkHeaders(of: request, to: match.route, warningIn: &findings.headers)
         findings.client = access
         return accept(match, as: access)
@@ -223,11 +223,11 @@ final class APIHandler: RequestHandler {
     }
 
     private func accept(_ match: RouteTable.Match, as access: Access) -> Admission.Verdict {
-        let limit: BodyLimit = match.route.body.limit
+        let limit: BodyLimit = access.bodyLimit(of: match.route)
         let quota: Quota = limit.isStreamed ? limits.streamedBodies : limits.bodies
         return .accept(
             Acceptance(
-                limit: limit, memory: QuotaClaim(on: quota, for: access.owner),
+                limit: limit, memory: QuotaClaim(on: quota, for: access.account),
                 isUrgent: match.route.isUrgent
             ) { [self] request in
                 let call = Call(request: request, pathValues: match.pathValues, access: access)
@@ -271,7 +271,10 @@ final class APIHandler: RequestHandler {
     }
 
     /// Counts the connection as authenticated. The admin socket has no connection limit.
-    private func countConnection(of request: Request) throws {
+    ///
+    /// A guest's connection stays in the unauthenticated pool, where it takes no slot from a till.
+    private func countConnection(of request: Request, as access: Access = .anonymous) throws {
+        if access.isGuest { return }
         guard audience == .operators || request.peer.markAuthenticated(in: limits.connections)
         else {
             throw Problem.overLimit
@@ -298,7 +301,7 @@ final class APIHandler: RequestHandler {
         guard access.mayRead("_content") else {
             throw Problem.forbidden("the token does not allow _content")
         }
-        try countConnection(of: request)
+        try countConnection(of: request, as: access)
         return access
     }
 }

@@ -5,7 +5,7 @@ internal import MeshHTTPServer
 internal import NIOHTTP1
 
 /// Writes an audit log entry for each successful change that was made with an operator's token, or
-/// that has the header `Mesh-Audit`.
+/// that has the header `Mesh-Audit`. Guests cannot add entries.
 struct Audit: Sendable {
     /// The console sends this header, so that its changes are logged under an app's token too.
     private static let header = FieldName("Mesh-Audit")
@@ -14,7 +14,7 @@ struct Audit: Sendable {
     private let call: Call
 
     init?(_ call: Call, to route: Route, in activity: ActivityService) {
-        guard route.method != .GET, !call.access.isAdmin,
+        guard route.method != .GET, !call.access.isAdmin, !call.access.isGuest,
             call.access.operatorRight != nil || call.request.headers.has(Self.header),
             !route.traits.contains(.unaudited)
         else { return nil }

@@ -7,6 +7,7 @@ internal import MeshBasics
 internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshTrust
+internal import NIOHTTP1
 
 /// An admitted request, with the variable parts of its path.
 struct Call: Sendable {
@@ -79,6 +80,13 @@ struct Call: Sendable {
         return subject
     }
 
+    /// Refuses cookie authentication, with which a published page could obtain a token for itself.
+    func refuseCookie() throws {
+        guard access.isAdmin || request.headers.has(.authorization) else {
+            throw Problem.forbidden("this route needs a token in the Authorization header")
+        }
+    }
+
     static func site(_ name: String?) throws -> String? {
         if let name, !Name.isValid(name) {
             throw Problem(.badSite, "'\(name)' is not a valid site name")
@@ -88,6 +96,15 @@ struct Call: Sendable {
 }
 
 extension Request {
+    /// Whether an application's request changes data, judged before it is routed.
+    var isWrite: Bool {
+        switch method {
+        case .GET, .HEAD: false
+        case .POST: path == "/v1/batch" || path.hasPrefix("/v1/records/")
+        default: true
+        }
+    }
+
     func body(upTo limit: Int) throws -> [UInt8] {
         guard body.count <= limit else {
             throw HTTPFailure.bodyTooLarge(bytes: body.count, limit: limit)

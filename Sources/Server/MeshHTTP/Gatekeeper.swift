@@ -54,6 +54,8 @@ struct Gatekeeper: Sendable {
     /// Whether an access decision holds until tokens or policies change. It does not if it ignored
     /// an invalid cookie or allowed another server's origin, as those can change at any time.
     func isCacheable(_ access: Access, for request: Request) -> Bool {
+        // A replayed response would bypass the token's own rate, and displace those of tills.
+        if access.limits != nil { return false }
         if case .local = access, Self.secret(of: request) != nil { return false }
         return request.headers[.origin].map { configuration.origins.contains($0) } ?? true
     }

@@ -10,13 +10,14 @@ internal import NIOCore
 struct RequestRate: Sendable {
     private struct Client: Hashable {
         let host: String?
-        let owner: String
+        let account: String
     }
 
     static let validSettings = 0...1_000_000
     private static let defaultPerSecond = 10_000
 
     private let limiter: RateLimiter<Client>?
+    private let delegated: DelegatedRate = DelegatedRate()
     private let exemptsLoopback: Bool
     private let onRefusal: @Sendable () -> Void
 
@@ -30,11 +31,15 @@ struct RequestRate: Sendable {
 
     func admits(_ peer: Peer, as access: Access) -> Bool {
         guard let limiter, peer.host != nil || !exemptsLoopback else { return true }
-        return limiter.admits(Client(host: peer.host, owner: access.owner))
+        return limiter.admits(Client(host: peer.host, account: access.account))
     }
 
     /// Counts a request. Probes are exempt, so that load is never taken for a failed server.
     func count(_ request: Request, of access: Access) throws {
+        if case .token(let token) = access, let reason = delegated.refusal(of: request, by: token) {
+            onRefusal()
+            throw Problem(.rateLimited, "\(reason); try again")
+        }
         guard let limiter, request.path != "/livez", request.path != "/readyz" else { return }
         if admits(request.peer, as: access) { return }
         onRefusal()

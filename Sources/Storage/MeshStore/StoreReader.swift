@@ -145,7 +145,10 @@ package final class StoreReader: Sendable {
         let revocations = attempt("read the revocations", allRevocations) ?? []
         process.setEpoch(notice.epoch)
         let newlyRevoked = revoked.insert(revocations)
-        if !newlyRevoked.isEmpty { observers.revoked(newlyRevoked) }
+        if !newlyRevoked.isEmpty {
+            caches.invalidateAccess()
+            observers.revoked(newlyRevoked)
+        }
         if let changes = fleetConfig.refresh(after: .unknown) { observers.fleetChanged(changes) }
         rights.refresh(after: .unknown)
         observers.changed(advance(to: notice.feedEnd, touching: .unknown))

@@ -182,7 +182,10 @@ package final class StoreWriter: Sendable {
         let isOutOfSpace: Bool = reader.statistics.isOutOfSpace.load(ordering: .relaxed)
         reader.statistics.isDiskFull.store(isOutOfSpace, ordering: .relaxed)
         reader.process.didCommit(outcome)
-        reader.revoked.insert(outcome.newRevocations)
+        // The tokens that a server has delegated end with its revocation.
+        if !reader.revoked.insert(outcome.newRevocations).isEmpty {
+            reader.caches.invalidateAccess()
+        }
         // A reader that sees the new position must not find an older record in a cache.
         reader.caches.invalidate(outcome.touchedKeys, policies: outcome.touchesPolicies)
         let update = reader.advance(to: committed.feedEnd, touching: outcome.touchedKeys)

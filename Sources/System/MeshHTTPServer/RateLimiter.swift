@@ -14,7 +14,6 @@ package final class RateLimiter<Client: Hashable & Sendable>: Sendable {
     }
 
     package let perSecond: Int
-    private let interval: TimeAmount
     private let capacity: Int
     private let state = Mutex(State())
 
@@ -22,12 +21,18 @@ package final class RateLimiter<Client: Hashable & Sendable>: Sendable {
     package init(perSecond: Int, capacity: Int = 16_384) {
         self.perSecond = perSecond
         self.capacity = capacity
-        interval = .nanoseconds(1_000_000_000 / Int64(perSecond))
     }
 
     /// Counts a request, or returns false. A refused client may send again within a second.
-    package func admits(_ client: Client, at now: NIODeadline = .now()) -> Bool {
-        state.withLock { state in
+    ///
+    /// - Parameters:
+    ///   - cost: how many requests this one counts as.
+    ///   - rate: the client's own rate, if it has one.
+    package func admits(
+        _ client: Client, cost: Int = 1, perSecond rate: Int? = nil, at now: NIODeadline = .now()
+    ) -> Bool {
+        let interval: TimeAmount = .nanoseconds(Int64(cost * (1_000_000_000 / (rate ?? perSecond))))
+        return state.withLock { state in
             if state.fullAt.count >= capacity, now >= state.nextSweep {
                 state.fullAt = state.fullAt.filter { $0.value > now }
                 state.nextSweep = now + .seconds(1)

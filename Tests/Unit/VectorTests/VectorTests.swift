@@ -86,6 +86,7 @@ extension Vector {
         case "counter": return try CounterCell(decoding: bytes).encoded
         case "checkpoint": return try CheckpointVectors.reencode(bytes)
         case "token": return try AppToken(decoding: bytes).encoded
+        case "delegation": return try Delegation(decoding: bytes).encoded
         case "inquiry": return try Inquiry(decoding: bytes).encoded
         case "inquiry-answer": return try Inquiry.Response(decoding: bytes).encoded
         case "addresses": return try AppAddresses(decoding: bytes).encoded
@@ -132,7 +133,7 @@ extension Vector {
     @Test func `re-encode to the same bytes, or are refused with the expected error`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
         // Counting the formats detects one whose files have all gone missing.
-        #expect(Set(vectors.map(\.format)).count == 43)
+        #expect(Set(vectors.map(\.format)).count == 44)
         for vector in vectors {
             do {
                 let bytes = try reencode(vector)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
+internal import MeshCrypto
 
 /// What a client's token allows in one namespace, or for a key prefix in it.
 package struct AppGrant: Hashable, Sendable {
@@ -18,7 +19,7 @@ package struct AppGrant: Hashable, Sendable {
     package let namespace: String
     package let right: Right
     /// The grant applies to keys with this prefix, which may be empty.
-    package let prefix: [UInt8]
+    package private(set) var prefix: [UInt8]
 
     /// Parses `NAMESPACE`, `NAMESPACE:r`, `:a` or `:w`, and `NAMESPACE:w:PREFIX`.
     package init?(_ text: some StringProtocol) {
@@ -49,6 +50,12 @@ package struct AppGrant: Hashable, Sendable {
         return prefix.isEmpty ? base : base + ":" + String(decoding: prefix, as: UTF8.self)
     }
 
+    func withPrefix(_ prefix: [UInt8]) -> AppGrant? {
+        var grant: AppGrant = self
+        grant.prefix = prefix
+        return prefix.count <= RecordKey.byteCountMax ? grant : nil
+    }
+
     func encode(to writer: inout WireWriter) {
         writer.short(namespace.utf8)
         writer.u8(right.rawValue)
@@ -64,9 +71,18 @@ package struct AppGrant: Hashable, Sendable {
         self.right = right
         prefix = try reader.medium("prefix", limit: RecordKey.byteCountMax)
     }
+
+    static func list(from reader: inout WireReader) throws(WireError) -> [AppGrant] {
+        var grants: [AppGrant] = []
+        for _ in 0..<(try reader.count("grants", limit: AppToken.grantsMax)) {
+            grants.append(try AppGrant(from: &reader))
+        }
+        return grants
+    }
 }
 
-/// A client's access token as its site stores it: the grants and the hash of the secret.
+/// A client's access token: the grants and the hash of the secret. Its site stores it, unless it is
+/// delegated.
 ///
 /// The article `SiteRecords` has the layout.
 package struct AppToken: Hashable, Sendable {
@@ -82,10 +98,27 @@ package struct AppToken: Hashable, Sendable {
     /// In milliseconds since 1970, or 0 if the token never expires.
     package let expires: UInt64
     package let grants: [AppGrant]
+    /// An *invitation* may delegate, and has grants with `{name}` that only its children can use.
+    package let isInvitation: Bool
+    /// This is set for a delegated token, and is not part of `encoded`.
+    package private(set) var descent: Descent?
 
     package init(name: String, hash: Digest, expires: UInt64, grants: [AppGrant]) {
         precondition(Name.isValid(name) && grants.count <= Self.grantsMax, "the caller checks both")
         (self.name, self.hash, self.expires, self.grants) = (name, hash, expires, grants)
+        isInvitation =
+            grants.contains(where: \.allowsDelegation) && grants.contains(where: \.isTemplate)
+    }
+
+    /// Returns nil unless the parent allows the terms. The caller verifies the signature.
+    package init?(_ delegation: SignedDelegation, parent: AppToken) {
+        let terms: Delegation = delegation.terms
+        guard terms.isAllowed(by: parent) else { return nil }
+        self.init(
+            name: terms.name, hash: Blake2b.hash(Array(delegation.secret.utf8)),
+            expires: terms.period.upperBound, grants: terms.grants)
+        descent = Descent(
+            delegation: delegation, parentName: parent.name, isFromInvitation: parent.isInvitation)
     }
 
     private var id: String { Hex.encode(hash.array.prefix(16)) }
@@ -96,7 +129,21 @@ package struct AppToken: Hashable, Sendable {
     /// A record under this key revokes the token.
     package var revocationKey: String { "revoked/" + id }
 
-    package func isValid(at milliseconds: UInt64) -> Bool { expires == 0 || milliseconds < expires }
+    package static let datedPrefix: String = "session/"
+
+    package static func datedPrefix(expiring time: UInt64) -> String {
+        datedPrefix + withUnsafeBytes(of: time.bigEndian) { Hex.encode(Array($0)) }
+    }
+
+    /// A session may have this key instead of `key`. Such keys are ordered by expiry.
+    package var datedKey: String { Self.datedPrefix(expiring: expires) + "/" + id }
+    /// A record under this key revokes a dated session, without using up a permanent record.
+    package var datedRevocationKey: String { "ended/" + id }
+
+    package func isValid(at milliseconds: UInt64) -> Bool {
+        (expires == 0 || milliseconds < expires)
+            && descent?.delegation.terms.hasBegun(at: milliseconds) != false
+    }
 
     package var encoded: [UInt8] {
         var writer = WireWriter()
@@ -112,14 +159,9 @@ package struct AppToken: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("token version") }
-        name = try reader.name("token")
-        hash = try reader.bytes32()
-        expires = try reader.u64()
-        var grants: [AppGrant] = []
-        for _ in 0..<(try reader.count("grants", limit: Self.grantsMax)) {
-            grants.append(try AppGrant(from: &reader))
-        }
-        self.grants = grants
+        self.init(
+            name: try reader.name("token"), hash: try reader.bytes32(), expires: try reader.u64(),
+            grants: try AppGrant.list(from: &reader))
         try reader.finish()
     }
 }
@@ -135,7 +177,8 @@ package struct AppTokens: Sendable {
     package init(_ entries: [Entry], isRevoked: (AppToken) throws -> Bool) rethrows {
         all = try entries.compactMap { entry -> (AppToken, NodeID)? in
             guard let token = try? AppToken(decoding: entry.body),
-                token.key == entry.key.description, try !isRevoked(token)
+                token.key == entry.key.description || token.datedKey == entry.key.description,
+                try !isRevoked(token)
             else { return nil }
             return (token, entry.author)
         }.sorted { ($0.0.name, $0.0.hash) < ($1.0.name, $1.0.hash) }

@@ -8,6 +8,7 @@ final class QueryEngine: Sendable {
     let index: FieldIndex
     let live: LiveQueries
     let spoolSpace: SpoolSpace
+    let guestTurn: AsyncSemaphore = AsyncSemaphore(permits: 1)
 
     init(_ store: StoreReader, directory: String, hub: ChangeHub) {
         live = LiveQueries(hub: hub)

@@ -92,11 +92,13 @@ package struct SQLStatements: Sendable {
     }
 
     package func table(of job: Job) async throws -> Outcome<Table> {
-        try await run(job, into: Table())
+        try await queryEngine.inTurn(of: job.client) { try await run(job, into: Table()) }
     }
 
     package func csv(of job: Job, _ writer: CSVWriter) async throws -> Outcome<CSVSpool> {
-        try await run(job, into: CSVSpool(writer, in: queryEngine.spoolSpace))
+        try await queryEngine.inTurn(of: job.client) {
+            try await run(job, into: CSVSpool(writer, in: queryEngine.spoolSpace))
+        }
     }
 
     package func all(as access: Access) throws -> [StatementView] {

@@ -60,7 +60,7 @@ package struct RecordWriter: Sendable {
         var request = WriteRequest(part)
         request.isRetry = options.isRetry
         try options.requireKey(for: [write])
-        request.origin = try Self.origin(options)
+        request.origin = try Self.origin(options, of: request, by: access)
         if let key = options.idempotencyKey {
             let (verb, content) = write.fingerprint
             request.idempotency = try Self.idempotency(
@@ -112,7 +112,7 @@ package struct RecordWriter: Sendable {
         request.skipsUnchanged = options.skipsUnchanged
         request.isRetry = options.isRetry
         try options.requireKey(for: writes)
-        request.origin = try Self.origin(options)
+        request.origin = try Self.origin(options, of: request, by: access)
         if let key = options.idempotencyKey {
             let scopes = parts.map(\.scope.description).joined(separator: " ")
             request.idempotency = try Self.idempotency(
@@ -274,6 +274,8 @@ package struct RecordWriter: Sendable {
             }
         case .read, nil: throw Self.denied(namespace)
         }
+        // A server can start only so many series, and the tills share their numbers.
+        if write.series != nil { try access.requireUnconfined(in: namespace, toUse: "a series") }
         if write.ttlSeconds != nil {
             try TimeToLive.requireSupport(
                 in: namespace, policy: ScopeResolver(store: store).policy(of: namespace))
@@ -285,8 +287,14 @@ package struct RecordWriter: Sendable {
         .denied("this write to \(namespace)", needs: "\(namespace):w")
     }
 
-    private static func origin(_ options: MeshWriteOptions) throws(MeshError) -> WriteOrigin? {
+    private static func origin(
+        _ options: MeshWriteOptions, of request: WriteRequest, by access: Access
+    ) throws(MeshError) -> WriteOrigin? {
         guard let name = options.origin else { return nil }
+        // An origin hides a write from the connector of that name.
+        for part in [request.first] + request.others {
+            try access.requireUnconfined(in: part.scope.namespace, toUse: "an origin")
+        }
         guard let origin = WriteOrigin(name) else {
             throw MeshError(
                 .badOrigin,

@@ -12,15 +12,30 @@ package enum Access: Sendable, Equatable {
     case token(AppToken)
     case anonymous
 
-    /// Separates the idempotency keys and the quotas of different clients.
+    /// Separates the idempotency keys of different clients.
     package var owner: String {
         switch self {
         case .admin: "admin"
         case .local: "local"
-        case .token(let token): "token/\(token.name)"
+        case .token(let token):
+            token.descent.map { "token/\($0.parentName)/\(token.name)" } ?? "token/\(token.name)"
         case .anonymous: "nobody"
         }
     }
+
+    /// Whose quotas the client uses. Delegating gains none: a token shares those of its parent, and
+    /// all guests count as one client.
+    package var account: String {
+        isGuest ? "guests" : appToken?.descent.map { "token/\($0.parentName)" } ?? owner
+    }
+
+    package var isGuest: Bool { appToken?.isGuest == true }
+
+    /// This is set for a delegated token or an invitation.
+    package var limits: Delegation.Limits? { appToken?.limits }
+
+    /// `write` may act and any other right may view. Loopback clients without a token have none.
+    package var operatorRight: AppGrant.Right? { isAdmin ? .write : appToken?.operatorRight }
 
     package var isAdmin: Bool { if case .admin = self { true } else { false } }
 
@@ -54,6 +69,22 @@ package enum Access: Sendable, Equatable {
         let part = prefix.isEmpty ? "all" : "'\(String(decoding: prefix, as: UTF8.self))'"
         throw .denied("reading \(part) of \(namespace)", needs: "\(namespace):r")
     }
+
+    /// Refuses an option whose effect reaches beyond the client's own keys, if the client is a
+    /// guest or has been delegated only a part of the namespace.
+    func requireUnconfined(in namespace: String, toUse option: String) throws(MeshError) {
+        guard limits != nil, isGuest || right(to: namespace) ?? .read == .read else { return }
+        throw MeshError(
+            .forbidden, "a guest, or a token delegated for a prefix, cannot use \(option)")
+    }
+}
+
+extension AppToken {
+    /// Whether an application uses it, rather than a person at the console.
+    package var isForApp: Bool { operatorRight == nil && SessionMark(of: self) == nil }
+
+    /// Whether a till could write with it.
+    var canWrite: Bool { !isGuest && grants.contains { $0.right != .read } }
 }
 
 extension MeshError {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
-internal import MeshCore
 internal import MeshReplication
 
 /// The name, grants and expiry of the read-only session that an operator gives a paired device. The
@@ -12,7 +11,6 @@ struct SessionTerms: Sendable {
     /// The lifetime of a session that the browser may not store, and will therefore soon lose. Such
     /// a session must not keep its slot for weeks.
     private static let transientMilliseconds: UInt64 = 12 * 3_600_000
-    private static let labelBytesMax: Int = 48
     private static let adminGrants: [String] = ["_operator:r", "*:r", "_sql:r"]
 
     let name: String
@@ -32,13 +30,7 @@ struct SessionTerms: Sendable {
         guard access.operatorRight != nil, access.session == nil else {
             throw MeshError(.forbidden, "only an operator can pair a device; a session cannot")
         }
-        let label: String = request.name ?? "phone"
-        guard Name.isValid(label), label.utf8.count <= Self.labelBytesMax else {
-            throw MeshError(
-                .badToken,
-                "a name has up to \(Self.labelBytesMax) ASCII letters, digits, '.', '_' or '-', and starts with a letter or digit"
-            )
-        }
+        let label: String = try ChildTerms.name(request.name ?? "phone")
         let days: Int = request.days ?? Self.defaultDays
         guard (1...Self.daysMax).contains(days) else {
             throw MeshError(.badToken, "days must be 1 to \(Self.daysMax), not \(days)")
@@ -48,14 +40,11 @@ struct SessionTerms: Sendable {
             now + (isPersistent ? UInt64(days) * 86_400_000 : Self.transientMilliseconds)
         let mark = SessionMark(isPersistent: isPersistent, parentKey: parent?.key)
         let allow: [String] = request.allow ?? parent?.grants.map(Self.readOnly) ?? Self.adminGrants
-        guard (1..<AppToken.grantsMax).contains(allow.count) else {
-            throw MeshError(.badToken, "a session needs 1 to \(AppToken.grantsMax - 1) grants")
-        }
         name = "\(label)-\(suffix)"
-        grants =
-            try allow.map { try Self.grant($0, within: parent) }
-            + [Self.grant(mark.grantText, within: nil)]
-        expires = parent.map { $0.expires == 0 ? end : min(end, $0.expires) } ?? end
+        let wanted: [AppGrant] = try allow.map(Self.readGrant)
+        try ChildTerms.require(wanted, for: name, from: parent)
+        grants = try wanted + [Self.readGrant(mark.grantText)]
+        expires = parent?.limiting(expiry: end) ?? end
         self.parent = parent
     }
 
@@ -63,19 +52,10 @@ struct SessionTerms: Sendable {
         "\(grant.namespace):r:\(String(decoding: grant.prefix, as: UTF8.self))"
     }
 
-    private static func grant(_ text: String, within parent: AppToken?) throws -> AppGrant {
+    private static func readGrant(_ text: String) throws -> AppGrant {
         guard let grant = AppGrant(text), grant.right == .read else {
             throw MeshError(.badToken, "'\(text)' is not a read grant, such as orders:r")
         }
-        guard let parent else { return grant }
-        // A grant for a saved SQL statement holds a whole name: `sales` does not cover `sales2`.
-        let isCovered: Bool =
-            if grant.namespace == NamespacePolicy.statementNamespace {
-                SQLStatements.mayRun(String(decoding: grant.prefix, as: UTF8.self), .token(parent))
-            } else {
-                parent.effectiveGrants.contains { $0.covers(grant.namespace, grant.prefix) }
-            }
-        guard isCovered else { throw MeshError.denied("passing on \(text)", needs: grant.text) }
         return grant
     }
 }

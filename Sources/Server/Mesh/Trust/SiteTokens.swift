@@ -15,36 +15,18 @@ struct SiteTokens {
 
     /// The tokens of this server's own site, cached until one of them changes.
     private final class Cached: Sendable {
-        let tokens: [Entry]
-        /// The names of revoked tokens with which applications wrote, by their hashes.
-        let revoked: [Digest: String]
-        /// When each token was issued, by its key, in milliseconds since 1970.
-        let issued: [String: UInt64]
-        /// The number of token records, including those of expired and revoked tokens.
-        let recordCount: Int
+        let records: TokenRecords
         /// The authors that passed `isTrusted`. That stays true, because certificates are kept.
         let trustedAuthors: Mutex<Set<NodeID>> = Mutex([])
 
-        init(
-            _ unrevoked: [Entry], revoked: [Digest: String], issued: [String: UInt64],
-            recordCount: Int
-        ) {
-            // A session ends with its parent, even if the revoking server never saw the session.
-            let unrevokedKeys: Set<String> = Set(unrevoked.map { $0.token.key })
-            tokens = unrevoked.filter { entry in
-                guard let parent = SessionMark(of: entry.token)?.parentKey else { return true }
-                return unrevokedKeys.contains(parent)
-            }
-            (self.revoked, self.issued, self.recordCount) = (revoked, issued, recordCount)
-        }
+        init(_ records: TokenRecords) { self.records = records }
     }
 
     /// The most tokens of a site that are valid at a time.
     private static let validMax: Int = 4096
-    /// The most token records that are read, including expired and revoked ones.
-    private static let recordsMax: Int = 65_536
-    /// Token records are never deleted, so sessions must leave most of them to apps.
-    private static let recordsForPairingMax: Int = recordsMax / 4
+    /// Sessions get dated keys once a site has this many undated records, which leaves the rest to
+    /// apps. Until then they get undated keys, which older servers read too.
+    private static let sessionRecordsMax: Int = TokenRecords.countMax / 4
 
     let store: StoreReader
 
@@ -53,61 +35,55 @@ struct SiteTokens {
     }
 
     /// A site's tokens with the servers that created them, ordered by name.
-    func all(of site: String) throws -> [Entry] {
-        try site == store.defaultSite ? cached().tokens : readTokens(of: site).tokens
+    func all(of site: String) throws -> [Entry] { try records(of: site).tokens }
+
+    private func records(of site: String) throws -> TokenRecords {
+        try site == store.defaultSite
+            ? cached().records : TokenRecords(of: Self.scope(of: site), in: store)
     }
 
     private func cached() throws -> Cached {
-        let site: String = store.defaultSite
-        return try store.cached(from: Self.scope(of: site)) { try readTokens(of: site) }
+        let scope: Scope = Self.scope(of: store.defaultSite)
+        func load() throws -> Cached { Cached(try TokenRecords(of: scope, in: store)) }
+        let cached: Cached = try store.cached(from: scope, load)
+        if cached.records.horizon <= store.nowMs { return cached }
+        // The clock has stepped back, so sessions that were skipped may be valid again.
+        store.dropCaches()
+        return try store.cached(from: scope, load)
     }
 
-    private func readTokens(of site: String) throws -> Cached {
-        let scope = Self.scope(of: site)
-        return try store.read { snapshot in
-            var entries: [AppTokens.Entry] = []
-            var revoked: [Digest: String] = [:]
-            var issued: [String: UInt64] = [:]
-            var after = AppToken.prefix
-            while entries.count < Self.recordsMax {
-                let page = try snapshot.states(
-                    in: scope, from: after, including: false, limit: 256
-                ).prefix { $0.key.starts(with: AppToken.prefix) }
-                for (key, versions) in page {
-                    issued[String(decoding: key, as: UTF8.self)] =
-                        versions.first?.version.record.stamp.milliseconds
-                    entries += versions.compactMap { version, _ in
-                        version.record.key.utf8 == key
-                            ? (version.dot.author.node, version.record.key, version.record.body)
-                            : nil
-                    }
-                }
-                guard page.count == 256, let last = page.last?.key else { break }
-                after = last
-            }
-            if entries.count >= Self.recordsMax {
-                store.reportTruncation(of: "API tokens", at: Self.recordsMax)
-            }
-            let unrevoked: AppTokens = try AppTokens(entries) { token in
-                let key = KeyName(scope: scope, key: try RecordKey(token.revocationKey))
-                let isRevoked: Bool =
-                    try store.permanentRecords.revokes(token, in: scope)
-                    || !snapshot.versions(of: key).isEmpty
-                if isRevoked, token.isForApp, token.canWrite { revoked[token.hash] = token.name }
-                return isRevoked
-            }
-            return Cached(
-                unrevoked.all, revoked: revoked, issued: issued, recordCount: entries.count)
-        }
-    }
-
-    /// The token of a secret; nil if it is unknown, expired or revoked. It compares every hash,
-    /// each in constant time.
+    /// The token of a secret; nil if it is unknown, expired or revoked.
     func token(withSecret secret: String) throws -> AppToken? {
-        let hash = Blake2b.hash(Array(secret.utf8))
+        guard let delegation = SignedDelegation(secret: secret) else {
+            return try storedToken(withHash: Blake2b.hash(Array(secret.utf8)))
+        }
+        guard let parent = try parent(of: delegation),
+            delegation.isSigned(in: store.identity.root.meshID),
+            let token = AppToken(delegation, parent: parent), token.isValid(at: store.nowMs)
+        else { return nil }
+        return token
+    }
+
+    /// Returns nil unless the parent is valid here, and the issuer could store a token here now.
+    private func parent(of delegation: SignedDelegation) throws -> AppToken? {
+        let site: String = store.defaultSite
+        guard delegation.terms.site == site,
+            let parent = try storedToken(withHash: delegation.terms.parent),
+            try isTrusted(delegation.issuer, in: cached())
+        else { return nil }
+        if delegation.issuer == store.identity.certificate.node { return parent }
+        let certificates: [Certificate] = try store.certificates.all(of: delegation.issuer)
+        let mayIssue: Bool =
+            certificates.contains { $0.allows(.write, Self.scope(of: site)) }
+            && !certificates.contains { store.revoked.contains($0) }
+        return mayIssue ? parent : nil
+    }
+
+    /// Compares every hash, each in constant time.
+    private func storedToken(withHash hash: Digest) throws -> AppToken? {
         var found: Entry?
         let cached: Cached = try cached()
-        for entry in cached.tokens where Sodium.equal(entry.token.hash.array, hash.array) {
+        for entry in cached.records.tokens where Sodium.equal(entry.token.hash.array, hash.array) {
             found = entry
         }
         guard let found, found.token.isValid(at: store.nowMs),
@@ -119,17 +95,23 @@ struct SiteTokens {
     /// The unrevoked tokens of this site's applications.
     func appTokens() throws -> [(token: AppToken, issued: UInt64)] {
         let cached: Cached = try cached()
-        return cached.tokens.filter(\.token.isForApp).map {
-            ($0.token, cached.issued[$0.token.key] ?? 0)
+        return cached.records.tokens.filter(\.token.isForApp).map {
+            ($0.token, cached.records.issued[$0.token.key] ?? 0)
         }
     }
 
-    /// Finds out who has presented a secret that was refused.
-    func refusal(of secret: String) throws -> (caller: ClientMonitor.Caller, hasExpired: Bool) {
+    /// Finds out who has presented a secret that was refused. The caller is nil for a delegated
+    /// token, whose end is no sign of a fault.
+    func refusal(of secret: String) throws -> (caller: ClientMonitor.Caller?, hasExpired: Bool) {
+        if let delegation = SignedDelegation(secret: secret) {
+            return (nil, delegation.terms.period.upperBound <= store.nowMs)
+        }
         let hash: Digest = Blake2b.hash(Array(secret.utf8))
         let cached: Cached = try cached()
-        if let name = cached.revoked[hash] { return (.revoked(name), false) }
-        let found: Entry? = cached.tokens.first { Sodium.equal($0.token.hash.array, hash.array) }
+        if let name = cached.records.revoked[hash] { return (.revoked(name), false) }
+        let found: Entry? = cached.records.tokens.first {
+            Sodium.equal($0.token.hash.array, hash.array)
+        }
         guard let token = found?.token, !token.isValid(at: store.nowMs) else {
             return (.unauthenticated, false)
         }
@@ -154,14 +136,18 @@ struct SiteTokens {
 
     /// Whether a token that was accepted earlier has neither expired nor been revoked.
     func isValid(_ token: AppToken) throws -> Bool {
-        try token.isValid(at: store.nowMs)
-            && all(of: store.defaultSite).contains { $0.token == token }
+        guard token.isValid(at: store.nowMs) else { return false }
+        if let descent = token.descent { return try parent(of: descent.delegation) != nil }
+        return try all(of: store.defaultSite).contains { $0.token == token }
     }
 
+    /// Limits the dated records that a read cannot skip yet.
     func requireCapacityForSession() throws {
-        guard try cached().recordCount >= Self.recordsForPairingMax else { return }
+        let now: UInt64 = store.nowMs
+        let count: Int = try cached().records.datedExpiries.count { $0 > now }
+        guard count >= Self.sessionRecordsMax else { return }
         throw StoreError.limit(
-            "the site has created \(Self.recordsForPairingMax) tokens and sessions, which is the limit for pairing; sign in with a token"
+            "the site has \(count) sessions that have not reached their expiry, counting revoked ones; sign in with a token until some expire"
         )
     }
 
@@ -171,7 +157,8 @@ struct SiteTokens {
         _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String,
         using writer: StoreWriter
     ) async throws -> String {
-        let valid = try all(of: site).filter { $0.token.isValid(at: store.nowMs) }
+        let records: TokenRecords = try records(of: site)
+        let valid = records.tokens.filter { $0.token.isValid(at: store.nowMs) }
         guard !valid.contains(where: { $0.token.name == name }) else {
             throw StoreError.limit(
                 "a token named '\(name)' already exists; revoke it or choose another name")
@@ -184,7 +171,11 @@ struct SiteTokens {
         let secret = Base32.encode(Sodium.random(32))
         let token = AppToken(
             name: name, hash: Blake2b.hash(Array(secret.utf8)), expires: expires, grants: grants)
-        try await write([(token.key, token.encoded)], of: site, using: writer)
+        let isDated: Bool =
+            records.undatedCount >= Self.sessionRecordsMax && expires != 0
+            && SessionMark(of: token) != nil
+        let key: String = isDated ? token.datedKey : token.key
+        try await write([(key, token.encoded)], of: site, using: writer)
         return secret
     }
 
@@ -193,7 +184,8 @@ struct SiteTokens {
     /// - Returns: whether there was any.
     func revoke(named name: String, of site: String, using writer: StoreWriter) async throws -> Bool
     {
-        let tokens: [AppToken] = try all(of: site).map { $0.token }
+        let records: TokenRecords = try records(of: site)
+        let tokens: [AppToken] = records.tokens.map { $0.token }
         let found: [AppToken] = tokens.filter { $0.name == name }
         if found.isEmpty { return false }
         // Revoke the sessions explicitly, because older servers do not end them with their parent.
@@ -201,7 +193,8 @@ struct SiteTokens {
         let sessions: [AppToken] = tokens.filter {
             $0.isValid(at: store.nowMs) && parentKeys.contains(SessionMark(of: $0)?.parentKey)
         }
-        try await write((found + sessions).map { ($0.revocationKey, []) }, of: site, using: writer)
+        try await write(
+            (found + sessions).map { (records.revocationKey(of: $0), []) }, of: site, using: writer)
         return true
     }
 

@@ -2,6 +2,7 @@
 
 package import MeshAPI
 internal import MeshCore
+internal import MeshCrypto
 package import MeshReplication
 internal import MeshStore
 internal import MeshTrust
@@ -33,7 +34,7 @@ package struct TokenRegistry: Sendable {
     }
 
     package func refusal(of secret: String) throws -> (
-        caller: ClientMonitor.Caller, hasExpired: Bool
+        caller: ClientMonitor.Caller?, hasExpired: Bool
     ) {
         try SiteTokens(store: store).refusal(of: secret)
     }
@@ -74,6 +75,30 @@ package struct TokenRegistry: Sendable {
         return TokenView(
             name: wanted.name, allow: grants.map(\.text), expiresMs: wanted.expiresMs,
             secret: secret)
+    }
+
+    /// Issues a token that is at most as strong as the client's own. Does no I/O.
+    package func delegate(_ request: DelegationRequest, by access: Access) throws -> DelegatedToken
+    {
+        guard let parent = access.appToken, parent.mayDelegate else {
+            throw MeshError.denied("delegating", needs: "\(Delegation.namespace):w")
+        }
+        let terms = try Delegation(
+            request, by: parent, site: store.defaultSite,
+            randomName: Base32.encode(Sodium.random(10)), now: store.nowMs)
+        guard
+            let signed = SignedDelegation(
+                terms, key: store.identity.nodeKey, mesh: store.identity.root.meshID)
+        else {
+            throw MeshError(
+                .badToken,
+                "the token would exceed \(SignedDelegation.termsBytesMax) bytes; allow fewer or shorter grants"
+            )
+        }
+        return DelegatedToken(
+            name: terms.name, secret: signed.secret, allow: terms.grants.map(\.text),
+            expiresMs: terms.period.upperBound, maxBytes: terms.limits.bodyBytes,
+            rate: terms.limits.rate)
     }
 
     package func revoke(named name: String, of site: String?) async throws {

@@ -23,12 +23,14 @@ struct ClientObserver: Sendable {
 
     let monitor: ClientMonitor
     var access: Access = .anonymous
-    var anonymousCaller: ClientMonitor.Caller = .unauthenticated
+    var anonymousCaller: ClientMonitor.Caller? = .unauthenticated
 
-    /// The caller to report; nil for a person at the console, who is not monitored.
+    /// The caller to report; nil for a guest or a person at the console, who are not monitored. A
+    /// delegated token counts as its parent.
     private var caller: ClientMonitor.Caller? {
         switch access {
-        case .token(let token): token.isForApp ? .token(token.name) : nil
+        case .token(let token):
+            token.isForApp && !token.isGuest ? .token(token.descent?.parentName ?? token.name) : nil
         case .local, .admin: .local
         case .anonymous: anonymousCaller
         }
@@ -50,13 +52,8 @@ struct ClientObserver: Sendable {
         let failure: ClientMonitor.Failure? =
             isSlow || response.errorCode != nil ? failure(of: request, response) : nil
         if case .anonymous = access, failure == nil { return }
-        let isWrite: Bool =
-            switch request.method {
-            case .GET, .HEAD: false
-            case .POST: request.path == "/v1/batch" || request.path.hasPrefix("/v1/records/")
-            default: true
-            }
-        monitor.count(caller, at: request.peer.address ?? "", isWrite: isWrite, failure: failure)
+        monitor.count(
+            caller, at: request.peer.address ?? "", isWrite: request.isWrite, failure: failure)
     }
 
     /// Classifies a failed or slow response. Returns nil if it is no sign of a struggling app.

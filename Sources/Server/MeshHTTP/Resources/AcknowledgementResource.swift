@@ -145,7 +145,8 @@ extension MeshWriteOptions {
             guard let time = Duration(wait: text) else {
                 throw Problem(.badWait, "wait must be a time such as 500ms or 2s, not '\(text)'")
             }
-            wait = time
+            // Only so many writes can wait at once, and guests must leave room for tills.
+            wait = call.access.isGuest ? min(time, .seconds(2)) : time
         }
     }
 }

@@ -105,7 +105,7 @@ extension ChangeResource {
 extension Quota {
     /// Counts one open feed or live query against a client's share.
     func claimFeed(for access: Access) throws -> QuotaClaim {
-        let claim = QuotaClaim(on: self, for: access.owner)
+        let claim = QuotaClaim(on: self, for: access.account)
         guard claim.acquire(1) else {
             throw Problem(
                 .tooManyFeeds,

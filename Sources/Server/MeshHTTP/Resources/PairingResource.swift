@@ -20,7 +20,7 @@ struct PairingResource: Sendable {
     let sharedAddress: String?
 
     func offer(_ call: Call) throws -> Response {
-        try Self.refuseCookie(call)
+        try call.refuseCookie()
         let request: PairingRequest = try call.request.json(
             PairingRequest.self, members: ["name", "allow", "days", "link_seconds", "url"])
         let own = OwnAddresses(configuration: configuration, virtualIP: sharedAddress)
@@ -57,16 +57,9 @@ struct PairingResource: Sendable {
     }
 
     func revoke(_ call: Call) async throws -> Response {
-        try Self.refuseCookie(call)
+        try call.refuseCookie()
         try await service.revoke(named: call.name, of: call.site, as: call.access)
         return Response(status: .noContent)
-    }
-
-    /// Refuses cookie authentication, with which a published page could obtain a token for itself.
-    private static func refuseCookie(_ call: Call) throws {
-        guard call.access.isAdmin || call.request.headers.has(.authorization) else {
-            throw Problem.forbidden("this route needs a token in the Authorization header")
-        }
     }
 }
 

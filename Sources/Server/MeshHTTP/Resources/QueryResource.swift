@@ -50,7 +50,9 @@ struct QueryResource: Sendable {
     }
 
     private func run(_ query: Query, _ call: Call) async throws -> Response {
-        let response: Response = try await respond(to: query, call)
+        let response: Response = try await queries.admit(query, of: call.access) {
+            try await respond(to: query, call)
+        }
         guard notices.sites.isCentral else { return response }
         let selection = SiteSelection(
             namespaces: query.namespaces, sites: try sites(of: query, call))

@@ -9,6 +9,7 @@ internal import NIOHTTP1
 struct TokenResource: Sendable {
     /// The longest lifetime that browsers allow a cookie.
     private static let sessionSeconds: UInt64 = 400 * 86_400
+    static let delegationPath: String = "/v1/tokens/delegated"
 
     let tokens: TokenRegistry
 
@@ -20,6 +21,16 @@ struct TokenResource: Sendable {
         let wanted = try call.request.json(
             TokenView.self, members: ["name", "allow", "expires_ms"])
         return try .json(try await tokens.create(wanted, for: call.site), status: .created)
+    }
+
+    func delegate(_ call: Call) throws -> Response {
+        try call.refuseCookie()
+        let wanted: DelegationRequest =
+            try call.request.body.isEmpty
+            ? DelegationRequest()
+            : call.request.json(
+                DelegationRequest.self, members: ["name", "allow", "ttl", "max_bytes", "rate"])
+        return try .json(try tokens.delegate(wanted, by: call.access), status: .created)
     }
 
     func delete(_ call: Call) async throws -> Response {
@@ -80,6 +91,13 @@ extension TokenResource {
                     schema: AppSchemas.token)
             ],
             handler: .task { try await $0.tokens.post($1) }),
+        Route(
+            .POST, "/v1/tokens/delegated",
+            summary: "Issue a narrower, short-lived token. The caller needs `_delegate:w`.",
+            permission: .authenticated, placement: .local, disk: .reads, traits: [.unaudited],
+            body: .json(DelegationSchemas.request, limit: BodyLimit(bytes: 16 << 10)),
+            responses: [.json(201, "The token with its secret.", schema: DelegationSchemas.token)],
+            handler: .inline { .now(try $0.tokens.delegate($1)) }),
         Route(
             .DELETE, "/v1/tokens/\(.name)",
             summary: "Revoke a token on all servers of its site.",

@@ -14,8 +14,11 @@ enum RouteTable {
     /// No request matches two routes; a test checks that.
     static let all: [Route] = Resources.routes.flatMap { $0 }
 
-    private static let byPrefix: [String: [Route]] = Dictionary(grouping: all) {
-        prefix(of: PathTemplate.split($0.path.description))
+    private static let byPrefix: [String: [Route]] = Dictionary(grouping: all, by: resource)
+
+    /// The first segment of a route's path after `/v1`.
+    static func resource(of route: Route) -> String {
+        prefix(of: PathTemplate.split(route.path.description))
     }
 
     private static func prefix(of path: [String]) -> String {

@@ -19,7 +19,7 @@ struct ShardForwarder: Sendable {
         let method: String
         let target: String
         let headers: [[String]]
-        /// `admin`, `local`, or a token's record in hexadecimal.
+        /// `admin`, `local`, a stored token's record in hexadecimal, or a delegated token's secret.
         let access: String
         /// The hash range of sites to serve, if the request is part of a feed that spans shards.
         let share: String?
@@ -82,7 +82,7 @@ struct ShardForwarder: Sendable {
         let body = try await relay.expect()
         var response: Response
         do {
-            let call = try Self.call(head, body: body, on: relay)
+            let call = try self.call(head, body: body, on: relay)
             response = try await local(call)
             if !response.headers.has(.warning) {
                 response.headers[.warning] = try resources.sites.warning(about: call.site)
@@ -110,7 +110,9 @@ struct ShardForwarder: Sendable {
         for name in [FieldName.authorization, .cookie] { headers[name] = nil }
         headers[.host] = request.authority
         let access =
-            if case .token(let token) = call.access { Hex.encode(token.encoded) } else {
+            if case .token(let token) = call.access {
+                token.descent?.delegation.secret ?? Hex.encode(token.encoded)
+            } else {
                 call.access.owner
             }
         return RequestHead(
@@ -120,24 +122,23 @@ struct ShardForwarder: Sendable {
             share: call.siteRange?.description)
     }
 
-    private static func call(_ head: RequestHead, body: [UInt8], on relay: RelayCall) throws -> Call
-    {
+    private func call(_ head: RequestHead, body: [UInt8], on relay: RelayCall) throws -> Call {
         var request = try Request(
             HTTPRequestHead(
                 version: .http1_1, method: HTTPMethod(rawValue: head.method), uri: head.target,
-                headers: headers(head.headers)), from: nil, on: ObjectIdentifier(relay))
+                headers: Self.headers(head.headers)), from: nil, on: ObjectIdentifier(relay))
         request.body = body
         let access: Access =
             switch head.access {
             case "admin": .admin
             case "local": .local
-            default: .token(try AppToken(decoding: Hex.decode(head.access) ?? []))
+            default: .token(try token(from: head.access))
             }
         let match = try RouteTable.match(request)
         guard !match.route.placement.isLocal else {
             throw Problem.forbidden("\(match.route.path) is not served to other shards")
         }
-        try access.require(match.route.permission)
+        try access.require(match.route)
         if match.route.body.limit.isStreamed {
             try request.streamBody {
                 try await relay.send([])
@@ -147,6 +148,14 @@ struct ShardForwarder: Sendable {
         var call = Call(request: request, pathValues: match.pathValues, access: access)
         call.siteRange = head.share.flatMap { SiteRange($0) }
         return call
+    }
+
+    private func token(from text: String) throws -> AppToken {
+        if let record = Hex.decode(text) { return try AppToken(decoding: record) }
+        guard let delegated = try resources.tokens.tokens.token(withSecret: text) else {
+            throw Problem.unauthorised
+        }
+        return delegated
     }
 
     private static func headers(_ pairs: [[String]]) -> HTTPHeaders {

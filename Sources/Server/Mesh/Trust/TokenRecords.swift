@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// What one snapshot holds of a site's stored tokens.
+///
+/// Token records are never deleted. Once a site has many, new sessions therefore get *dated* keys,
+/// which are ordered by expiry, so that a read can skip those that have expired.
+struct TokenRecords: Sendable {
+    /// The most records of each kind that are read, including those of revoked tokens.
+    static let countMax: Int = 65_536
+    private static let pageSize: Int = 256
+    /// Dated records are read for this long after their expiry, in case the clock steps back.
+    private static let graceMilliseconds: UInt64 = 3_600_000
+
+    /// The unrevoked tokens, ordered by name.
+    private(set) var tokens: [SiteTokens.Entry] = []
+    /// The names of revoked tokens with which applications wrote, by their hashes.
+    private(set) var revoked: [Digest: String] = [:]
+    /// When each record was written, by its key, in milliseconds since 1970.
+    private(set) var issued: [String: UInt64] = [:]
+    private(set) var undatedCount: Int = 0
+    /// The expiry of each dated session that was read, whether it is revoked or not.
+    private(set) var datedExpiries: [UInt64] = []
+    /// The dated sessions that expire before this time were not read.
+    let horizon: UInt64
+
+    init(of scope: Scope, in store: StoreReader) throws {
+        let now: UInt64 = store.nowMs
+        horizon = now - min(now, Self.graceMilliseconds)
+        let empty: TokenRecords = self
+        self = try store.read { snapshot in
+            var records: TokenRecords = empty
+            try records.load(scope, from: snapshot, of: store)
+            return records
+        }
+    }
+
+    /// The key of the record that revokes a token.
+    func revocationKey(of token: AppToken) -> String {
+        isDated(token) ? token.datedRevocationKey : token.revocationKey
+    }
+
+    private func isDated(_ token: AppToken) -> Bool { issued[token.key] == nil }
+
+    private mutating func load(
+        _ scope: Scope, from snapshot: any RecordSnapshot, of store: StoreReader
+    ) throws {
+        let undated: [AppTokens.Entry] = try entries(
+            under: AppToken.prefix, after: AppToken.prefix, in: scope, snapshot)
+        let dated: [AppTokens.Entry] = try entries(
+            under: Array(AppToken.datedPrefix.utf8),
+            after: Array(AppToken.datedPrefix(expiring: horizon).utf8), in: scope, snapshot)
+        undatedCount = undated.count
+        if max(undated.count, dated.count) >= Self.countMax {
+            store.reportTruncation(of: "API tokens", at: Self.countMax)
+        }
+        let unrevoked: AppTokens = try AppTokens(undated + dated) { token in
+            if isDated(token) { datedExpiries.append(token.expires) }
+            let key = KeyName(scope: scope, key: try RecordKey(revocationKey(of: token)))
+            let isRevoked: Bool =
+                try store.permanentRecords.revokes(token, in: scope)
+                || !snapshot.versions(of: key).isEmpty
+            if isRevoked, token.isForApp, token.canWrite { revoked[token.hash] = token.name }
+            return isRevoked
+        }
+        // A session ends with its parent, even if the revoking server never saw the session.
+        let unrevokedKeys: Set<String> = Set(unrevoked.all.map { $0.token.key })
+        tokens = unrevoked.all.filter { entry in
+            SessionMark(of: entry.token)?.parentKey.map(unrevokedKeys.contains) ?? true
+        }
+    }
+
+    private mutating func entries(
+        under prefix: [UInt8], after start: [UInt8], in scope: Scope, _ snapshot: any RecordSnapshot
+    ) throws -> [AppTokens.Entry] {
+        var entries: [AppTokens.Entry] = []
+        var after: [UInt8] = start
+        while entries.count < Self.countMax {
+            let page = try snapshot.states(
+                in: scope, from: after, including: false, limit: Self.pageSize
+            ).prefix { $0.key.starts(with: prefix) }
+            for (key, versions) in page {
+                issued[String(decoding: key, as: UTF8.self)] =
+                    versions.first?.version.record.stamp.milliseconds
+                entries += versions.compactMap { version, _ in
+                    version.record.key.utf8 == key
+                        ? (version.dot.author.node, version.record.key, version.record.body) : nil
+                }
+            }
+            guard page.count == Self.pageSize, let last = page.last?.key else { break }
+            after = last
+        }
+        return entries
+    }
+}
