@@ -31,12 +31,7 @@ struct TokenRecords: Sendable {
     init(of scope: Scope, in store: StoreReader) throws {
         let now: UInt64 = store.nowMs
         horizon = now - min(now, Self.graceMilliseconds)
-        let empty: TokenRecords = self
-        self = try store.read { snapshot in
-            var records: TokenRecords = empty
-            try records.load(scope, from: snapshot, of: store)
-            return records
-        }
+        try store.read { try load(scope, from: $0, of: store) }
     }
 
     /// The key of the record that revokes a token.
