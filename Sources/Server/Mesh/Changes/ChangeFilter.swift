@@ -60,6 +60,8 @@ package struct ChangeFilter: Sendable {
         self.sites = Set(sites)
         self.prefix = Array(prefix.utf8)
         self.access = access
+        // Other tokens get only the warning, because released programs may rely on an empty feed.
+        if access.limits != nil, let grantWarning { throw MeshError(.forbidden, grantWarning) }
     }
 
     func includes(_ scope: Scope) -> Bool {
