@@ -15,8 +15,10 @@ public import MeshAPI
 /// attempts of a write share one idempotency key, so the write takes effect once.
 public actor SiteClient {
     private static let timeout = Duration.seconds(3)
-    /// How long a live server may leave a request silent. A feed has a heartbeat every 15 seconds.
-    private static let silenceMax = Duration.seconds(40)
+    /// How long after its timeout a request waits for a server that answers probes.
+    private static let graceMax: Duration = .seconds(6)
+    /// How long a feed may be silent. Servers send a heartbeat every 15 seconds.
+    private static let feedTimeout = Duration.seconds(40)
     private static let refreshInterval = Duration.seconds(30)
     private static let serversMax = 64
 
@@ -121,7 +123,8 @@ public actor SiteClient {
                 else {
                     continue
                 }
-                client.connection.grace = grace(at: url, for: client, limit: share)
+                client.connection.grace = grace(
+                    at: url, for: client, limit: min(share, timeout + Self.graceMax))
                 do {
                     let response = try await work(client)
                     promote(url)
@@ -217,23 +220,23 @@ public actor SiteClient {
     /// The preferred server, with a client whose timeout suits a feed.
     func preferred() -> (url: String, client: NodeClient)? {
         urls.lazy.compactMap { url in
-            self.client(url, Self.silenceMax, key: nil).map { (url, $0) }
+            self.client(url, Self.feedTimeout, key: nil).map { (url, $0) }
         }.first
     }
 
     /// Like `preferred`, with a probe that ends the feed soon after the server stops responding.
     func preferredWithProbe() -> (url: String, client: NodeClient)? {
-        let feedTimeout: Duration = min(backgroundTimeout * 2, Self.silenceMax)
-        guard let url = preferred()?.url, var client = client(url, feedTimeout, key: nil)
+        let silence: Duration = min(backgroundTimeout * 2, Self.feedTimeout)
+        guard let url = preferred()?.url, var client = client(url, silence, key: nil)
         else { return nil }
-        client.connection.grace = grace(at: url, for: client, limit: Self.silenceMax)
+        client.connection.grace = grace(at: url, for: client, limit: Self.feedTimeout)
         return (url, client)
     }
 
     private func grace(at url: String, for client: NodeClient, limit: Duration) -> Grace {
         let liveness = livenessByURL[url] ?? Liveness(of: client.connection.endpoint, pool: pool)
         livenessByURL[url] = liveness
-        return Grace(liveness: liveness, limit: min(limit, Self.silenceMax))
+        return Grace(liveness: liveness, limit: limit)
     }
 
     /// Moves a server to the end of the order of preference.
