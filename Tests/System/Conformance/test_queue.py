@@ -148,7 +148,9 @@ class Queues(unittest.TestCase):
         self.js("await site.put('carts', 'errors', 0), site.flush()")
         self.assertEqual(self.js("faults.offline = true, requests"), 0)
         self.js("site.put('carts', 'errors', 1, atOnce), site.put('carts', 'errors', 2, atOnce)")
-        self.js("connections.forEach(one => one.close()), faults.storageErrors = 10, faults.offline = false")
+        self.js("connections.forEach(one => one.close()), faults.storageErrors = 6")
+        self.until("faults.storageErrors <= 0")
+        self.js("faults.offline = false")
         eventually(lambda: self.value("carts/errors") == 2, "the delivery", 20)
         self.js("site.flush()")
         self.assertEqual((self.value("carts/errors"), self.js("requests")), (2, 1))
@@ -156,7 +158,7 @@ class Queues(unittest.TestCase):
     def test_a_queue_that_is_unreadable_at_the_start_is_sent_later(self):
         self.open(self.anna, offline=True)
         self.js("site.put('carts', 'unreadable', 1, atOnce)")
-        self.open(self.anna, storageErrors=10)
+        self.open(self.anna, storageErrors=8)
         eventually(lambda: self.value("carts/unreadable"), "the delivery", 20)
 
     def test_a_write_during_an_outage_can_be_cancelled_or_gets_its_receipt_later(self):

@@ -10,6 +10,7 @@ import { sleep } from '../src/tasks.js';
 const rowName = /^\d{15}-[\da-f-]+\.json$/;
 const temporaryName = /^(.+\.json\.)?[\da-f-]{36}\.tmp$/;
 const temporaryLifetime = 3600_000;
+const writeMethods = ['PUT', 'PATCH', 'POST', 'DELETE'];
 const updateAttemptsMax = 10;
 
 /** @param {{code?: string}} error */
@@ -84,7 +85,8 @@ class FileTable {
     if (text === undefined) return undefined;
     try {
       const { base64, ...row } = JSON.parse(text);
-      if (!row.name || !row.path?.startsWith('/v1/')) throw new Error('it is not a write');
+      const isWrite = row.name && row.path?.startsWith('/v1/') && writeMethods.includes(row.method);
+      if (!isWrite) throw new Error('it is not a write');
       if (base64 === undefined) return row;
       return { ...row, body: new Blob([Buffer.from(base64, 'base64')]) };
     } catch (cause) {

@@ -26,5 +26,11 @@ const second = open(ben);
 await second.flush();
 assert.deepEqual((await second.get('stock', 'node')).value, { value: 11 });
 assert.deepEqual((await second.stranded()).map(write => write.id), [sent.id]);
-await open(anna).flush();
+const third = open(anna);
+await third.flush();
+third.close();
 assert.deepEqual(await second.stranded(), []);
+
+second.close();
+await fileQueue('shifts').waiting.add({ name: 'a', method: 'PUT.', path: '/v1/records/carts/a' });
+await assert.rejects(second.pending(), /is corrupt/);
