@@ -35,6 +35,7 @@ class JavaScript(unittest.TestCase):
         folder = shutil.copytree(SOURCES, self.sandbox.path / name)
         (folder / "package.json").write_text('{"type":"module"}')
         self.tool("npm", "install", "--no-audit", f"--prefix={folder}", source)
+        self.assertEqual((folder / "node_modules/holdfast-client/LICENSE").read_text(), (TOP / "LICENSE").read_text())
         return folder
 
     def test_typescript_with_the_package_from_git(self):
