@@ -171,8 +171,9 @@ struct Gatekeeper: Sendable {
             Mesh-Partial, Mesh-Expires, Mesh-Writes
             """,
         ]
-        // Pages of the site's other servers must bring a token, never a cookie.
-        if configuration.origins.contains(origin) {
+        // Pages of the site's other servers must bring a token, never a cookie. Their probes ask
+        // for credentials only because a browser has separate connections for such requests.
+        if configuration.origins.contains(origin) || request.path == "/livez" {
             fields[.accessControlAllowCredentials] = "true"
         }
         return fields

@@ -4,6 +4,7 @@
 import json
 import os
 import unittest
+from importlib.metadata import distribution
 from importlib.resources import files
 from pathlib import Path
 
@@ -17,6 +18,9 @@ class Details(unittest.TestCase):
 
     def test_the_package_declares_its_types(self):
         self.assertTrue(files("holdfast").joinpath("py.typed").is_file())
+
+    def test_the_package_has_its_licence(self):
+        self.assertIn("Apache License", distribution("holdfast-client").read_text("licenses/LICENSE") or "")
 
     def test_values_and_keys_come_back_unchanged(self):
         values = {"v/a b+c?#": b"\x00\xff", "v/ä": b"text", "v/100%": 2**70, "v/null": None, "v/text": "\u2028"}
@@ -83,7 +87,7 @@ class ScriptedServers(unittest.TestCase):
             return listing if request.url.path == "/v1/servers" else respond(request)
 
         site = self.enterContext(Site("http://a", timeout=0))
-        site._http = httpx.Client(transport=httpx.MockTransport(route))
+        site._http = site._watchdog._http = httpx.Client(transport=httpx.MockTransport(route))
         return site
 
     def test_an_older_server_cannot_refuse_what_a_newer_one_may_have_stored(self):

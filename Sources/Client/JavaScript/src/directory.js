@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-/* global AbortSignal, fetch, performance, URL */
+/* global AbortController, fetch, performance, URL */
 import { Unreachable } from './errors.js';
+import { Watchdog } from './watchdog.js';
 
 const discoveryInterval = 30_000;
 const serversMax = 64;
@@ -14,6 +15,8 @@ export class Directory {
   site = null;
   #seeds;
   #patience;
+  /** @type {Map<string, Watchdog>} */
+  #watchdogs = new Map();
   #cache;
   #cacheKey;
   #loaded;
@@ -70,15 +73,23 @@ export class Directory {
     this.#lastFailed = server;
   }
 
+  /** @param {string} server */
+  watchdog(server) {
+    const watchdog = this.#watchdogs.get(server) ?? new Watchdog(server, this.#patience);
+    // The addresses of a site change over time. Open requests keep their watchdogs.
+    if (this.#watchdogs.size > 2 * serversMax) this.#watchdogs.clear();
+    this.#watchdogs.set(server, watchdog);
+    return watchdog;
+  }
+
   /**
    * Throws unless the server is alive.
    * @param {string} server
    * @param {HeadersInit} [headers]
    */
   async probe(server, headers) {
-    const response = await this.#get(`${server}/livez`, headers);
-    const reason = await response.text();
-    if (response.status >= 500) throw new Error(`${server} is not alive: ${reason.trim()}`);
+    const { response, text } = await this.#get(server, '/livez', headers);
+    if (response.status >= 500) throw new Error(`${server} is not alive: ${text.trim()}`);
   }
 
   /** Repeats the discovery if it is due. Only the first one is awaited. */
@@ -96,9 +107,9 @@ export class Directory {
     let failure;
     for (const server of this.servers) {
       try {
-        const response = await this.#get(`${server}/v1/servers`);
+        const { response, text } = await this.#get(server, '/v1/servers');
         /** @type {Api.Servers} */
-        const found = await response.json();
+        const found = JSON.parse(text);
         if (!response.ok) throw new Error(`${server} responds ${response.status}`);
         this.#adopt(found);
         // The port for content redirects to the API.
@@ -126,10 +137,21 @@ export class Directory {
     this.site = found.site;
   }
 
-  /** @param {string} url @param {HeadersInit} [headers] */
-  #get(url, headers) {
-    // @ts-ignore TypeScript 4.8 does not declare this function.
-    const signal = AbortSignal.timeout(Math.ceil(this.#patience));
-    return fetch(url, { headers, cache: 'no-store', signal });
+  /**
+   * Returns a short response once all of it has arrived.
+   * @param {string} server
+   * @param {string} path
+   * @param {HeadersInit} [headers]
+   */
+  async #get(server, path, headers) {
+    const connection = new AbortController();
+    const { signal } = connection;
+    const watch = this.watchdog(server).watch(signal);
+    try {
+      const response = await watch(fetch(server + path, { headers, cache: 'no-store', signal }));
+      return { response, text: await watch(response.text()) };
+    } finally {
+      connection.abort();
+    }
   }
 }

@@ -6,6 +6,8 @@ import { childController } from './tasks.js';
 
 /** A download fails after this many connections in a row have brought no byte. */
 const resumptionsMax = 3;
+/** Reading ahead reveals the progress of a download that the application does not read yet. */
+const readAheadBytes = 4 * 1024 * 1024;
 
 /**
  * The body of a reply. If the connection fails, any server with the same version sends the rest.
@@ -52,7 +54,7 @@ function resumableBody(failover, call, reply) {
       cancelled.abort();
       reply.close();
     },
-  });
+  }, { highWaterMark: readAheadBytes, size: chunk => chunk.length });
 }
 
 /**

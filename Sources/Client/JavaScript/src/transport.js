@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-/* global fetch, Headers, performance, TextDecoder */
+/* global Blob, fetch, Headers, performance, TextDecoder */
 import { Refused } from './errors.js';
 import { childController, sleep } from './tasks.js';
 
 const throttledAttemptsMax = 10;
-/** An idle feed sends a heartbeat every 15 s. */
-const streamWatch = { limit: 40_000, missesMax: 1 };
-/** `fetch` hides the progress of an upload, which can also delay the probes. */
-const uploadWatch = { limit: 30 * 60_000, missesMax: 3 };
+/** An idle feed sends a heartbeat after this many milliseconds. */
+const heartbeatInterval = 15_000;
 
 /** Sends one request to one server, and gives up if that server stops responding. */
 export class Transport {
@@ -51,7 +49,7 @@ export class Transport {
 
   /** @param {string} server @param {Call} call @returns {Promise<Reply>} */
   async #exchange(server, call) {
-    const { token, patience, closed } = this.#settings;
+    const { token, closed } = this.#settings;
     const headers = new Headers({ Accept: 'application/json' });
     if (token) headers.set('Authorization', `Bearer ${token}`);
     for (const [name, value] of Object.entries(call.headers ?? {})) {
@@ -59,56 +57,39 @@ export class Transport {
     }
     const connection = childController(closed, call.signal);
     const close = () => connection.abort();
-    const receive = async () => {
-      const { method, body, cache = 'no-store' } = call;
-      const { signal } = connection;
-      const response = await fetch(server + call.path, { method, headers, body, cache, signal });
-      const reader = call.isStream && response.ok ? response.body?.getReader() : null;
-      const bytes = new Uint8Array(reader ? [] : await response.arrayBuffer());
-      if (!reader) close();
-      const read = async () =>
-        reader ? (await this.#watch(reader.read(), server, streamWatch)).value : undefined;
-      const text = new TextDecoder().decode(bytes);
-      const { status } = response;
-      return { server, status, headers: response.headers, bytes, text, read, close };
-    };
-    try {
-      const limit = patience + (call.delay ?? 0);
-      return await this.#watch(receive(), server, call.isUpload ? uploadWatch : { limit });
-    } catch (error) {
+    const { signal } = connection;
+    const { method, body, delay, cache = 'no-store' } = call;
+    const watch = this.#directory.watchdog(server).watch(signal, body ? new Blob([body]).size : 0);
+    /** @type {(error: Error) => never} */
+    const fail = error => {
+      if (!signal.aborted) this.#directory.failed(server);
       close();
       throw error;
-    }
-  }
-
-  /**
-   * Awaits an operation for up to `limit` milliseconds. A paused server keeps its connections
-   * open, so a long wait also ends after `missesMax` consecutive probes have failed.
-   * @template T
-   * @param {Promise<T>} operation
-   * @param {string} server
-   * @param {{limit: number, missesMax?: number}} rules
-   */
-  async #watch(operation, server, { limit, missesMax }) {
-    const watch = childController();
-    const probeUntilDead = async () => {
-      for (let misses = 0; misses !== missesMax;) {
-        await sleep(Math.max(this.#settings.patience, 1000), watch.signal);
-        if (watch.signal.aborted) return;
-        misses = await this.#directory.probe(server).then(() => 0, () => misses + 1);
-      }
     };
-    const alarms = [sleep(limit, watch.signal), ...(missesMax ? [probeUntilDead()] : [])];
-    const alarm = Promise.race(alarms).then(() => { throw new Error(`${server} timed out`); });
-    try {
-      return await Promise.race([operation, alarm]);
-    } catch (error) {
-      if (error.name !== 'AbortError') this.#directory.failed(server);
-      throw error;
-    } finally {
-      watch.abort();
-    }
+    const request = fetch(server + call.path, { method, headers, body, cache, signal });
+    const response = await watch(request, { delay }).catch(fail);
+    const reader = response.body?.getReader();
+    const isStream = call.isStream && response.ok && reader;
+    const isEndless = /ndjson|event-stream/.test(response.headers.get('Content-Type') ?? '');
+    const pace = { delay: isStream ? heartbeatInterval : delay, isEndless };
+    const read = async () => reader && (await watch(reader.read(), pace).catch(fail)).value;
+    const bytes = isStream ? new Uint8Array() : await readAll(read).finally(close);
+    const text = new TextDecoder().decode(bytes);
+    return { server, status: response.status, headers: response.headers, bytes, text, read, close };
   }
+}
+
+/** @param {Reply['read']} read */
+async function readAll(read) {
+  const chunks = [];
+  for (let chunk; (chunk = await read());) chunks.push(chunk);
+  const bytes = new Uint8Array(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
+  let offset = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, offset);
+    offset += chunk.length;
+  }
+  return bytes;
 }
 
 /** @param {Reply} reply */

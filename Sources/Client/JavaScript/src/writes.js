@@ -111,6 +111,6 @@ export class Delivery {
       'If-None-Match': ifAbsent ? '*' : null,
       Prefer: this.#write.skipUnchanged ? 'skip-unchanged' : null,
     };
-    return { method, path, headers, body, delay, isUpload: body !== null && isFilePath(path) };
+    return { method, path, headers, body, delay };
   }
 }

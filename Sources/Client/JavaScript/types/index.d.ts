@@ -131,7 +131,7 @@ export interface SiteOptions {
   token?: string | null;
   /** Where discovery starts. In a browser, the default is the page's origin. */
   servers?: string[];
-  /** The timeout for one server. The default is 2,000. */
+  /** How long a server may show no sign of life. The default is 2,000. */
   patience?: number;
   /** How long an unqueued write is retried. The default is 10,000. */
   timeout?: number;

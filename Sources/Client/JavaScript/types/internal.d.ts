@@ -35,14 +35,25 @@ interface Call extends Routing {
   headers?: Record<string, string | null | undefined>;
   body?: string | Blob | null;
   cache?: RequestCache;
-  /** How many milliseconds the server may spend on purpose, in addition to `patience`. */
+  /** How many milliseconds the server may stay silent on purpose. */
   delay?: number;
   /** When to stop waiting for a server that throttles, as `performance.now()`. */
   deadline?: number;
-  isUpload?: boolean;
   /** Whether the caller takes the body from `Reply.read`, and closes the reply. */
   isStream?: boolean;
 }
+
+/** What `Liveness` knows about one open request. */
+interface Progress {
+  bytes: number;
+  /** The most that all requests to the server were uploading at once during this one. */
+  sharedBytes: number;
+  advancedAt: number;
+  suspectedAt: number;
+}
+
+/** Awaits one step of a request. No other request waits for the end of one that `isEndless`. */
+type Watch = <T>(step: Promise<T>, pace?: { delay?: number; isEndless?: boolean }) => Promise<T>;
 
 interface Reply {
   server: string;

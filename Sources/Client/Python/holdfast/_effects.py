@@ -18,11 +18,11 @@ class Send:
     """Closes the previous response, and returns the next one with its body unread."""
 
     method: str
-    url: str
+    server: str
+    target: str
     headers: Mapping[str, str]
-    body: bytes | Path
-    connect_seconds: float
-    silence_seconds: float
+    body: bytes | Path = b""
+    delay: float = 0
 
 
 class Read:
@@ -42,12 +42,19 @@ class Blocking:
 
 
 @dataclass(frozen=True)
+class Aside:
+    """Runs another operation, while the current response stays open."""
+
+    call: "Call[None]"
+
+
+@dataclass(frozen=True)
 class Emit(Generic[T]):
     """Gives the caller the next item of a stream."""
 
     item: T
 
 
-Effect = Send | Read | Sleep | Blocking
+Effect = Send | Read | Sleep | Blocking | Aside
 Call = Generator[Effect, Any, T]
 Stream = Generator[Effect | Emit[T], Any, None]

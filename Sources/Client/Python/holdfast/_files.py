@@ -2,8 +2,8 @@
 """The operations that upload and download files in constant memory."""
 
 import os
+import stat
 import uuid
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Unpack
@@ -17,8 +17,6 @@ from ._results import FileInfo, Written
 from ._session import Session
 from ._writes import PutOptions, submit, write_request
 
-# A server responds only when it has stored the file, and a slow disk takes this many bytes per second.
-_STORE_RATE = 1 << 20
 _INTERRUPTIONS_MAX = 10
 
 
@@ -29,11 +27,10 @@ def put_file(
     check_options(options, PutOptions)
     options.setdefault("content_type", "application/octet-stream")
     body = source if isinstance(source, bytes) else Path(source)
-    size = len(body) if isinstance(body, bytes) else body.stat().st_size
-    if isinstance(body, Path) and not body.is_file():
+    if isinstance(body, Path) and not stat.S_ISREG(body.stat().st_mode):
         raise ValueError(f"{body} is not a regular file, so a retry could not read it again")
     request = write_request("PUT", path("files", namespace, key), body, options)
-    return submit(session, replace(request, delay=request.delay + size / _STORE_RATE))
+    return submit(session, request)
 
 
 def get_file(

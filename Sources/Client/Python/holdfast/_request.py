@@ -17,7 +17,7 @@ class Request:
     headers: Mapping[str, str] = field(default_factory=dict)
     body: bytes | Path = field(default=b"", repr=False)
     delay: float = 0
-    """A healthy server may stay silent for this many seconds beyond the client's patience."""
+    """The server may stay silent on purpose for this many seconds."""
     idempotency_key: str | None = None
     """Every write has a key, and no read has one."""
     may_have_landed: bool = False

@@ -4,36 +4,34 @@
 import asyncio
 import ssl
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
-from contextlib import AsyncExitStack, ExitStack, aclosing, closing
-from typing import Any, BinaryIO
+from collections.abc import AsyncGenerator, Generator
+from contextlib import AsyncExitStack, ExitStack, closing
 
 import httpx
 
-from ._effects import Blocking, Call, Emit, Read, Send, Sleep, Stream, T
-
-_UPLOAD_BYTES = 256 * 1024
+from ._effects import Aside, Blocking, Call, Effect, Emit, Read, Send, Sleep, Stream, T
+from ._exchanges import exchange, exchange_async
+from ._watchdog import Watchdog
 
 
 def as_stream(call: Call[T]) -> Stream[T]:
     yield Emit((yield from call))
 
 
-def run(http: httpx.Client, operation: Stream[T]) -> Generator[T, None, None]:
-    with closing(operation), ExitStack() as exchange:
-        body: Iterator[bytes] = iter(())
+def run(http: httpx.Client, watchdog: Watchdog, operation: Stream[T]) -> Generator[T, None, None]:
+    with closing(operation), ExitStack() as stack:
         result: object = None
         while effect := _resume(operation, result):
             result = None
             try:
                 match effect:
-                    case Send(body=source):
-                        exchange.close()
-                        content = source if isinstance(source, bytes) else exchange.enter_context(source.open("rb"))
-                        result = response = exchange.enter_context(http.stream(content=content, **_arguments(effect)))
-                        body = response.iter_bytes()
+                    case Send():
+                        stack.close()
+                        result, read = exchange(http, watchdog, effect, stack)
                     case Read():
-                        result = next(body, b"")
+                        result = read()
+                    case Aside(call):
+                        [result] = run(http, watchdog, as_stream(call))
                     case Sleep(seconds):
                         time.sleep(seconds)
                     case Blocking(function):
@@ -44,20 +42,21 @@ def run(http: httpx.Client, operation: Stream[T]) -> Generator[T, None, None]:
                 result = error
 
 
-async def run_async(http: httpx.AsyncClient, operation: Stream[T]) -> AsyncGenerator[T, None]:
+async def run_async(http: httpx.AsyncClient, watchdog: Watchdog, operation: Stream[T]) -> AsyncGenerator[T, None]:
     with closing(operation):
-        async with AsyncExitStack() as exchange:
+        async with AsyncExitStack() as stack:
             result: object = None
             while effect := _resume(operation, result):
                 result = None
                 try:
                     match effect:
                         case Send():
-                            await exchange.aclose()
-                            result = response = await _send(http, effect, exchange)
-                            body = response.aiter_bytes()
+                            await stack.aclose()
+                            result, read = await exchange_async(http, watchdog, effect, stack)
                         case Read():
-                            result = await anext(body, b"")
+                            result = await read()
+                        case Aside(call):
+                            [result] = [one async for one in run_async(http, watchdog, as_stream(call))]
                         case Sleep(seconds):
                             await asyncio.sleep(seconds)
                         case Blocking(function):
@@ -68,7 +67,7 @@ async def run_async(http: httpx.AsyncClient, operation: Stream[T]) -> AsyncGener
                     result = error
 
 
-def _resume(operation: Stream[T], result: object) -> Send | Read | Sleep | Blocking | Emit[T] | None:
+def _resume(operation: Stream[T], result: object) -> Effect | Emit[T] | None:
     # httpx does not wrap every TLS error.
     if isinstance(result, ssl.SSLError):
         kind = httpx.ConnectError if isinstance(result, ssl.SSLCertVerificationError) else httpx.NetworkError
@@ -77,23 +76,3 @@ def _resume(operation: Stream[T], result: object) -> Send | Read | Sleep | Block
         return operation.throw(result) if isinstance(result, httpx.RequestError) else operation.send(result)
     except StopIteration:
         return None
-
-
-def _arguments(send: Send) -> dict[str, Any]:
-    timeout = httpx.Timeout(send.silence_seconds, connect=send.connect_seconds)
-    length = {} if isinstance(send.body, bytes) else {"Content-Length": str(send.body.stat().st_size)}
-    return {"method": send.method, "url": send.url, "headers": {**send.headers, **length}, "timeout": timeout}
-
-
-async def _send(http: httpx.AsyncClient, send: Send, exchange: AsyncExitStack) -> httpx.Response:
-    content: bytes | AsyncIterator[bytes]
-    if isinstance(send.body, bytes):
-        content = send.body
-    else:
-        content = await exchange.enter_async_context(aclosing(_parts(exchange.enter_context(send.body.open("rb")))))
-    return await exchange.enter_async_context(http.stream(content=content, **_arguments(send)))
-
-
-async def _parts(file: BinaryIO) -> AsyncGenerator[bytes, None]:
-    while part := await asyncio.to_thread(file.read, _UPLOAD_BYTES):
-        yield part

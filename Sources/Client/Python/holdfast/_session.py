@@ -19,7 +19,7 @@ from ._request import Request, check_header
 log = logging.getLogger("holdfast")
 
 BODY_BYTES_MAX = 128 << 20
-_DISCOVERY_SECONDS = 30.0
+DISCOVERY_SECONDS = 30.0
 _DISCOVERED_MAX = 64
 _NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 
@@ -45,7 +45,6 @@ class Session:
         self._authorization = {} if token is None else {"Authorization": f"Bearer {token.strip()}"}
         check_header("".join(self._authorization.values()), "the token")
         self.servers = self._seeds = [server.rstrip("/") for server in servers]
-        self.patience = patience
         self.timeout = timeout
         self._discovered_at = -math.inf
 
@@ -53,7 +52,7 @@ class Session:
         """Learn the site's servers from the first that responds, and prefer that one."""
         for server in self.servers:
             try:
-                yield Send("GET", f"{server}/v1/servers", {}, b"", self.patience, self.patience)
+                yield Send("GET", server, "/v1/servers", {})
                 urls = [url for one in json.loads((yield from _read_body()))["servers"] for url in one["urls"]]
             except (httpx.RequestError, ValueError, LookupError, TypeError) as error:
                 log.debug("%s does not list the servers: %r", server, error)
@@ -71,7 +70,7 @@ class Session:
         attempts = Attempts(request)
         backoff = 0.05
         while True:
-            if time.monotonic() > self._discovered_at + _DISCOVERY_SECONDS:
+            if time.monotonic() > self._discovered_at + DISCOVERY_SECONDS:
                 yield from self.discover()
             pause = backoff = min(2 * backoff, 1)
             for server in self.servers:
@@ -93,9 +92,7 @@ class Session:
 
     def _attempt(self, server: str, attempts: Attempts, streams: bool) -> Call[Response]:
         request, headers = attempts.request, attempts.headers | self._authorization
-        head: httpx.Response = yield Send(
-            request.method, server + request.target, headers, request.body, self.patience, self.patience + request.delay
-        )
+        head: httpx.Response = yield Send(request.method, server, request.target, headers, request.body, request.delay)
         for name in ("Mesh-Warning", "Mesh-Partial"):
             if name in head.headers:
                 log.warning("%s %s: %s: %s", request.method, request.target, name, head.headers[name])

@@ -13,6 +13,7 @@ from . import _files, _identity, _reads, _subscriptions, _writes
 from ._effects import Call, Stream, T
 from ._runners import as_stream, run, run_async
 from ._session import Session
+from ._watchdog import Watchdog
 
 P = ParamSpec("P")
 HTTP = TypeVar("HTTP", httpx.Client, httpx.AsyncClient)
@@ -20,6 +21,7 @@ HTTP = TypeVar("HTTP", httpx.Client, httpx.AsyncClient)
 
 class _Client(Generic[HTTP]):
     _http_class: type[HTTP]
+    _connections_max: int | None
 
     def __init__(
         self,
@@ -33,13 +35,15 @@ class _Client(Generic[HTTP]):
         """
         :param servers: The client learns the site's other servers from these URLs.
         :param ca: This certificate authority replaces those of the system.
-        :param patience: The client leaves a server that is silent for this many seconds.
+        :param patience: The client leaves a server that shows no sign of life for this many seconds.
         :param timeout: A call starts no further pass over the servers after this many seconds.
         """
         self._session = Session([servers] if isinstance(servers, str) else servers, token, patience, timeout)
         tls = ca if isinstance(ca, ssl.SSLContext) else ssl.create_default_context(cafile=ca)
+        limits = httpx.Limits(max_connections=self._connections_max, max_keepalive_connections=20)
         # A proxy from the environment is usually across the WAN, which a site must not depend on.
-        self._http: HTTP = self._http_class(verify=tls, trust_env=False)
+        self._http: HTTP = self._http_class(verify=tls, trust_env=False, limits=limits)
+        self._watchdog = Watchdog(patience, tls)
 
     @property
     def servers(self) -> Sequence[str]:
@@ -61,7 +65,7 @@ def _described(method: T, operation: Callable[..., object]) -> T:
 
 def _call(operation: Callable[Concatenate[Session, P], Call[T]]) -> Callable[Concatenate["Site", P], T]:
     def method(self: "Site", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        [result] = run(self._http, as_stream(operation(self._session, *args, **kwargs)))
+        [result] = run(self._http, self._watchdog, as_stream(operation(self._session, *args, **kwargs)))
         return result
 
     return _described(method, operation)
@@ -71,7 +75,7 @@ def _stream(
     operation: Callable[Concatenate[Session, P], Stream[T]],
 ) -> Callable[Concatenate["Site", P], Generator[T, None, None]]:
     def method(self: "Site", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
-        return run(self._http, operation(self._session, *args, **kwargs))
+        return run(self._http, self._watchdog, operation(self._session, *args, **kwargs))
 
     return _described(method, operation)
 
@@ -80,7 +84,10 @@ def _async_call(
     operation: Callable[Concatenate[Session, P], Call[T]],
 ) -> Callable[Concatenate["AsyncSite", P], Coroutine[Any, Any, T]]:
     async def method(self: "AsyncSite", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        [result] = [one async for one in run_async(self._http, as_stream(operation(self._session, *args, **kwargs)))]
+        [result] = [
+            one
+            async for one in run_async(self._http, self._watchdog, as_stream(operation(self._session, *args, **kwargs)))
+        ]
         return result
 
     return _described(method, operation)
@@ -90,7 +97,7 @@ def _async_stream(
     operation: Callable[Concatenate[Session, P], Stream[T]],
 ) -> Callable[Concatenate["AsyncSite", P], AsyncGenerator[T, None]]:
     def method(self: "AsyncSite", /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
-        return run_async(self._http, operation(self._session, *args, **kwargs))
+        return run_async(self._http, self._watchdog, operation(self._session, *args, **kwargs))
 
     return _described(method, operation)
 
@@ -99,6 +106,8 @@ class Site(_Client[httpx.Client]):
     """A client for all servers of one site. Threads may share it."""
 
     _http_class = httpx.Client
+    # The callers' threads limit the connections. In a fixed pool, abandoned requests would hold up the failover.
+    _connections_max = None
 
     get = _call(_reads.get)
     records = _stream(_reads.records)
@@ -120,6 +129,7 @@ class Site(_Client[httpx.Client]):
     _identify = _call(_identity.identify)
 
     def close(self) -> None:
+        self._watchdog.close()
         self._http.close()
 
     def __enter__(self) -> Self:
@@ -133,6 +143,7 @@ class AsyncSite(_Client[httpx.AsyncClient]):
     """A client for asyncio. A write that is cancelled may still take effect."""
 
     _http_class = httpx.AsyncClient
+    _connections_max = 100
 
     get = _async_call(_reads.get)
     records = _async_stream(_reads.records)
@@ -152,6 +163,7 @@ class AsyncSite(_Client[httpx.AsyncClient]):
     live = _async_stream(_subscriptions.live)
 
     async def aclose(self) -> None:
+        self._watchdog.close()
         await self._http.aclose()
 
     async def __aenter__(self) -> Self:

@@ -2,23 +2,22 @@
 """The change feed and live queries, which continue at another server when theirs fails."""
 
 import json
+import time
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Unpack
 
 import httpx
 
-from ._effects import Emit, Read, Sleep, Stream, T
+from ._effects import Aside, Emit, Read, Sleep, Stream, T
 from ._errors import Unreachable
 from ._live_result import AmbiguousEdit, LiveResult
 from ._reads import QueryOptions, Selector, query_request
 from ._request import Request, query_string
 from ._results import Checkpoint, Page, Record, read_record
-from ._session import BODY_BYTES_MAX, Session, log
+from ._session import BODY_BYTES_MAX, DISCOVERY_SECONDS, Session, log
 
 _KEEP_ALIVE_SECONDS = 15.0
-# Reconnecting before the keep-alive is due tells an idle server from a paused one.
-_IDLE_SECONDS = 4.0
 
 
 def changes(
@@ -26,22 +25,17 @@ def changes(
 ) -> Stream[Record | Checkpoint]:
     """Iterate over the current records and then each change. A failover can repeat changes."""
     parameters = {"namespace": ",".join(namespaces) or None, "since": since, "prefix": prefix, "site": site}
-    has_caught_up = True
 
     def request() -> Request:
-        nonlocal has_caught_up
-        # A server is silent while it skips filtered changes, and each new connection would restart that scan.
-        delay, has_caught_up = _IDLE_SECONDS if has_caught_up else _KEEP_ALIVE_SECONDS, False
-        return Request("GET", "/v1/changes" + query_string(parameters), {"Accept": "application/x-ndjson"}, delay=delay)
+        return Request("GET", "/v1/changes" + query_string(parameters), {"Accept": "application/x-ndjson"})
 
     def receive(line: bytes) -> Record | Checkpoint | None:
-        nonlocal has_caught_up
         if not line:
             return None
         event = json.loads(line)
         if "checkpoint" not in event:
             return read_record(event)
-        parameters["since"], has_caught_up = event["checkpoint"], True
+        parameters["since"] = event["checkpoint"]
         return Checkpoint(event["checkpoint"])
 
     return _follow(session, request, receive)
@@ -56,7 +50,7 @@ def live(
     def request() -> Request:
         result.disconnect()
         known = {"Last-Event-ID": result.tag} if result.tag else {}
-        return replace(query, headers={**query.headers, "Accept": "text/event-stream", **known}, delay=_IDLE_SECONDS)
+        return replace(query, headers={**query.headers, "Accept": "text/event-stream", **known})
 
     return _follow(session, request, result.receive)
 
@@ -65,7 +59,8 @@ def _follow(session: Session, request: Callable[[], Request], receive: Callable[
     while True:
         try:
             yield from session.discover()
-            yield from session.send(request(), streams=True)
+            yield from session.send(replace(request(), delay=_KEEP_ALIVE_SECONDS), streams=True)
+            discovered_at = time.monotonic()
             rest = b""
             while part := (yield Read()):
                 *lines, rest = (rest + part).split(b"\n")
@@ -74,6 +69,9 @@ def _follow(session: Session, request: Callable[[], Request], receive: Callable[
                 for line in lines:
                     if (item := receive(line)) is not None:
                         yield Emit(item)
+                if time.monotonic() > discovered_at + DISCOVERY_SECONDS:
+                    yield Aside(session.discover())
+                    discovered_at = time.monotonic()
         except (httpx.RequestError, AmbiguousEdit) as error:
             log.debug("a subscription reconnects: %r", error)
         except Unreachable as error:
