@@ -72,6 +72,8 @@ enum OpenAPI {
         for response in route.responses {
             var members: [String: JSONNode] = ["description": .string(response.description)]
             if !response.content.isEmpty { members["content"] = content(response.content) }
+            members["headers"] = .object(
+                response.headers.mapValues { ["description": .string($0), "schema": .anyText] })
             responses["\(response.status)"] = .object(members)
         }
         var operation: [String: JSONNode] = [

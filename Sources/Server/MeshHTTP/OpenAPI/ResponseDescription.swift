@@ -6,6 +6,14 @@ struct ResponseDescription: Sendable {
     let description: String
     /// The schema of each media type.
     let content: [String: Schema]
+    /// The meaning of each header that the body does not repeat.
+    var headers: [String: String] = ["Mesh-Warning": "Why the result may not be what was meant."]
+
+    func with(headers others: [String: String]) -> ResponseDescription {
+        var response: ResponseDescription = self
+        response.headers.merge(others) { $1 }
+        return response
+    }
 
     static func status(
         _ status: Int, _ description: String, content: [String: Schema] = [:]

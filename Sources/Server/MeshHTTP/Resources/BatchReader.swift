@@ -4,6 +4,7 @@ internal import FoundationEssentials
 internal import Mesh
 internal import MeshAPI
 internal import MeshCore
+internal import MeshHTTPServer
 
 /// Parses the JSON body of a batch into writes in one pass. Unknown members are errors.
 struct BatchReader {
@@ -201,7 +202,8 @@ struct BatchReader {
         switch (parsed.ifMatch, parsed.ifAbsent) {
         case (nil, false): return []
         case (nil, true): return [.absent]
-        case (let tag?, false): return [tag == "*" ? .exists : .matches([tag])]
+        // Malformed text matches no version.
+        case (let text?, false): return [MeshWrite.Condition(ifMatch: TagList(text) ?? .tags([]))]
         case (_?, true):
             throw Problem(.badCondition, "it has both if_match and if_absent; remove one")
         }

@@ -28,12 +28,8 @@ struct FileResource: Sendable {
         let file: MeshFile = try files.open(
             try call.key(), in: call.name, site: call.site, upload: request.parameter("upload"),
             as: call.access)
-        var headers: Fields = [
-            .eTag: "\"\(file.entityTag)\"", .siblings: "\(file.record.siblings)",
-            .author: file.record.dot?.author.node.description ?? "", .cacheControl: "no-cache",
-            .acceptRanges: "bytes",
-        ]
-        headers[.expires] = file.record.expires
+        var headers: Fields = try RecordHeaders.fields(of: file.record, tag: file.entityTag)
+        headers[.acceptRanges] = "bytes"
         if try request.isNotModified(file.entityTag) {
             return Response(status: .notModified, headers: headers)
         }
@@ -69,8 +65,11 @@ extension FileResource {
             permission: .authenticated, placement: .site,
             parameters: readParameters + Parameter.readConditions,
             responses: [
-                .status(200, "The file, with its media type.", content: content),
-                .status(206, "The requested range.", content: content), .notModified,
+                .status(200, "The file, with its media type.", content: content)
+                    .with(headers: RecordHeaders.descriptions),
+                .status(206, "The requested range.", content: content)
+                    .with(headers: RecordHeaders.descriptions),
+                .notModified,
                 .status(416, "The range starts beyond the end of the file."),
             ],
             handler: .inline { api, call in

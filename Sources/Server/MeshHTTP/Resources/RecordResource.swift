@@ -48,11 +48,7 @@ struct RecordResource: Sendable {
     }
 
     private func respond(with record: MeshRecord, to request: Request) throws -> Response {
-        var headers: Fields = [
-            .eTag: "\"\(record.version)\"", .siblings: "\(record.siblings)",
-            .author: record.dot?.author.node.description ?? "", .cacheControl: "no-cache",
-        ]
-        if let time = record.expires { headers[.expires] = time }
+        var headers: Fields = try RecordHeaders.fields(of: record, tag: record.version)
         if try request.isNotModified(record.version) {
             return Response(status: .notModified, headers: headers)
         }
@@ -150,7 +146,8 @@ extension RecordResource {
             responses: [
                 .status(
                     200, "The value, with the media type that it was written with.",
-                    content: ["application/octet-stream": .bytes, "*/*": .anything]),
+                    content: ["application/octet-stream": .bytes, "*/*": .anything]
+                ).with(headers: RecordHeaders.descriptions),
                 .notModified,
             ],
             handler: .inline { try $0.notices.annotated($0.records.get($1), to: $1) }),

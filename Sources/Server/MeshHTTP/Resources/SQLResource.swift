@@ -172,7 +172,7 @@ extension SQLResource {
     ]
 
     private static let rows: ResponseDescription = .status(
-        200, "The rows.", content: ["application/json": .anyObject, "text/csv": .anyText])
+        200, "The rows.", content: ["application/json": QuerySchemas.rows, "text/csv": .anyText])
 }
 
 /// The body of `POST /v1/sql`.

@@ -174,13 +174,8 @@ final class WriteResource: Sendable {
     private static func conditions(of request: Request) throws -> [MeshWrite.Condition] {
         var conditions: [MeshWrite.Condition] = []
         if let field = request.headers[.ifMatch] {
-            switch TagList(field) {
-            case .any: conditions.append(.exists)
-            // A weak tag matches nothing here (§13.1.1), and neither does an empty list.
-            case .tags(let tags):
-                conditions.append(.matches(tags.filter { !$0.isWeak }.map { String($0.text) }))
-            case nil: throw Problem.badIfMatch
-            }
+            guard let list = TagList(field) else { throw Problem.badIfMatch }
+            conditions.append(MeshWrite.Condition(ifMatch: list))
         }
         if let field = request.headers[.ifNoneMatch] {
             switch TagList(field) {
@@ -215,6 +210,16 @@ final class WriteResource: Sendable {
         return Response(
             status: ack.reached ? status : .accepted, headers: headers,
             body: .bytes(ByteBuffer(bytes: json.bytes)))
+    }
+}
+
+extension MeshWrite.Condition {
+    init(ifMatch list: TagList) {
+        switch list {
+        case .any: self = .exists
+        // A weak tag matches nothing here (RFC 9110, §13.1.1), and neither does an empty list.
+        case .tags(let tags): self = .matches(tags.filter { !$0.isWeak }.map { String($0.text) })
+        }
     }
 }
 
@@ -279,7 +284,8 @@ extension WriteResource {
             ],
             body: .json(RecordSchemas.batch, limit: .batch),
             responses: [
-                written(200, "All writes are durable on this server."),
+                written(200, "All writes are durable on this server.")
+                    .with(headers: [WriteCounts.headerName: "The counts for `skip-unchanged`."]),
                 .status(204, "The same, for `Prefer: return=minimal`."), pending,
             ],
             handler: .inline { try $0.writes.batch($1) }),

@@ -14,6 +14,25 @@ enum QuerySchemas {
                 "Present while the result is provisional. Repeat the query with this as `scan`."),
         ], required: ["read"])
 
+    private static let warnings: Schema = .list(
+        .object(
+            [
+                "code": .text("The kind of problem."), "field": .text("The field."),
+                "count": .count("The number of records concerned."),
+                "message": .text("The cause and the remedy."),
+            ], required: ["code", "field", "message"]),
+        "Why the result may not be what was meant.")
+
+    static let rows: Schema = .versioned(
+        required: [
+            "columns": .texts("The names of the columns."),
+            "rows": .list(.list(.anything, "One value for each column."), "The rows."),
+            "cut": .flag("Whether rows beyond the limit were left out."),
+        ],
+        optional: [
+            "warnings": warnings, "missing": ShardSchemas.missing, "stale": ShardSchemas.stale,
+        ])
+
     static let found: Schema = {
         let record: Schema = .object(
             [
@@ -39,12 +58,6 @@ enum QuerySchemas {
                 "counts": .list(count, "The values, most frequent first."),
             ],
             required: ["field", "counts"])
-        let warning: Schema = .object(
-            [
-                "code": .text("The kind of problem."), "field": .text("The field."),
-                "count": .count("The number of records concerned."),
-                "message": .text("The cause and the remedy."),
-            ], required: ["code", "field", "message"])
         return .named(
             "Found",
             .object(
@@ -55,7 +68,7 @@ enum QuerySchemas {
                         "Pass this as `page` to get the next page. Absent on the last page."),
                     "total": .count("The total number of matches."), "scan": scan,
                     "facets": .list(facet, "How often each value occurs."),
-                    "warnings": .list(warning, "Why the result may not be what was meant."),
+                    "warnings": warnings,
                     "missing": ShardSchemas.missing, "stale": ShardSchemas.stale,
                 ], required: ["v", "records"]))
     }()
