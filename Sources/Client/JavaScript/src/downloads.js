@@ -2,6 +2,7 @@
 /* global Headers, ReadableStream, Response */
 import { Refused, Unreachable } from './errors.js';
 import { nullIfMissing } from './reads.js';
+import { metadataOf } from './results.js';
 import { childController } from './tasks.js';
 
 /** A download fails after this many connections in a row have brought no byte. */
@@ -77,7 +78,7 @@ export async function downloadFile(failover, path, { start = 0, end, signal }) {
   return {
     size: Number(headers.get('Content-Range')?.split('/')[1] ?? headers.get('Content-Length')),
     type,
-    etag: headers.get('ETag') ?? '',
+    ...metadataOf(reply),
     body,
     blob: () => new Response(body, { headers: { 'Content-Type': type } }).blob(),
   };

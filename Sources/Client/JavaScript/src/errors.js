@@ -1,5 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+/** The errors of this outcome keep the classes that they had in 0.3.0, so it cuts across those. */
+export class Unavailable extends Error {
+  name = 'Unavailable';
+  outcome = 'unavailable';
+
+  /** @param {any} error */
+  static [Symbol.hasInstance](error) { return error?.outcome === 'unavailable'; }
+}
+
 /** @implements {Api.Refused} */
 export class Refused extends Error {
   name = 'Refused';
@@ -11,11 +20,14 @@ export class Refused extends Error {
     this.code = problem.code ?? null;
     this.status = status;
     this.problem = problem;
+    /** @type {Api.Refused['outcome']} */
+    this.outcome = status >= 500 || [408, 429].includes(status) ? 'unavailable' : 'refused';
   }
 }
 
 export class Unreachable extends Error {
   name = 'Unreachable';
+  outcome = 'unavailable';
 
   /** @param {any} [cause] */
   constructor(cause) {
@@ -30,9 +42,19 @@ export class OutcomeUnknown extends Error {
   name = 'OutcomeUnknown';
   code = 'outcome_unknown';
 
-  /** @param {Error} cause @param {string} key @param {() => Promise<Api.Written>} retry */
-  constructor(cause, key, retry) {
-    super(`the write may have taken effect; retry it with its key (${cause.message})`, { cause });
+  /**
+   * @param {Error} cause
+   * @param {string} key
+   * @param {() => Promise<Api.Written>} retry
+   * @param {boolean} mayHaveLanded false if every attempt is known to have had no effect
+   */
+  constructor(cause, key, retry, mayHaveLanded = true) {
+    const summary = mayHaveLanded
+      ? `the write may have taken effect; retry it with its key (${cause.message})`
+      : 'nothing was applied, because a server that the write needs is unavailable';
+    super(summary, { cause });
+    /** @type {Api.OutcomeUnknown['outcome']} */
+    this.outcome = mayHaveLanded ? 'unknown' : 'unavailable';
     this.idempotencyKey = key;
     this.retry = retry;
   }
@@ -40,6 +62,7 @@ export class OutcomeUnknown extends Error {
 
 export class QueueFull extends Error {
   name = 'QueueFull';
+  outcome = 'unavailable';
 
   /** @param {string} limit a number with its unit */
   constructor(limit) {

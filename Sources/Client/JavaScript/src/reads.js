@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 import { Refused } from './errors.js';
 import { keyPath, namespacePath, queryString } from './paths.js';
+import { metadataOf, resultOf } from './results.js';
 import { decodeMatch, decodeRecord, decodeValue, parseExactly, stringify } from './values.js';
 import { hasCode } from './verdicts.js';
+
+const scanRestartsMax = 3;
 
 /**
  * An unknown namespace is an error, and not a missing key.
@@ -26,9 +29,7 @@ export async function readRecord(failover, { namespace, key, site }) {
   return reply && {
     value: decodeValue(reply.bytes, reply.headers.get('Content-Type')),
     bytes: reply.bytes,
-    etag: reply.headers.get('ETag') ?? '',
-    siblings: Number(reply.headers.get('Mesh-Siblings')),
-    expires: reply.headers.get('Mesh-Expires') ?? undefined,
+    ...metadataOf(reply),
   };
 }
 
@@ -37,38 +38,86 @@ export async function readRecord(failover, { namespace, key, site }) {
  * @param {Failover} failover
  * @param {string} namespace
  * @param {Api.ListOptions & Routing} options
- * @returns {AsyncGenerator<{server: string, records: Api.ListedRecord[]}>}
+ * @returns {AsyncGenerator<{server: string, records: Api.ListedRecord[], members: object}>}
  */
-export async function* listPages(failover, namespace, { prefix, values, site, ...routing }) {
+export async function* listPages(failover, namespace, { prefix, after, values, site, ...routing }) {
   // Older servers do not know the parameter `values`, so its default is not sent.
   const parameters = { prefix, site, limit: 1000, values: values === true ? null : values };
-  let after;
   do {
     /** @type {string} */
     const path = namespacePath('records', namespace) + queryString({ ...parameters, after });
-    const { server, text } = await failover.read({ path, ...routing });
-    /** @type {{records: unknown[], next?: string}} */
-    const page = JSON.parse(text);
-    yield { server, records: page.records.map(decodeRecord) };
-    [after, routing.preferred] = [page.next, server];
+    const reply = await failover.read({ path, ...routing });
+    const { records, next, ...members } = resultOf(reply, JSON.parse(reply.text));
+    yield { server: reply.server, records: records.map(decodeRecord), members };
+    after = next;
+    routing.preferred = reply.server;
   } while (after);
+}
+
+/**
+ * Joins pages into an array that also has their other members. The first value of each counts,
+ * because only the first `cursor` misses no change.
+ * @param {ReturnType<typeof listPages>} pages
+ * @returns {Promise<Api.Records>}
+ */
+export async function joinPages(pages) {
+  /** @type {Api.ListedRecord[]} */
+  const all = [];
+  for await (const { records, members } of pages) {
+    all.push(...records);
+    for (const [name, value] of Object.entries(members)) {
+      if (!(name in all)) Object.defineProperty(all, name, { value });
+    }
+  }
+  return all;
 }
 
 /** @param {string} namespace @param {Api.Query} query @returns {PagedQuery} */
 export const jsonQuery = (namespace, query) => ({
   isRanked: Boolean(query.text && !query.sort),
-  call: (page = query.page) => postJSON(namespacePath('query', namespace), { ...query, page }),
+  call: tokens => postJSON(namespacePath('query', namespace), { ...query, ...tokens }),
 });
 
 /** @param {string} namespace @param {Record<string, any>} filters @returns {PagedQuery} */
 export const urlQuery = (namespace, filters) => ({
   isRanked: Boolean(filters.text && !filters.order),
-  call(page = filters.page) {
+  call(tokens) {
     // Without any query parameter, the URL would be that of a plain list.
-    const total = filters.total ?? false;
-    return { path: namespacePath('records', namespace) + queryString({ ...filters, total, page }) };
+    const parameters = { ...filters, total: filters.total ?? false, ...tokens };
+    return { path: namespacePath('records', namespace) + queryString(parameters) };
   },
 });
+
+/**
+ * Returns one final page of a query. A scan gives provisional results until it has ended.
+ * @param {(call: Call) => Promise<Reply>} send
+ * @param {PagedQuery} query
+ * @param {Routing & {page?: string}} options
+ * @returns {Promise<{server: string, result: any}>}
+ */
+export async function runQuery(send, query, { page, ...routing } = {}) {
+  let scan = '';
+  for (let restarts = 0; ;) {
+    try {
+      const tokens = { ...(page && { page }), ...(scan && { scan }) };
+      const reply = await send({ ...query.call(tokens), ...routing });
+      const result = resultOf(reply, parseExactly(reply.text));
+      if (!result.scan?.resume) return { server: reply.server, result };
+      scan = result.scan.resume;
+      routing.preferred = reply.server;
+    } catch (error) {
+      // Only the server that paused a scan knows its token, and only for a while.
+      const isLost = scan && hasCode(error, 'precondition_failed');
+      if (!isLost || restarts++ === scanRestartsMax) throw error;
+      scan = '';
+      routing.preferred = undefined;
+    }
+  }
+}
+
+/** @param {Failover} failover @param {PagedQuery} query @param {Routing & {page?: string}} [at] */
+export const readPage = async (failover, query, at) =>
+  new Page(failover, query, await runQuery(call => failover.read(call), query, at));
 
 /** @implements {Api.Page} */
 export class Page {
@@ -76,16 +125,18 @@ export class Page {
   page;
   #read;
 
-  /** @param {Failover} failover @param {PagedQuery} query @param {Reply} reply */
-  constructor(failover, query, { server, text }) {
-    const result = parseExactly(text);
+  /**
+   * @param {Failover} failover
+   * @param {PagedQuery} query
+   * @param {{server: string, result: any}} response
+   */
+  constructor(failover, query, { server, result }) {
     Object.assign(this, result);
     /** @type {Api.Match[]} */
     this.records = result.records.map(decodeMatch);
     // The token of a ranked result counts rows, and another server may rank them differently.
     const routing = query.isRanked ? { servers: [server] } : { preferred: server };
-    this.#read = async () =>
-      new Page(failover, query, await failover.read({ ...query.call(this.page), ...routing }));
+    this.#read = () => readPage(failover, query, { page: this.page, ...routing });
   }
 
   /** @returns {Promise<Page | null>} */
@@ -99,7 +150,7 @@ export class Page {
 
 /** @param {Reply} reply @param {boolean} [allowsPartial] @returns {Api.Rows} */
 export function decodeRows(reply, allowsPartial) {
-  const result = parseExactly(reply.text);
+  const result = resultOf(reply, parseExactly(reply.text));
   if (!result.cut || allowsPartial) return result;
   const detail =
     `the result was cut after ${result.rows.length} rows; read it in parts with WHERE and LIMIT`;

@@ -6,10 +6,12 @@ import { Failover } from './failover.js';
 import { followFeed } from './feed.js';
 import { indexedServers } from './indexeddb.js';
 import { SharedFeed } from './live.js';
-import { optionChecker } from './options.js';
+import { checkBatchWrite, optionChecker } from './options.js';
 import { keyPath, queryString, segment } from './paths.js';
 import { WriteQueue } from './queue.js';
-import { decodeRows, jsonQuery, listPages, Page, postJSON, readRecord, urlQuery } from './reads.js';
+import { decodeRows, joinPages, jsonQuery, listPages, postJSON, readPage } from './reads.js';
+import { readRecord, urlQuery } from './reads.js';
+import { resultOf } from './results.js';
 import { queueStorage } from './storage.js';
 import { notify, sleep } from './tasks.js';
 import { asBlob } from './values.js';
@@ -85,25 +87,26 @@ export class Site {
 
   /** @type {Api.Site['list']} */
   async list(namespace, options) {
-    const records = [];
-    for await (const page of listPages(this.#failover, namespace, this.#check('list', options))) {
-      records.push(...page.records);
-    }
-    return records;
+    return joinPages(listPages(this.#failover, namespace, this.#check('list', options)));
   }
 
-  /** @type {Api.Site['scan']} */
-  async *scan(namespace, options) {
-    for await (const page of listPages(this.#failover, namespace, this.#check('scan', options))) {
-      yield* page.records;
-    }
+  /** @type {Api.Site['records']} */
+  async *records(namespace, options) {
+    const pages = listPages(this.#failover, namespace, this.#check('records', options));
+    for await (const page of pages) yield* page.records;
   }
+
+  /** @param {string} namespace @param {Api.ListOptions} [options] */
+  scan(namespace, options) { return this.records(namespace, options); }
 
   /** @type {Api.Site['query']} */
-  query(namespace, query) { return this.#firstPage(jsonQuery(namespace, query ?? {})); }
+  query(namespace, query) { return readPage(this.#failover, jsonQuery(namespace, query ?? {})); }
+
+  /** @param {string} namespace @param {Api.Query} [query] */
+  async *matches(namespace, query) { yield* await this.query(namespace, query); }
 
   /** @type {Api.Site['find']} */
-  find(namespace, filters) { return this.#firstPage(urlQuery(namespace, filters ?? {})); }
+  find(namespace, filters) { return readPage(this.#failover, urlQuery(namespace, filters ?? {})); }
 
   /** @type {Api.Site['sql']} */
   async sql(sql, params, options) {
@@ -149,8 +152,8 @@ export class Site {
   /** @type {Api.Site['patch']} */
   async patch(namespace, key, fields, options) {
     const request = { method: 'PATCH', path: keyPath('records', namespace, key), value: fields };
-    const type = 'application/merge-patch+json';
-    return this.#write(request, { type, ...this.#check('patch', options) });
+    const contentType = 'application/merge-patch+json';
+    return this.#write(request, { contentType, ...this.#check('patch', options) });
   }
 
   /** @type {Api.Site['delete']} */
@@ -168,7 +171,8 @@ export class Site {
 
   /** @type {Api.Site['batch']} */
   async batch(writes, options) {
-    const request = { method: 'POST', path: '/v1/batch', value: { writes } };
+    const checked = writes?.map?.(write => checkBatchWrite(write, this.#failover.settings.warn));
+    const request = { method: 'POST', path: '/v1/batch', value: { writes: checked ?? writes } };
     return this.#write(request, this.#check('batch', options));
   }
 
@@ -191,6 +195,14 @@ export class Site {
   async deleteFile(namespace, key, options) {
     const path = keyPath('files', namespace, key);
     return this.#writeNow({ method: 'DELETE', path }, this.#check('deleteFile', options));
+  }
+
+  /** @type {Api.Site['delegate']} */
+  async delegate(options) {
+    const { maxBytes, ...rest } = this.#check('delegate', options);
+    const call = postJSON('/v1/tokens/delegated', { ...rest, max_bytes: maxBytes });
+    const reply = await this.#failover.read(call);
+    return resultOf(reply, JSON.parse(reply.text));
   }
 
   /** @type {Api.Site['fetch']} */
@@ -244,11 +256,6 @@ export class Site {
     const feed = this.#feeds.get(site) ?? new SharedFeed(this.#failover, site);
     this.#feeds.set(site, feed);
     return feed;
-  }
-
-  /** @param {PagedQuery} query */
-  async #firstPage(query) {
-    return new Page(this.#failover, query, await this.#failover.read(query.call()));
   }
 
   /** @param {WriteRequest} request @param {Api.PutOptions & Api.Queueing} options */

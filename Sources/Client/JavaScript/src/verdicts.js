@@ -23,8 +23,7 @@ export const hasCode = (error, ...codes) =>
  * Whether the same server may accept the request shortly.
  * @param {unknown} error
  */
-export const isTransient = error =>
-  !(error instanceof Refused) || error.status >= 500 || [408, 429].includes(error.status);
+export const isTransient = error => !(error instanceof Refused) || error.outcome === 'unavailable';
 
 /** @param {unknown} error */
 export const isServerSpecific = error => hasCode(error, ...serverSpecificCodes);

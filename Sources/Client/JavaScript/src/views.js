@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The two kinds of live result. See `View` in internal.d.ts.
-import { jsonQuery, listPages, Page } from './reads.js';
+import { jsonQuery, listPages, Page, runQuery } from './reads.js';
 import { stringify } from './values.js';
 
 /**
@@ -107,10 +107,10 @@ export class QueryView {
 
   /** @param {Routing} routing */
   async load(routing) {
-    const reply = await this.#failover.round({ ...this.#query.call(), ...routing });
+    const response = await runQuery(call => this.#failover.round(call), this.#query, routing);
     routing.signal?.throwIfAborted();
-    this.#unpublished = new Page(this.#failover, this.#query, reply);
-    return reply.server === routing.preferred;
+    this.#unpublished = new Page(this.#failover, this.#query, response);
+    return response.server === routing.preferred;
   }
 
   apply() { return false; }
@@ -119,7 +119,8 @@ export class QueryView {
     const page = this.#unpublished;
     if (!page) return;
     this.#unpublished = null;
-    const content = stringify([page.records, page.total, page.facets, Boolean(page.page)]);
+    const { records, total, facets, stale, missing } = page;
+    const content = stringify([records, total, facets, stale?.total, missing, Boolean(page.page)]);
     if (content === this.#published && !isForced) return;
     this.#published = content;
     this.#callback(page);

@@ -2,6 +2,7 @@
 /* global Blob, crypto, Headers, performance */
 import { OutcomeUnknown, Refused } from './errors.js';
 import { queryString } from './paths.js';
+import { resultOf } from './results.js';
 import { backoff, sleep } from './tasks.js';
 import { asBlob, stringify } from './values.js';
 import { Attempts, isTransient } from './verdicts.js';
@@ -30,7 +31,7 @@ const isFilePath = path => path.startsWith('/v1/files/');
  * @returns {Api.StoredWrite}
  */
 export function prepareWrite({ method, path, value }, options) {
-  const { ack, wait, ttl, series, site, ifAbsent, idempotencyKey, match = null } = options;
+  const { ack, wait, ttl, series, site, ifAbsent, idempotencyKey, ifMatch: match = null } = options;
   const blob = asBlob(value);
   const body = blob ?? stringify(value) ?? null;
   const limit = isFilePath(path) ? fileBytesMax : requestBytesMax;
@@ -43,15 +44,19 @@ export function prepareWrite({ method, path, value }, options) {
     name: idempotencyKey ?? randomKey(),
     method,
     path: path + queryString({ ack, wait, ttl, series, site }),
-    type: options.type ?? (blob ? blob.type || 'application/octet-stream' : 'application/json'),
+    type: options.contentType ??
+      (blob ? blob.type || 'application/octet-stream' : 'application/json'),
     match,
     ifAbsent,
+    origin: options.origin,
     skipUnchanged: options.skipUnchanged,
     body,
     delay: waitMilliseconds(wait ?? '500ms'),
     isShared: options.retry ?? Boolean(idempotencyKey),
   };
-  for (const field of [write.type, write.name, match ?? '']) new Headers({ field });
+  for (const field of [write.type, write.name, match, write.origin]) {
+    new Headers({ field: field ?? '' });
+  }
   return write;
 }
 
@@ -87,15 +92,18 @@ export class Delivery {
         this.#attempts.assumeSentTo(directory.servers);
       }
       try {
-        const { text } = await this.#failover.round(call, this.#attempts);
-        return text ? JSON.parse(text) : {};
+        const reply = await this.#failover.round(call, this.#attempts);
+        return resultOf(reply, JSON.parse(reply.text || '{}'));
       } catch (error) {
+        // A success whose body cannot be read is as good as no response.
+        if (error instanceof SyntaxError) this.isShared = true;
         const isInDoubt = this.#attempts.isInDoubt || error instanceof SyntaxError;
         const pause = backoff(failures);
         const hasTime = timeout > 0 && performance.now() + pause < call.deadline;
         if (!hasTime || settings.closed.aborted || !(isInDoubt || isTransient(error))) {
           const retry = () => this.send(timeout || settings.timeout);
-          throw isInDoubt ? new OutcomeUnknown(error, this.#write.name, retry) : error;
+          if (!isInDoubt) throw error;
+          throw new OutcomeUnknown(error, this.#write.name, retry, !this.isUnapplied);
         }
         await sleep(pause);
       }
@@ -109,6 +117,7 @@ export class Delivery {
       'Content-Type': body === null ? null : type,
       'If-Match': match,
       'If-None-Match': ifAbsent ? '*' : null,
+      'Mesh-Origin': this.#write.origin,
       Prefer: this.#write.skipUnchanged ? 'skip-unchanged' : null,
     };
     return { method, path, headers, body, delay };

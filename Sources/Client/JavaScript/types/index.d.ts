@@ -30,10 +30,15 @@ export class Site {
   get<T = any>(namespace: string, key: string, options?: AtSite): Promise<Value<T> | null>;
   /** Returns the records of all pages, in the order of their keys. */
   list<T = any>(
-    namespace: string, options?: ListOptions & { servers?: string[] }): Promise<ListedRecord<T>[]>;
+    namespace: string, options?: ListOptions & { servers?: string[] }): Promise<Records<T>>;
   /** Like `list`, with one page in memory at a time. */
+  records<T = any>(
+    namespace: string, options?: ListOptions): AsyncIterableIterator<ListedRecord<T>>;
+  /** @deprecated Use `records`. */
   scan<T = any>(namespace: string, options?: ListOptions): AsyncIterableIterator<ListedRecord<T>>;
   query<T = any>(namespace: string, query?: Query): Promise<Page<T>>;
+  /** Iterates over all pages of a query. */
+  matches<T = any>(namespace: string, query?: Query): AsyncIterableIterator<Match<T>>;
   /** Runs URL filters, such as `{ cents: ['gte.100', 'lt.500'], order: 'cents.desc' }`. */
   find<T = any>(namespace: string, filters?: Record<string, Scalar | Scalar[]>): Promise<Page<T>>;
   sql(sql: string, params?: Scalar[], options?: SQLOptions & { seconds?: number }): Promise<Rows>;
@@ -63,7 +68,7 @@ export class Site {
     options?: WriteOptions & Conditions & Queueing): Promise<WriteResult>;
   increment(
     namespace: string, key: string, by: number,
-    options?: WriteOptions & Queueing & { floor?: 0 }): Promise<WriteResult>;
+    options?: WriteOptions & Conditions & Queueing & { floor?: 0 }): Promise<WriteResult>;
   /** Applies all writes or none. */
   batch(writes: BatchWrite[], options?: BatchOptions & Queueing): Promise<WriteResult>;
 
@@ -71,6 +76,8 @@ export class Site {
   putFile(namespace: string, key: string, content: Binary, options?: PutOptions): Promise<Written>;
   getFile(namespace: string, key: string, options?: DownloadOptions): Promise<Download | null>;
   deleteFile(namespace: string, key: string, options?: WriteOptions & Conditions): Promise<Written>;
+  /** Issues a narrower, short-lived token. This one needs the grant `_delegate:w`. */
+  delegate(options?: DelegateOptions): Promise<Token>;
   /** Gets any path with the token and with failover. A refusal is a response, as in `fetch`. */
   fetch(path: string, options?: FetchOptions): Promise<Response>;
 
@@ -104,9 +111,18 @@ export class Site {
 /** A queue in a folder, of 64 MiB by default. Only Node has this function. */
 export function fileQueue(folder: string, options?: { maxBytes?: number }): QueueStorage;
 
+/**
+ * The request has no effect, and may succeed later. Test for this class first: it matches every
+ * error whose `outcome` is 'unavailable', which also has one of the other classes.
+ */
+export class Unavailable extends Error {
+  outcome: 'unavailable';
+}
+
 /** A server refused the request, which has no effect. */
 export class Refused extends Error {
   constructor(problem: Problem, status: number);
+  outcome: 'refused' | 'unavailable';
   /** This is null if the response came from a proxy. */
   code: string | null;
   status: number;
@@ -114,10 +130,13 @@ export class Refused extends Error {
 }
 
 /** No server could serve the request, which has no effect. */
-export class Unreachable extends Error {}
+export class Unreachable extends Error {
+  outcome: 'unavailable';
+}
 
-/** The write may have taken effect, or may still. */
+/** The write may have taken effect, or may still, unless the error is also `Unavailable`. */
 export class OutcomeUnknown extends Error {
+  outcome: 'unknown' | 'unavailable';
   code: string;
   idempotencyKey: string;
   /** Repeats the write with the same key. */
@@ -125,7 +144,9 @@ export class OutcomeUnknown extends Error {
 }
 
 /** The write was neither queued nor sent. */
-export class QueueFull extends Error {}
+export class QueueFull extends Error {
+  outcome: 'unavailable';
+}
 
 export interface SiteOptions {
   token?: string | null;
@@ -155,11 +176,15 @@ export interface AtSite {
 
 export interface ListOptions extends AtSite {
   prefix?: string;
+  /** The key after which the list starts. */
+  after?: string;
   values?: boolean;
 }
 
-export interface FeedOptions extends ListOptions {
-  /** A checkpoint, or 'now'. By default, the current records come first. */
+export interface FeedOptions extends AtSite {
+  prefix?: string;
+  values?: boolean;
+  /** A checkpoint, a `cursor` or 'now'. By default, the current records come first. */
   since?: string;
   signal?: AbortSignal;
 }
@@ -174,23 +199,32 @@ export interface Live {
 }
 
 export interface WriteOptions extends AtSite {
-  ack?: 'local' | 'central' | `site:${number}`;
+  ack?: 'local' | 'central' | 'delivered' | `site:${number}`;
   /** How long the server waits for `ack` or for rights, such as '2s'. */
   wait?: string;
   /** By default, the key is random. */
   idempotencyKey?: string;
   /** Whether the write may have been sent before. This is assumed if a key is given. */
   retry?: boolean;
+  /** Marks the write in the feed. An increment takes no mark. */
+  origin?: string;
   timeout?: number;
 }
 
 export interface Conditions {
-  /** The ETag that the record must have at the server that takes the write. */
+  /**
+   * The ETag that the record must have at the server that takes the write. If the option is
+   * present without a value, the call throws, unless `ifAbsent` is true.
+   */
+  ifMatch?: string;
+  /** @deprecated Use `ifMatch`. */
   match?: string | null;
   ifAbsent?: boolean;
 }
 
 export interface PutOptions extends WriteOptions, Conditions {
+  contentType?: string;
+  /** @deprecated Use `contentType`. */
   type?: string;
   /** The record's lifetime, such as '90s'. */
   ttl?: string;
@@ -209,9 +243,10 @@ export interface Queueing {
 }
 
 export type BatchWrite = {
-  namespace: string; key: string; if_match?: string; if_absent?: boolean;
+  namespace: string; key: string;
+  ifMatch?: string; ifAbsent?: boolean; if_match?: string; if_absent?: boolean;
 } & (
-  | { op: 'put'; content_type?: string; ttl?: string; series?: string } &
+  | { op: 'put'; contentType?: string; content_type?: string; ttl?: string; series?: string } &
     ({ value: unknown } | { text: string } | { base64: string })
   | { op: 'patch'; value: object; ttl?: string }
   | { op: 'increment'; by: number; floor?: 0 }
@@ -222,11 +257,27 @@ export interface ReceiptNumber {
   number: number;
 }
 
-/** A server's response to a write. `values` and `numbers` have one element for each write. */
-export interface Written {
+/** Why a result may not be what was meant. Each member is absent if there is nothing to say. */
+export interface Caveats {
+  warnings?: { code: string; message: string }[];
+  /** The sites whose latest records may be missing. */
+  stale?: {
+    total: number; sites: { site: string; state: string; seconds?: number; unsent?: number }[];
+  };
+  /** The ranges of sites that a sharded centre has left out. */
+  missing?: { range: string; reason: string; partition?: string }[];
+}
+
+/** A response to a write. `etags`, `values` and `numbers` have one element for each write. */
+export interface Written extends Caveats {
   kept?: undefined;
-  /** The level that was reached. It is below the requested one if `wait` ran out. */
+  /** The requested level. */
   ack: string;
+  /** This is false if `wait` ran out first. The write has taken effect all the same. */
+  reached: boolean;
+  etags: string[];
+  /** What a batch with `skipUnchanged` did. */
+  writes?: { new: number; changed: number; unchanged: number };
   durable_on: string[];
   values?: (number | null)[];
   numbers?: (ReceiptNumber | null)[];
@@ -243,28 +294,36 @@ export interface Problem {
   key?: string;
 }
 
-export interface Value<T = any> {
-  value: T;
-  bytes: Uint8Array;
+export interface Metadata extends Caveats {
   etag: string;
   siblings: number;
+  content_type?: string;
+  author?: string;
   expires?: string;
+  numbers?: ReceiptNumber[];
 }
+
+export interface Value<T = any> extends Metadata {
+  value: T;
+  bytes: Uint8Array;
+}
+
+/** `changes` takes `cursor` as `since`, to continue where the list was read. */
+export type Records<T = any> = ListedRecord<T>[] & Caveats & { cursor?: string };
 
 export interface ListedRecord<T = any> extends Value<T> {
   scope: string;
   key: string;
-  content_type?: string;
-  author?: string;
   sequence?: number;
   written_ms?: number;
   /** Whether another entry of the log has the same key. */
   twin?: boolean;
-  numbers?: ReceiptNumber[];
   /** Only events of the feed have these. */
   id?: string;
   deleted?: boolean;
   removal?: string;
+  origin?: string;
+  cursor?: string;
 }
 
 export type FeedEvent<T = any> = ListedRecord<T> | { checkpoint: string };
@@ -278,22 +337,25 @@ export interface Query extends AtSite {
   page?: string;
   facets?: string[];
   total?: boolean;
+  values?: boolean;
+  /** Lets the server read the records if no index covers the query. */
+  scan?: boolean;
   join?: { namespace: string; key: string; selector?: object };
 }
 
 export interface Match<T = any> {
   key: string;
   value: T;
+  etag: string;
   joined?: Match[];
   [member: string]: unknown;
 }
 
 /** Iterating over a page also reads the later pages. */
-export interface Page<T = any> extends AsyncIterable<Match<T>> {
+export interface Page<T = any> extends AsyncIterable<Match<T>>, Caveats {
   records: Match<T>[];
   total?: number;
   facets?: { field: string; counts: { value: Scalar; count: number }[] }[];
-  warnings?: { code: string; message: string }[];
   /** The token of the next page. */
   page?: string;
   next(): Promise<Page<T> | null>;
@@ -305,7 +367,7 @@ export interface SQLOptions {
   partition?: string;
 }
 
-export interface Rows {
+export interface Rows extends Caveats {
   columns: string[];
   rows: Scalar[][];
   cut?: boolean;
@@ -318,14 +380,33 @@ export interface DownloadOptions extends AtSite {
   signal?: AbortSignal;
 }
 
-export interface Download {
+export interface Download extends Metadata {
   /** The size of the whole file. */
   size: number;
   type: string;
-  etag: string;
   /** The stream holds a connection until it is read or cancelled. */
   body: ReadableStream<Uint8Array>;
   blob(): Promise<Blob>;
+}
+
+export interface DelegateOptions {
+  /** By default, the name is random. It replaces `{name}` in the grants. */
+  name?: string;
+  /** Grants such as 'orders:a:guests/{name}/'. The default is those of the delegating token. */
+  allow?: string[];
+  /** The token's lifetime, such as '2h'. */
+  ttl?: string;
+  maxBytes?: number;
+  rate?: number;
+}
+
+export interface Token extends Caveats {
+  name: string;
+  secret: string;
+  allow: string[];
+  expires_ms: number;
+  max_bytes: number;
+  rate: number;
 }
 
 export interface FetchOptions {
@@ -348,6 +429,7 @@ export interface StoredWrite {
   match: string | null;
   body: string | Blob | null;
   ifAbsent?: boolean;
+  origin?: string;
   skipUnchanged?: boolean;
   delay?: number;
   id?: string;

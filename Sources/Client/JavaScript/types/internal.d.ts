@@ -74,7 +74,7 @@ interface WriteRequest {
 
 interface PagedQuery {
   isRanked: boolean;
-  call(page?: string): Call;
+  call(tokens: { page?: string; scan?: string }): Call;
 }
 
 /** A result that the feed keeps current. */

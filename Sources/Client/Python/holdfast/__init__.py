@@ -2,10 +2,10 @@
 """A client for the servers of a Holdfast site, with discovery, failover and safe retries."""
 
 from ._batch import Write, delete, increment, patch, put
-from ._errors import HoldfastError, OutcomeUnknown, QueueFull, Refused, SoldOut, Unreachable
+from ._errors import HoldfastError, OutcomeUnknown, QueueFull, Refused, SoldOut, Unavailable, Unreachable
 from ._outbox import PendingBatch, RefusedBatch
 from ._queue import Queue
-from ._results import Checkpoint, FileInfo, Number, Page, Record, Table, Written
+from ._results import Checkpoint, FileInfo, Number, Page, Record, Records, Table, Token, Written
 from ._site import AsyncSite, Site
 
 __all__ = [
@@ -20,11 +20,14 @@ __all__ = [
     "Queue",
     "QueueFull",
     "Record",
+    "Records",
     "Refused",
     "RefusedBatch",
     "Site",
     "SoldOut",
     "Table",
+    "Token",
+    "Unavailable",
     "Unreachable",
     "Write",
     "Written",

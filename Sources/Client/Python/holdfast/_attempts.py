@@ -3,7 +3,7 @@
 
 from dataclasses import replace
 
-from ._errors import HoldfastError, OutcomeUnknown, Refused, Unreachable
+from ._errors import HoldfastError, OutcomeUnknown, Refused, StockUnavailable, Unreachable
 from ._request import Request
 
 # Another server may know a token or a namespace that this one lacks.
@@ -62,6 +62,10 @@ class Attempts:
         refusal = next((one for one in responses if one.status < 500 and one.status not in (408, 429)), None)
         if not (self.request.may_have_landed or self._is_undecided):
             return refusal or Unreachable(f"no server could serve the request ({reasons})")
-        unknown = OutcomeUnknown(f"the outcome of the write is unknown ({reasons})", self.request)
-        unknown.__cause__ = refusal
-        return unknown
+        if self.request.may_have_landed:
+            error = OutcomeUnknown(f"the outcome of the write is unknown ({reasons})", self.request)
+        else:
+            reason = "nothing was applied, because a server that the write needs is unavailable"
+            error = StockUnavailable(reason, self.request)
+        error.__cause__ = refusal
+        return error

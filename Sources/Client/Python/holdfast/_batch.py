@@ -5,7 +5,7 @@ import base64
 from collections.abc import Mapping
 from typing import Literal
 
-from ._request import raw_body
+from ._request import given, raw_body
 
 Write = Mapping[str, object]
 
@@ -24,23 +24,35 @@ def put(
     """Store a value as JSON, except for bytes and for a str with another `content_type`."""
     raw = raw_body(value, content_type)
     body = {"value": value} if raw is None else {"base64": base64.b64encode(raw).decode()}
-    options = _given(content_type=content_type, if_match=if_match, if_absent=if_absent, ttl=ttl, series=series)
+    options = given(content_type=content_type, if_match=if_match, if_absent=if_absent, ttl=ttl, series=series)
     return {"op": "put", "namespace": namespace, "key": key, **body, **options}
 
 
 def patch(
-    namespace: str, key: str, fields: Mapping[str, object], *, if_match: str | None = None, ttl: str | None = None
+    namespace: str,
+    key: str,
+    fields: Mapping[str, object],
+    *,
+    if_match: str | None = None,
+    if_absent: bool | None = None,
+    ttl: str | None = None,
 ) -> Write:
-    return _given(op="patch", namespace=namespace, key=key, value=dict(fields), if_match=if_match, ttl=ttl)
+    options = given(if_match=if_match, if_absent=if_absent, ttl=ttl)
+    return given(op="patch", namespace=namespace, key=key, value=dict(fields), **options)
 
 
-def delete(namespace: str, key: str, *, if_match: str | None = None) -> Write:
-    return _given(op="delete", namespace=namespace, key=key, if_match=if_match)
+def delete(namespace: str, key: str, *, if_match: str | None = None, if_absent: bool | None = None) -> Write:
+    return given(op="delete", namespace=namespace, key=key, if_match=if_match, if_absent=if_absent)
 
 
-def increment(namespace: str, key: str, by: int, *, floor: Literal[0] | None = None) -> Write:
-    return _given(op="increment", namespace=namespace, key=key, by=by, floor=floor)
-
-
-def _given(**members: object) -> dict[str, object]:
-    return {name: value for name, value in members.items() if value is not None}
+def increment(
+    namespace: str,
+    key: str,
+    by: int,
+    *,
+    floor: Literal[0] | None = None,
+    if_match: str | None = None,
+    if_absent: bool | None = None,
+) -> Write:
+    options = given(floor=floor, if_match=if_match, if_absent=if_absent)
+    return given(op="increment", namespace=namespace, key=key, by=by, **options)

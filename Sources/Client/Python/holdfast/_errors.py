@@ -2,13 +2,17 @@
 """The errors of a call. Each class says whether a write can have taken effect."""
 
 import json
-from typing import Any
+from typing import Any, Literal
 
 from ._request import Request
+
+Outcome = Literal["refused", "unavailable", "unknown"]
 
 
 class HoldfastError(Exception):
     """The base class of this package's errors."""
+
+    outcome: Outcome = "refused"
 
 
 class Refused(HoldfastError):
@@ -28,25 +32,37 @@ class SoldOut(Refused):
     """A decrement with a floor exceeds what is left."""
 
 
-class Unreachable(HoldfastError):
+class Unavailable(HoldfastError):
+    """The request has no effect, and may succeed later. Catch this before OutcomeUnknown."""
+
+    outcome: Outcome = "unavailable"
+
+
+class Unreachable(Unavailable):
     """No server could serve the request in time, and it has no effect."""
 
 
 class OutcomeUnknown(HoldfastError):
     """The write may have taken effect, or may still. `Site.retry` repeats it safely."""
 
+    outcome: Outcome = "unknown"
+
     def __init__(self, reason: str, request: Request) -> None:
         super().__init__(reason, request)
         self.request = request
         self.idempotency_key = request.idempotency_key
         self.may_have_landed = request.may_have_landed
-        """This is false if every attempt got a response. The stock was then out of reach, and giving up is safe."""
+        """This is false exactly if the error is also Unavailable."""
 
     def __str__(self) -> str:
         return str(self.args[0])
 
 
-class QueueFull(HoldfastError):
+class StockUnavailable(Unavailable, OutcomeUnknown):
+    """An unreachable server holds the stock. Programs for 0.3.0 catch this as OutcomeUnknown."""
+
+
+class QueueFull(Unavailable):
     """The queue has reached its size limit, and did not store the batch."""
 
 

@@ -13,7 +13,7 @@ import httpx
 from ._effects import Blocking, Call, Read
 from ._errors import Unreachable
 from ._request import Request, check_options, path, query_string
-from ._results import FileInfo, Written
+from ._results import FileInfo, Written, read_metadata
 from ._session import Session
 from ._writes import PutOptions, submit, write_request
 
@@ -60,7 +60,8 @@ def _download(session: Session, target: str, file: BinaryIO) -> Call[FileInfo]:
         try:
             while part := (yield Read()):
                 yield Blocking(partial(file.write, part))
-            return FileInfo(file.tell(), response.headers["Content-Type"], response.headers["ETag"].strip('"'))
+            raw = read_metadata(response.headers)
+            return FileInfo(file.tell(), raw["content_type"], raw["etag"], raw)
         except httpx.RequestError as error:
             cause = error
             resume = {"Range": f"bytes={file.tell()}-", "If-Range": response.headers["ETag"]}

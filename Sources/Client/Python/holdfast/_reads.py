@@ -6,11 +6,20 @@ from typing import Any, TypedDict, Unpack
 
 from ._effects import Call, Emit, Stream
 from ._errors import Refused
-from ._request import JSON, Request, check_options, encode, path, query_string
-from ._results import Page, Record, Table, read_page, read_record, read_time, read_value
+from ._request import JSON, Request, check_options, encode, given, path, query_string
+from ._results import Page, Record, Records, Table, read_metadata, read_page, read_record, read_value, with_headers
 from ._session import Response, Session, log
 
 Selector = Mapping[str, object]
+
+_SCAN_RESTARTS_MAX = 3
+
+
+class ListOptions(TypedDict, total=False):
+    prefix: str | None
+    after: str | None
+    values: bool
+    site: str | None
 
 
 class QueryOptions(TypedDict, total=False):
@@ -20,7 +29,9 @@ class QueryOptions(TypedDict, total=False):
     facets: Sequence[str]
     total: bool
     limit: int
-    page: str
+    page: str | None
+    values: bool
+    scan: bool
     site: str
     join: Mapping[str, object]
 
@@ -34,34 +45,56 @@ def get(session: Session, namespace: str, key: str, *, site: str | None = None) 
         if refusal.code == "not_found":
             return None
         raise
-    headers = response.headers
-    value = read_value(response.body, headers.get("Content-Type", ""))
-    siblings, expires = int(headers.get("Mesh-Siblings", 0)), read_time(headers.get("Mesh-Expires"))
-    return Record(key, value, headers["ETag"].strip('"'), siblings, expires=expires)
+    raw = read_metadata(response.headers)
+    return read_record({**raw, "key": key, "value": read_value(response.body, raw["content_type"])})
 
 
-def records(
-    session: Session, namespace: str, *, prefix: str | None = None, values: bool = True, site: str | None = None
-) -> Stream[Record]:
-    """Iterate over all records in key order."""
-    parameters = {"prefix": prefix, "site": site, "limit": 1000, "values": None if values else False}
+def list_records(session: Session, namespace: str, **options: Unpack[ListOptions]) -> Call[Records]:
+    """Return all records in key order."""
+    result = Records()
     while True:
-        page = (yield from session.send(Request("GET", path("records", namespace) + query_string(parameters)))).json()
+        page = yield from _list_page(session, namespace, options)
+        result.extend(map(read_record, page.pop("records")))
+        options["after"] = page.pop("next", None)
+        # Only the first page's cursor misses no change.
+        result.raw = page | result.raw
+        if not options["after"]:
+            return result
+
+
+def records(session: Session, namespace: str, **options: Unpack[ListOptions]) -> Stream[Record]:
+    """Like `list`, with one page in memory at a time."""
+    while True:
+        page = yield from _list_page(session, namespace, options)
         for raw in page["records"]:
             yield Emit(read_record(raw))
         if not page.get("next"):
             return
-        parameters["after"] = page["next"]
+        options["after"] = page["next"]
 
 
 def query(
     session: Session, namespace: str, selector: Selector | None = None, **options: Unpack[QueryOptions]
 ) -> Call[Page]:
-    """Return one page of matches."""
-    return read_page(_result((yield from session.send(query_request(namespace, selector, options)))))
+    """Return one page of matches. A scan runs to its end."""
+    resume = None
+    restarts = 0
+    while True:
+        try:
+            response = yield from session.send(query_request(namespace, selector, options, resume))
+        except Refused as refusal:
+            # Only the server that paused a scan knows its token, and only for a while.
+            if not resume or refusal.code != "precondition_failed" or restarts == _SCAN_RESTARTS_MAX:
+                raise
+            resume = None
+            restarts += 1
+            continue
+        result = _result(response)
+        if not (resume := result.get("scan", {}).get("resume")):
+            return read_page(result)
 
 
-def find(
+def matches(
     session: Session, namespace: str, selector: Selector | None = None, **options: Unpack[QueryOptions]
 ) -> Stream[Record]:
     """Iterate over all matches, which are fetched in pages of `limit`."""
@@ -85,16 +118,26 @@ def statement(session: Session, name: str, /, **parameters: object) -> Call[Tabl
     return _table((yield from session.send(Request("GET", path("statements", name) + query_string(parameters)))))
 
 
-def query_request(namespace: str, selector: Selector | None, options: QueryOptions) -> Request:
+def query_request(
+    namespace: str, selector: Selector | None, options: QueryOptions, resume: str | None = None
+) -> Request:
     check_options(options, QueryOptions)
-    return Request("POST", path("query", namespace), JSON, encode({"selector": selector or {}, **options}))
+    body = given(selector=selector or {}, **options) | given(scan=resume)
+    return Request("POST", path("query", namespace), JSON, encode(body))
 
 
-def _result(response: Response) -> Any:
+def _list_page(session: Session, namespace: str, options: ListOptions) -> Call[dict[str, Any]]:
+    check_options(options, ListOptions)
+    # Older servers do not know the parameter `values`, so its default is not sent.
+    parameters = {**options, "limit": 1000, "values": None if options.get("values", True) else False}
+    return _result((yield from session.send(Request("GET", path("records", namespace) + query_string(parameters)))))
+
+
+def _result(response: Response) -> dict[str, Any]:
     result = response.json()
     for warning in result.get("warnings", []):
         log.warning("%s", warning["message"])
-    return result
+    return with_headers(result, response.headers)
 
 
 def _table(response: Response) -> Table:
@@ -102,4 +145,4 @@ def _table(response: Response) -> Table:
     if result.get("cut"):
         detail = f"the result exceeds the limit after {len(result['rows'])} rows; read it in parts with WHERE and LIMIT"
         raise Refused(413, {"code": "limit", "detail": detail})
-    return Table(result["columns"], result["rows"])
+    return Table(result["columns"], result["rows"], result)

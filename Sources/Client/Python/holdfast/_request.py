@@ -42,12 +42,21 @@ def path(route: str, name: str, key: str | None = None) -> str:
 
 
 def query_string(parameters: Mapping[str, object]) -> str:
-    given = {name: json.dumps(v) if isinstance(v, bool) else v for name, v in parameters.items() if v is not None}
-    return "?" + urlencode(given, quote_via=quote) if given else ""
+    texts = {name: json.dumps(v) if isinstance(v, bool) else v for name, v in given(**parameters).items()}
+    return "?" + urlencode(texts, quote_via=quote) if texts else ""
 
 
 def encode(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
+
+
+def given(**members: object) -> dict[str, object]:
+    return {name: value for name, value in members.items() if value is not None}
+
+
+def bare_etag(etag: str) -> str:
+    """A header has quotes, and a proxy that compresses the body also marks the tag as weak."""
+    return etag.removeprefix("W/").strip('"')
 
 
 def raw_body(value: object, content_type: str | None) -> bytes | None:

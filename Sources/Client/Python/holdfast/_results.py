@@ -3,11 +3,39 @@
 
 import base64
 import json
+import re
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from ._request import is_json
+from ._request import bare_etag, is_json
+
+_HEADER_DECODERS: dict[str, Callable[[str], object]] = {
+    "siblings": int,
+    "numbers": json.loads,
+    "writes": lambda text: {name: int(count) for name, count in re.findall(r"(\w+)=(\d+)", text)},
+}
+
+
+class Result:
+    raw: dict[str, Any]
+    """This has every member of the server's JSON, and each header `Mesh-X` as `x`."""
+
+    @property
+    def warnings(self) -> list[dict[str, Any]]:
+        """Why the result may not be what was meant. Each item has a `code` and a `message`."""
+        return list(self.raw.get("warnings", []))
+
+    @property
+    def stale(self) -> dict[str, Any] | None:
+        """The sites whose latest records may be missing, as `total` and `sites`."""
+        return self.raw.get("stale")
+
+    @property
+    def missing(self) -> list[dict[str, Any]]:
+        """The ranges of sites that a sharded centre has left out."""
+        return list(self.raw.get("missing", []))
 
 
 @dataclass(frozen=True)
@@ -19,7 +47,7 @@ class Number:
 
 
 @dataclass(frozen=True)
-class Record:
+class Record(Result):
     key: str
     value: Any
     """JSON is parsed, a `text/*` type in UTF-8 is a str, and anything else is bytes."""
@@ -28,8 +56,17 @@ class Record:
     deleted: bool = False
     expires: datetime | None = None
     numbers: list[Number] = field(default_factory=list)
-    raw: dict[str, Any] = field(default_factory=dict, repr=False)
-    """The server's JSON has further members, such as `written_ms`, `removal` and `joined`."""
+    raw: dict[str, Any] = field(default_factory=dict, repr=False, compare=False)
+
+
+class Records(list[Record], Result):
+    def __init__(self) -> None:
+        self.raw = {}
+
+    @property
+    def cursor(self) -> str | None:
+        """Passing this as `since` starts the feed where the list was read."""
+        return self.raw.get("cursor")
 
 
 @dataclass(frozen=True)
@@ -40,30 +77,45 @@ class Checkpoint:
 
 
 @dataclass(frozen=True)
-class Page:
+class Page(Result):
     records: list[Record]
     next: str | None
-    """The option `page` takes this token. The last page has none."""
     total: int | None
     facets: Any
     raw: dict[str, Any] = field(repr=False)
 
+    @property
+    def page(self) -> str | None:
+        """The option `page` takes this token, which is also called `next`. The last page has none."""
+        return self.next
+
 
 @dataclass(frozen=True)
-class Table:
+class Table(Result):
     columns: list[str]
     rows: list[list[Any]]
+    raw: dict[str, Any] = field(default_factory=dict, repr=False, compare=False)
 
 
 @dataclass(frozen=True)
-class FileInfo:
+class FileInfo(Result):
     size: int
     content_type: str
     etag: str
+    raw: dict[str, Any] = field(default_factory=dict, repr=False, compare=False)
 
 
 @dataclass(frozen=True)
-class Written:
+class Token(Result):
+    name: str
+    secret: str = field(repr=False)
+    allow: list[str]
+    expires_ms: int
+    raw: dict[str, Any] = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Written(Result):
     """A request that took effect. `etags`, `values` and `numbers` have one item for each write."""
 
     reached: bool
@@ -73,6 +125,23 @@ class Written:
     values: list[int | None]
     numbers: list[Number | None]
     raw: dict[str, Any] = field(repr=False)
+
+
+def with_headers(members: Mapping[str, Any], headers: Mapping[str, str]) -> dict[str, Any]:
+    """Add each header `Mesh-X` to a body's members as `x`. `Mesh-Warning` joins their `warnings`."""
+    raw = dict(members)
+    for header, text in headers.items():
+        match header.lower().split("-"):
+            case ["mesh", "warning"]:
+                raw["warnings"] = [*raw.get("warnings", []), {"code": "response", "message": text}]
+            case ["mesh", name]:
+                raw.setdefault(name, _HEADER_DECODERS.get(name, str)(text))
+    return raw
+
+
+def read_metadata(headers: Mapping[str, str]) -> dict[str, Any]:
+    """Read the headers of a response whose body is a value or a file."""
+    return with_headers({"etag": bare_etag(headers["ETag"]), "content_type": headers.get("Content-Type", "")}, headers)
 
 
 def read_value(body: bytes, content_type: str) -> Any:

@@ -9,7 +9,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 import httpx
 
-from . import _files, _identity, _reads, _subscriptions, _writes
+from . import _files, _identity, _reads, _subscriptions, _tokens, _writes
 from ._effects import Call, Stream, T
 from ._runners import as_stream, run, run_async
 from ._session import Session
@@ -110,9 +110,10 @@ class Site(_Client[httpx.Client]):
     _connections_max = None
 
     get = _call(_reads.get)
+    list = _call(_reads.list_records)
     records = _stream(_reads.records)
     query = _call(_reads.query)
-    find = _stream(_reads.find)
+    matches = _stream(_reads.matches)
     sql = _call(_reads.sql)
     statement = _call(_reads.statement)
     put = _call(_writes.put)
@@ -123,8 +124,13 @@ class Site(_Client[httpx.Client]):
     retry = _call(_writes.retry)
     put_file = _call(_files.put_file)
     get_file = _call(_files.get_file)
+    delete_file = delete
+    delegate = _call(_tokens.delegate)
     changes = _stream(_subscriptions.changes)
-    live = _stream(_subscriptions.live)
+    live_query = _stream(_subscriptions.live_query)
+    # These two names are deprecated, because they mean other calls in JavaScript.
+    find = matches
+    live = live_query
     _submit = _call(_writes.submit)
     _identify = _call(_identity.identify)
 
@@ -146,9 +152,10 @@ class AsyncSite(_Client[httpx.AsyncClient]):
     _connections_max = 100
 
     get = _async_call(_reads.get)
+    list = _async_call(_reads.list_records)
     records = _async_stream(_reads.records)
     query = _async_call(_reads.query)
-    find = _async_stream(_reads.find)
+    matches = _async_stream(_reads.matches)
     sql = _async_call(_reads.sql)
     statement = _async_call(_reads.statement)
     put = _async_call(_writes.put)
@@ -159,8 +166,13 @@ class AsyncSite(_Client[httpx.AsyncClient]):
     retry = _async_call(_writes.retry)
     put_file = _async_call(_files.put_file)
     get_file = _async_call(_files.get_file)
+    delete_file = delete
+    delegate = _async_call(_tokens.delegate)
     changes = _async_stream(_subscriptions.changes)
-    live = _async_stream(_subscriptions.live)
+    live_query = _async_stream(_subscriptions.live_query)
+    # These two names are deprecated, because they mean other calls in JavaScript.
+    find = matches
+    live = live_query
 
     async def aclose(self) -> None:
         self._watchdog.close()

@@ -21,10 +21,21 @@ _KEEP_ALIVE_SECONDS = 15.0
 
 
 def changes(
-    session: Session, *namespaces: str, since: str | None = None, prefix: str | None = None, site: str | None = None
+    session: Session,
+    *namespaces: str,
+    since: str | Checkpoint | None = None,
+    prefix: str | None = None,
+    site: str | None = None,
+    values: bool = True,
 ) -> Stream[Record | Checkpoint]:
     """Iterate over the current records and then each change. A failover can repeat changes."""
-    parameters = {"namespace": ",".join(namespaces) or None, "since": since, "prefix": prefix, "site": site}
+    parameters = {
+        "namespace": ",".join(namespaces) or None,
+        "since": since.cursor if isinstance(since, Checkpoint) else since,
+        "prefix": prefix,
+        "site": site,
+        "values": None if values else False,
+    }
 
     def request() -> Request:
         return Request("GET", "/v1/changes" + query_string(parameters), {"Accept": "application/x-ndjson"})
@@ -41,7 +52,7 @@ def changes(
     return _follow(session, request, receive)
 
 
-def live(
+def live_query(
     session: Session, namespace: str, selector: Selector | None = None, **options: Unpack[QueryOptions]
 ) -> Stream[Page]:
     """Iterate over the results of a query: the current one, and a new one after each change."""

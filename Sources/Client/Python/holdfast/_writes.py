@@ -10,8 +10,8 @@ from typing import Any, Literal, TypedDict, Unpack
 from ._batch import Write
 from ._effects import Call
 from ._errors import OutcomeUnknown
-from ._request import JSON, Request, check_options, encode, path, query_string, raw_body
-from ._results import Written, read_written
+from ._request import JSON, Request, bare_etag, check_options, encode, path, query_string, raw_body
+from ._results import Written, read_written, with_headers
 from ._session import Session
 
 
@@ -20,14 +20,23 @@ class WriteOptions(TypedDict, total=False):
     wait: str
     site: str
     idempotency_key: str
+    retry: bool
+    """Whether the write may have been sent before. This is assumed if a key is given."""
 
 
 class BatchOptions(WriteOptions, total=False):
     skip_unchanged: bool
+    origin: str
 
 
-class DeleteOptions(WriteOptions, total=False):
-    if_match: str
+class IncrementOptions(WriteOptions, total=False):
+    if_match: str | None
+    """None raises TypeError, unless `if_absent` is true."""
+    if_absent: bool
+
+
+class DeleteOptions(IncrementOptions, total=False):
+    origin: str
 
 
 class PatchOptions(DeleteOptions, total=False):
@@ -35,7 +44,6 @@ class PatchOptions(DeleteOptions, total=False):
 
 
 class PutOptions(PatchOptions, total=False):
-    if_absent: bool
     series: str
     content_type: str
 
@@ -71,10 +79,10 @@ def increment(
     by: int,
     *,
     floor: Literal[0] | None = None,
-    **options: Unpack[WriteOptions],
+    **options: Unpack[IncrementOptions],
 ) -> Call[Written]:
     """Add to a counter. With `floor=0`, raise SoldOut instead of taking more than is left."""
-    check_options(options, WriteOptions)
+    check_options(options, IncrementOptions)
     body = encode({"by": by} if floor is None else {"by": by, "floor": floor})
     return submit(session, write_request("POST", path("records", namespace, key) + "/increment", body, options))
 
@@ -91,19 +99,29 @@ def retry(session: Session, error: OutcomeUnknown) -> Call[Written]:
 
 
 def submit(session: Session, request: Request) -> Call[Written]:
-    return read_written((yield from session.send(request)).json())
+    response = yield from session.send(request)
+    return read_written(with_headers(response.json(), response.headers))
 
 
 def batch_request(writes: Iterable[Write], options: WriteOptions) -> Request:
-    return write_request("POST", "/v1/batch", encode({"writes": list(map(dict, writes))}), options)
+    copies = list(map(dict, writes))
+    for write in copies:
+        # Servers up to 0.3.0 take the quotes for a part of the ETag.
+        if isinstance(etag := write.get("if_match"), str):
+            write["if_match"] = bare_etag(etag)
+    return write_request("POST", "/v1/batch", encode({"writes": copies}), options)
 
 
 def write_request(method: str, target: str, body: bytes | Path, options: Mapping[str, Any]) -> Request:
     headers = dict(JSON) if body else {}
     if "content_type" in options:
         headers["Content-Type"] = options["content_type"]
-    if "if_match" in options:
-        headers["If-Match"] = "*" if options["if_match"] == "*" else '"' + options["if_match"].strip('"') + '"'
+    if options.get("origin"):
+        headers["Mesh-Origin"] = options["origin"]
+    if (etag := options.get("if_match")) is not None:
+        headers["If-Match"] = "*" if etag == "*" else f'"{bare_etag(etag)}"'
+    elif "if_match" in options and not options.get("if_absent"):
+        raise TypeError("if_match is None, so the write would have no condition")
     if options.get("if_absent"):
         headers["If-None-Match"] = "*"
     if options.get("skip_unchanged"):
@@ -111,8 +129,9 @@ def write_request(method: str, target: str, body: bytes | Path, options: Mapping
     target += query_string({name: options.get(name) for name in ("ack", "wait", "site", "ttl", "series")})
     # A caller supplies a key in order to repeat a request, so an earlier attempt may exist.
     key = options.get("idempotency_key")
+    is_retry = key is not None if options.get("retry") is None else options["retry"]
     delay = _seconds(options.get("wait", "500ms"))
-    return Request(method, target, headers, body, delay, uuid.uuid4().hex if key is None else key, key is not None)
+    return Request(method, target, headers, body, delay, uuid.uuid4().hex if key is None else key, is_retry)
 
 
 def _seconds(wait: str) -> float:
