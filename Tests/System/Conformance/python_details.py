@@ -44,6 +44,7 @@ class Details(unittest.TestCase):
             ("bad/../x", 1, {}, "component"),
             ("bad/x", float("nan"), {}, "JSON"),
             ("bad/x", 1, {"tll": "1s"}, "unknown option 'tll'"),
+            ("bad/x", 1, {"if_match": None}, "no condition"),
             ("bad/x", 1, {"wait": 2}, "duration"),
             ("bad/x", 1, {"idempotency_key": "a\nb"}, "printable"),
         ):
@@ -113,6 +114,13 @@ class ScriptedServers(unittest.TestCase):
             self.assertEqual(write(code, 200, {"reached": True, "durable_on": ["b"], "etags": []}).durable_on, ["b"])
             self.assertRaises(Unreachable, write, code, 503, {"code": "busy"})
             self.assertRaises(Refused, write, code, 400, {"code": code})
+
+    def test_a_handler_for_an_unknown_outcome_still_catches_unavailable_stock(self):
+        site = self.site(lambda _: httpx.Response(503, json={"code": "outcome_unknown"}))
+        for options, outcome in (({}, "unavailable"), ({"idempotency_key": "earlier"}, "unknown")):
+            with self.assertRaises(OutcomeUnknown) as caught:
+                site.increment("stock", "pie", -1, floor=0, **options)
+            self.assertEqual(caught.exception.outcome, outcome)
 
     def test_a_malformed_url_is_left_out(self):
         site = self.site(lambda _: httpx.Response(404, json={"code": "not_found"}), ["http://b:x", 7, "http://c"])

@@ -92,7 +92,9 @@ class Conformance(unittest.TestCase):
     def records(self, client):
         address = {"namespace": "carts", "key": f"{client.name}/a b+?#é"}
         path = f"carts/{client.name}/a%20b%2B%3F%23%C3%A9"
-        self.assertEqual(client.call("put", **address, value={"soup": 2}, **COPIED)["ack"], "site:2")
+        written = client.call("put", **address, value={"soup": 2}, **COPIED)
+        self.assertEqual((written["ack"], written["reached"]), ("site:2", True))
+        self.assertFalse(client.call("put", **address, value={"soup": 2}, ack="central", wait="0ms")["reached"])
         self.assertEqual(self.shop.value(self.b, path), {"soup": 2})
         read = client.call("get", **address)
         self.assertEqual(read["value"], {"soup": 2})
@@ -213,6 +215,8 @@ class Conformance(unittest.TestCase):
     def test_killed_server(self):
         clients = self.open(patience_ms=5000)
         self.subscribe(clients)
+        impatient = self.open(patience_ms=20_000, timeout_ms=1000)
+        self.shop.batch(self.a, [write("increment", "stock/stranded", by=10)])
         sold = dict.fromkeys(NAMES, 0)
         killed = threading.Event()
 
@@ -235,6 +239,12 @@ class Conformance(unittest.TestCase):
             self.shop.expect(f"stock/sold/{client.name}", {"value": sold[client.name]})
             self.expect_orders(f"sale/{client.name}/", sold[client.name])
 
+        def finds_stock_unavailable(client):
+            # A write on the connection to the killed server would leave a real doubt.
+            eventually(lambda: "ok" in client.attempt("get", namespace="carts", key="marker"), "a failover")
+            reply = client.attempt("increment", namespace="stock", key="stranded", by=-10, floor=0)
+            self.assertEqual(reply.get("error"), "unavailable", reply)
+
         with ThreadPoolExecutor() as pool:
             fault = pool.submit(kill)
             self.each(clients, sell)
@@ -242,7 +252,9 @@ class Conformance(unittest.TestCase):
         self.change_items()
         self.each(clients, self.sees_changed_items)
         self.each(clients, self.files)
+        self.each(impatient, finds_stock_unavailable)
         self.shop.revive()
+        self.shop.expect("stock/stranded", {"value": 10})
         self.each(clients, counts_once)
 
     def test_outage_and_killed_client(self):
@@ -251,10 +263,10 @@ class Conformance(unittest.TestCase):
             server.stop(signal.SIGKILL)
 
         def during_outage(client):
-            self.assertEqual(client.attempt("get", namespace="carts", key="marker").get("error"), "unreachable")
+            self.assertEqual(client.attempt("get", namespace="carts", key="marker").get("error"), "unavailable")
             bypass = {"queue": False} if client.has_queue else {}
             reply = client.attempt("put", namespace="carts", key=f"direct/{client.name}", value=1, **bypass)
-            self.assertEqual(reply.get("error"), "unreachable", reply)
+            self.assertEqual(reply.get("error"), "unavailable", reply)
             for value in ("first", "second") if client.has_queue else ():
                 key = f"queued/{client.name}"
                 writes = [write("put", f"carts/{key}", value=value), write("increment", f"stock/{key}", by=1)]

@@ -2,7 +2,7 @@
 /* global console, process */
 import { readFile, writeFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
-import { fileQueue, OutcomeUnknown, Refused, Site, Unreachable } from 'holdfast-client';
+import { fileQueue, OutcomeUnknown, Refused, Site, Unavailable } from 'holdfast-client';
 
 let site;
 const print = message => console.log(JSON.stringify(message));
@@ -12,11 +12,12 @@ const queryOf = ({ field, below, limit }) =>
 
 function describe(error) {
   const detail = String(error);
+  if (error instanceof Unavailable) return { error: 'unavailable', detail };
   if (error instanceof OutcomeUnknown) {
     return { error: 'unknown', idempotency_key: error.idempotencyKey, detail };
   }
   if (error instanceof Refused) return { error: 'refused', code: error.code, detail };
-  return { error: error instanceof Unreachable ? 'unreachable' : 'other', detail };
+  return { error: 'other', detail };
 }
 
 async function keysOf(records) {
@@ -31,7 +32,34 @@ async function follow({ id, namespace, since }) {
   }
 }
 
+const camelCase = name => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+
+/** The calls whose arguments or results are not plain JSON in the order of the request. */
+const adapters = {
+  putFile: async (namespace, key, path, options) =>
+    site.putFile(namespace, key, await readFile(path), options),
+  async getFile(namespace, key, path, options) {
+    const file = await site.getFile(namespace, key, options);
+    await writeFile(path, file.body);
+    return file;
+  },
+  async list(namespace, options) {
+    const records = await site.list(namespace, options);
+    const members = Object.getOwnPropertyNames(records).map(name => [name, records[name]]);
+    return { ...Object.fromEntries(members), records };
+  },
+  sql: (sql, { params, ...options }) => site.sql(sql, params, options),
+  async changes(namespace, options) {
+    for await (const event of site.changes(namespace, options)) if (event.key) return event;
+  },
+};
+
 const operations = {
+  call({ call, options, ...request }) {
+    const renamed = Object.entries(options).map(([name, value]) => [camelCase(name), value]);
+    const method = adapters[camelCase(call)] ?? site[camelCase(call)].bind(site);
+    return method(...Object.values(request), Object.fromEntries(renamed));
+  },
   open({ servers, token, patience_ms: patience, timeout_ms: timeout, queue }) {
     site = new Site({ servers, token, patience, timeout, queue: queue && fileQueue(queue) });
   },
@@ -41,8 +69,8 @@ const operations = {
   increment: ({ namespace, key, by, ...rest }) =>
     site.increment(namespace, key, by, rest).then(written),
   batch: ({ writes, ...rest }) => site.batch(writes, rest).then(written),
-  list: ({ namespace, prefix }) => keysOf(site.scan(namespace, { prefix })),
-  query: request => site.query(request.namespace, queryOf(request)).then(keysOf),
+  list: ({ namespace, prefix }) => keysOf(site.records(namespace, { prefix })),
+  query: request => keysOf(site.matches(request.namespace, queryOf(request))),
   put_file: async ({ namespace, key, path, ...rest }) =>
     site.putFile(namespace, key, await readFile(path), rest),
   get_file: async ({ namespace, key, path }) =>
@@ -57,9 +85,9 @@ const operations = {
 };
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { op, idempotency_key: idempotencyKey, ...request } = JSON.parse(line);
+  const { op, ...request } = JSON.parse(line);
   try {
-    print({ ok: await operations[op]({ ...request, idempotencyKey }) ?? null });
+    print({ ok: await operations[op](request) ?? null });
   } catch (error) {
     print(describe(error));
   }

@@ -2,9 +2,11 @@
 """Exposes the Python package to the conformance suite. The argument is `sync` or `async`."""
 
 import asyncio
+import dataclasses
 import json
 import sys
 import threading
+from datetime import datetime
 
 import holdfast
 
@@ -20,12 +22,12 @@ def say(line):
 
 def failure(error):
     match error:
+        case holdfast.Unavailable():
+            return {"error": "unavailable"}
         case holdfast.Refused():
             return {"error": "refused", "code": error.code}
         case holdfast.OutcomeUnknown():
             return {"error": "unknown", "idempotency_key": error.idempotency_key}
-        case holdfast.Unreachable():
-            return {"error": "unreachable"}
     return {"error": "other", "detail": repr(error)}
 
 
@@ -36,6 +38,29 @@ def event(item):
         case holdfast.Page():
             return {"keys": [record.key for record in item.records]}
     return {"key": item.key, "deleted": item.deleted}
+
+
+def visible(value):
+    """What a caller sees of a result. An attribute hides the member of `raw` with its name."""
+    if hasattr(value, "raw") or dataclasses.is_dataclass(value):
+        attributes = {name: getattr(value, name) for name in dir(value) if not name.startswith("_")}
+        if isinstance(value, list):
+            attributes["records"] = list(value)
+        raw = attributes.pop("raw", {})
+        return raw | {name: visible(one) for name, one in attributes.items() if not callable(one)}
+    if isinstance(value, list):
+        return list(map(visible, value))
+    if isinstance(value, datetime):
+        return value.isoformat().replace("+00:00", "Z")
+    return value.hex() if isinstance(value, bytes) else value
+
+
+def built(op, namespace, key, **members):
+    """Make a write with its builder, if that takes the value in this form."""
+    if members.keys() & {"text", "base64"}:
+        return {"op": op, "namespace": namespace, "key": key, **members}
+    values = [members.pop("value")] if "value" in members else []
+    return getattr(holdfast, op)(namespace, key, *values, **members)
 
 
 class Blocking:
@@ -71,6 +96,15 @@ class Driver:
         if sys.argv[1] == "async":
             self.site = Blocking(holdfast.AsyncSite(servers, token, **times))
 
+    def call(self, call, options, **arguments):
+        if call == "batch":
+            arguments["writes"] = [built(**write) for write in arguments["writes"]]
+        parameters = options.pop("params", [])
+        result = getattr(self.site, call)(*arguments.values(), *parameters, **options)
+        if call == "changes":
+            result = next(one for one in result if isinstance(one, holdfast.Record))
+        return visible(result)
+
     def get(self, namespace, key):
         record = self.site.get(namespace, key)
         return record and {"value": record.value, "etag": f'"{record.etag}"'}
@@ -89,7 +123,9 @@ class Driver:
         return [record.key for record in self.site.records(namespace, prefix=prefix)]
 
     def query(self, namespace, field, below, limit):
-        return [record.key for record in self.site.find(namespace, {field: {"$lt": below}}, sort=[field], limit=limit)]
+        return [
+            record.key for record in self.site.matches(namespace, {field: {"$lt": below}}, sort=[field], limit=limit)
+        ]
 
     def get_file(self, namespace, key, path):
         self.site.get_file(namespace, key, path)
@@ -98,7 +134,7 @@ class Driver:
         self.subscribe(id, self.site.changes(namespace, since=since))
 
     def live(self, id, namespace, field, below):
-        self.subscribe(id, self.site.live(namespace, {field: {"$lt": below}}, sort=[field]))
+        self.subscribe(id, self.site.live_query(namespace, {field: {"$lt": below}}, sort=[field]))
 
     def flush(self):
         self.queue.flush()

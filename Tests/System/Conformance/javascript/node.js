@@ -119,7 +119,9 @@ async function resumesADownload() {
 async function refusesTheStockOfADeadServer(servers) {
   const site = open({ servers, queue: fileQueue('stranded') });
   const sale = site.increment('stock', 'stranded', -10, { floor: 0, timeout: Infinity });
-  await assert.rejects(sale, { name: 'Refused', code: 'outcome_unknown' });
+  await assert.rejects(sale, { name: 'Refused', code: 'outcome_unknown', outcome: 'unavailable' });
+  const direct = site.increment('stock', 'stranded', -10, { floor: 0, timeout: 0, queue: false });
+  await assert.rejects(direct, { name: 'OutcomeUnknown', outcome: 'unavailable' });
   assert.equal(await site.waiting(), 0);
 }
 

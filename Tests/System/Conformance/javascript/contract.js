@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+// Checks what a driver cannot express: mistaken options, and the other ways to run a scan.
+/* global process */
+import assert from 'node:assert/strict';
+import { Site } from 'holdfast-client';
+
+const [server, ...rest] = process.argv.slice(2);
+const [scan, matches] = rest.map(text => JSON.parse(text));
+// A browser is not strict by default.
+const site = new Site({ servers: [server], patience: 30_000, strict: false });
+const warnings = [];
+site.onwarning = message => warnings.push(message);
+const put = options => site.put('photos', 'guarded', 2, options);
+const batch = members =>
+  site.batch([{ op: 'put', namespace: 'photos', key: 'guarded', value: 2, ...members }]);
+
+async function neverDropsACondition() {
+  await site.put('photos', 'guarded', 1);
+  for (const write of [put, batch]) {
+    for (const name of ['ifMatch', 'if_match', 'If-Match', 'match']) {
+      await assert.rejects(write({ [name]: '00' }), { code: 'precondition_failed' });
+    }
+    for (const name of ['ifAbsent', 'if_absent']) {
+      await assert.rejects(write({ [name]: true }), { outcome: 'refused', status: 412 });
+    }
+    for (const name of ['ifMacth', 'mach', 'eTag', 'ifNoneMatch', 'ifabsnet', 'onlyIfNew']) {
+      for (const value of ['00', undefined]) {
+        await assert.rejects(write({ [name]: value }), TypeError);
+      }
+    }
+    for (const ifMatch of [undefined, null, '']) {
+      await assert.rejects(write({ ifMatch }), TypeError);
+    }
+    await assert.rejects(write({ ifMatch: undefined, ifAbsent: true }), { status: 412 });
+  }
+  await assert.rejects(put('"00"'), TypeError);
+  await assert.rejects(site.increment('stock', 'guarded', -1, { flor: 0 }), TypeError);
+  assert.equal((await site.get('photos', 'guarded')).value, 1);
+}
+
+async function onlyWarnsOfWhatWasReleased() {
+  await put({ match: null });
+  await put({ color: 'red', watch: true, floor: 2, priceTag: 1, match: undefined });
+  await batch({ if_match: undefined });
+  assert.deepEqual(warnings.map(message => message.split("'")[1]),
+    ['color', 'watch', 'floor', 'priceTag', 'match', 'if_match']);
+}
+
+async function runsScansToTheirEnd() {
+  const live =
+    new Promise((resolve, onerror) => { site.liveQuery('many', scan, resolve, { onerror }); });
+  assert.deepEqual((await live).records.map(record => record.key), matches);
+  const keys = [];
+  const filters = { n: 'lt.0', scan: true, order: 'n', limit: 6 };
+  for await (const { key } of await site.find('many', filters)) keys.push(key);
+  assert.deepEqual(keys, matches);
+}
+
+await neverDropsACondition();
+await onlyWarnsOfWhatWasReleased();
+await runsScansToTheirEnd();
+site.close();

@@ -1,0 +1,262 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Checks each client against the server's OpenAPI description. See "The contract" in README.md."""
+
+import json
+import re
+from contextlib import ExitStack
+from pathlib import Path
+from urllib.parse import parse_qsl
+
+import pytest
+from harness import Mesh, Sandbox, eventually
+
+from .contract import CALLS, PATHS, WITHOUT_CALL, is_excused
+from .description import complete, example, headers_of, inlined, json_schema, options_of
+from .driver import Driver
+from .shop import NAMESPACES, url, write
+from .tap import Message, Tap
+from .test_clients import NAMES
+
+# One request of a scan reads at most 10,000 records.
+SCANNED = 10_100
+SCAN = {"selector": {"n": {"$lt": 0}}, "scan": True}
+REFUSAL = json.dumps({"code": "bad_key", "title": "Refused", "status": 400, "detail": "by the test"}).encode()
+
+
+@pytest.fixture(scope="module")
+def server():
+    with Sandbox() as sandbox:
+        mesh = Mesh(sandbox)
+        server = mesh.join("centre")
+        server.start("--store-volatile")
+        for name, merge in (NAMESPACES | {"tabs": "fields", "many": "register"}).items():
+            mesh.namespace(server, name, merge, audience="site")
+        server.ctl("index", "create", "items", "cents:number")
+        server.admin("PUT", "/v1/statements/prices", {"sql": "SELECT cents FROM items"})
+        grants = "--allow=*:w", "--allow=_sql:r", "--allow=_statements:r", "--allow=_delegate:w"
+        server.ctl("token", "create", *grants, "--out=token")
+        (sandbox.path / "photo").write_bytes(b"a photo")
+        eventually(lambda: server.http("GET", "/v1/records/items?cents=lt.0").status == 200, "the index")
+        yield server
+
+
+@pytest.fixture(scope="module")
+def operations(server):
+    document = server.http("GET", "/v1/openapi.json").json()
+    # OpenAPI cannot name the schema of a line of NDJSON.
+    feed = document["paths"]["/v1/changes"]["get"]["responses"]["200"]
+    feed["content"]["application/json"] = {"schema": {"$ref": "Record"}}
+    return {
+        f"{method.upper()} {path}": inlined(operation, document["components"]["schemas"])
+        for path, methods in document["paths"].items()
+        for method, operation in methods.items()
+        if re.match(PATHS, path)
+    }
+
+
+@pytest.fixture(scope="module")
+def matches(server):
+    """Fill a namespace without an index, and return the keys that SCAN matches."""
+    writes = [write("put", f"many/{n:05}", value={"n": n % 1005 - 1}) for n in range(SCANNED)]
+    for start in range(0, SCANNED, 1000):
+        assert server.http("POST", "/v1/batch", {"writes": writes[start : start + 1000]}).status == 200
+    return [one["key"] for one in writes if one["value"]["n"] < 0]
+
+
+class Client(ExitStack):
+    """A driver that reaches the server through a tap."""
+
+    def __init__(self, name, server):
+        super().__init__()
+        self.name = name
+        self.folder = server.sandbox.path
+        self.tap = self.enter_context(Tap(server))
+        self.driver = Driver(name)
+        self.callback(self.driver.kill)
+        token = (self.folder / "token").read_text().strip()
+        self.driver.call("open", servers=[self.tap.url], token=token, patience_ms=30_000, timeout_ms=30_000)
+
+    def attempt(self, call, options=None, **arguments):
+        arguments = CALLS[call][1] | arguments
+        if "path" in arguments:
+            arguments["path"] = str(self.folder / arguments["path"])
+        return self.driver.attempt("call", call=call, options=options or {}, **arguments)
+
+    def call(self, call, options=None, **arguments):
+        reply = self.attempt(call, options, **arguments)
+        assert "ok" in reply, f"{call} {options} {arguments}: {reply}"
+        return reply["ok"]
+
+    def sent(self, call, options=None, **arguments):
+        """Return the headers, parameters and members that a call sends. The server does not get them."""
+        found = {}
+
+        def refuse(request):
+            found.update(request.headers | dict(parse_qsl(request.line.partition("?")[2])))
+            if request.line.startswith("POST"):
+                found.update(json.loads(request.body))
+            return Message(400, {"content-type": "application/problem+json"}, REFUSAL)
+
+        self.tap.respond = refuse
+        self.attempt(call, options, **arguments)
+        return found
+
+
+@pytest.fixture(scope="module", params=NAMES)
+def shared_client(request, server):
+    with Client(request.param, server) as client:
+        yield client
+
+
+@pytest.fixture
+def client(shared_client):
+    shared_client.tap.respond = shared_client.tap.forward
+    return shared_client
+
+
+def lost(expected, actual, path=""):
+    """Return the paths of the members that `actual` lacks or has changed. It may have others."""
+    if path == ".warnings" and isinstance(actual, str):
+        actual = {"message": actual}
+    if isinstance(expected, dict) and isinstance(actual, dict):
+        members = {name.lower().replace("_", ""): value for name, value in actual.items()}
+        pairs = [(value, members.get(name.replace("_", "")), f"{path}.{name}") for name, value in expected.items()]
+        return [one for pair in pairs for one in lost(*pair)]
+    if isinstance(expected, list) and isinstance(actual, list) and actual:
+        return [one for item in expected for one in min((lost(item, other, path) for other in actual), key=len)]
+    # An ETag may have quotes, and a URL has only text.
+    is_same = expected == actual or (isinstance(actual, str) and actual.strip('"') in (expected, json.dumps(expected)))
+    return [] if is_same else [path.lstrip(".")]
+
+
+def test_every_operation_has_a_call_or_a_reason(operations):
+    others = operations.keys() - {operation for operation, _ in CALLS.values()}
+    assert [one for one in others if not is_excused(one, WITHOUT_CALL)] == []
+
+
+@pytest.mark.parametrize("call", CALLS)
+def test_every_option_reaches_the_server(client, operations, call):
+    operation, arguments = CALLS[call]
+    dropped = [
+        name
+        for name, option, value, on_wire in options_of(operations[operation])
+        if name not in arguments and not is_excused(f"{client.name} {call} option {name}")
+        if lost(on_wire, client.sent(call, {option: value}).get(name.lower()))
+    ]
+    assert dropped == []
+
+
+def test_every_member_of_a_batch_reaches_the_server(client, operations):
+    for variant in json_schema(operations["POST /v1/batch"]["requestBody"])["properties"]["writes"]["items"]["oneOf"]:
+        one = example("write", variant)
+        dropped = lost([one], client.sent("batch", writes=[one]).get("writes"))
+        assert [name for name in dropped if not is_excused(f"{client.name} batch option writes.{name}")] == []
+
+
+def dropped_members(client, call, operation):
+    expected = {}
+
+    def is_omitted(path):
+        return is_excused(f"{client.name} {call} member {path}")
+
+    def amend(request):
+        response = client.tap.forward(request)
+        if described := operation["responses"].get(str(response.line)):
+            if schema := json_schema(described):
+                expected[""] = json.loads(response.body)
+                complete(expected[""], schema, is_omitted)
+                response.body = json.dumps(expected[""]).encode() + b"\n"
+            for header, text, members in headers_of(described):
+                response.headers[header.lower()] = text
+                expected[header] = members
+        return response
+
+    client.tap.respond = amend
+    reply = client.attempt(call)
+    if "ok" not in reply:
+        return [f"{call}: {reply}"]
+    if len(expected) < 2:
+        return [f"{call}: the result is not described"]
+    paths = {header or path for header, members in expected.items() for path in lost(members, reply["ok"])}
+    return [f"{call} {path}" for path in sorted(paths) if not is_omitted(path)]
+
+
+def test_every_member_reaches_the_caller(client, operations):
+    dropped = [one for call, (name, _) in CALLS.items() for one in dropped_members(client, call, operations[name])]
+    assert not dropped, "\n".join(dropped)
+
+
+def test_every_etag_works_in_every_condition(client):
+    # A key that a client returns must work too, whatever it needs to escape.
+    address = {"namespace": "carts", "key": "a b+%?#é/increment"}
+
+    def first(record):
+        assert record["key"] == address["key"]
+        return record["etag"]
+
+    def attempt(call, etag):
+        if call == "batch":
+            return client.attempt(call, writes=[{"op": "put", **address, "value": 1, "if_match": etag}])
+        return client.attempt(call, {"if_match": etag}, **address)
+
+    for call in ("put", "delete", "batch", "put_file", "delete_file"):
+        for source in (
+            lambda written: written["etags"][0],
+            lambda _: client.call("get", **address)["etag"],
+            lambda _: client.call("get_file", **address)["etag"],
+            lambda _: first(client.call("list", namespace="carts")["records"][0]),
+            lambda _: first(client.call("query", {"scan": True}, namespace="carts")["records"][0]),
+            lambda _: first(client.call("changes", namespace="carts")),
+        ):
+            etag = source(client.call("put_file", **address))
+            assert "ok" in attempt(call, etag), (call, etag)
+        assert attempt(call, etag).get("code") == "precondition_failed"
+
+
+def test_the_server_takes_the_etag_header_in_a_batch(server):
+    etag = server.http("PUT", "/v1/records/photos/quoted", {}).headers["ETag"]
+    batches = [
+        {"writes": [write("delete", "photos/quoted", if_match=one)]} for one in ("", '"', f"W/{etag}", etag, etag)
+    ]
+    assert [server.http("POST", "/v1/batch", batch).status for batch in batches] == [412, 412, 412, 200, 412]
+
+
+def test_cursors_keys_and_page_tokens_continue_a_read(client):
+    keys = [f"{client.name}/{n}" for n in range(3)]
+    prefix = {"prefix": f"{client.name}/"}
+    numbers = client.call("put", {"series": "till"}, namespace="orders", key=keys[0])["numbers"]
+    assert client.call("get", namespace="orders", key=keys[0])["numbers"] == numbers
+    cursor = client.call("list", prefix, namespace="orders")["cursor"]
+    for key in keys[1:]:
+        client.call("put", namespace="orders", key=key)
+        change = client.call("changes", {"since": cursor}, namespace="orders")
+        assert change["key"] == key
+        cursor = change["cursor"]
+    assert keys_of(client.call("list", prefix | {"after": keys[0]}, namespace="orders")) == keys[1:]
+    first = client.call("query", {"scan": True, "limit": 1}, namespace="orders")
+    second = client.call("query", {"scan": True, "limit": 1, "page": first["page"]}, namespace="orders")
+    assert keys_of(first) + keys_of(second) == keys_of(client.call("list", namespace="orders"))[:2]
+
+
+def keys_of(result):
+    return [record["key"] for record in result["records"]]
+
+
+def test_a_scan_runs_to_its_end_although_the_server_forgets_it(client, matches):
+    statuses = []
+
+    def spoil_first_token(request):
+        response = client.tap.forward(request)
+        if not statuses:
+            response.body = re.sub(rb'(?<="resume":")\w+', b"0" * 32, response.body)
+        statuses.append(response.line)
+        return response
+
+    client.tap.respond = spoil_first_token
+    assert keys_of(client.call("query", SCAN, namespace="many")) == matches
+    assert statuses[:2] == [200, 412]
+
+
+def test_the_options_and_live_scans_of_javascript(server, matches):
+    script = Path(__file__).with_name("javascript") / "contract.js"
+    server.sandbox.run("/usr/bin/env", "node", script, url(server), json.dumps(SCAN), json.dumps(matches))
