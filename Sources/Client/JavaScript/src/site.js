@@ -85,7 +85,7 @@ export class Site {
     }
   }
 
-  /** @type {Api.Site['list']} */
+  /** @param {string} namespace @param {Api.ListOptions & Routing} [options] */
   async list(namespace, options) {
     return joinPages(listPages(this.#failover, namespace, this.#check('list', options)));
   }
@@ -96,13 +96,13 @@ export class Site {
     for await (const page of pages) yield* page.records;
   }
 
-  /** @param {string} namespace @param {Api.ListOptions} [options] */
+  /** @type {(namespace: string, options?: Api.ListOptions) => AsyncIterableIterator<any>} */
   scan(namespace, options) { return this.records(namespace, options); }
 
   /** @type {Api.Site['query']} */
   query(namespace, query) { return readPage(this.#failover, jsonQuery(namespace, query ?? {})); }
 
-  /** @param {string} namespace @param {Api.Query} [query] */
+  /** @type {(namespace: string, query?: Api.Query) => AsyncIterableIterator<any>} */
   async *matches(namespace, query) { yield* await this.query(namespace, query); }
 
   /** @type {Api.Site['find']} */

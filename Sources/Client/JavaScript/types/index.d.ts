@@ -31,6 +31,9 @@ export class Site {
   /** Returns the records of all pages, in the order of their keys. */
   list<T = any>(
     namespace: string, options?: ListOptions & { servers?: string[] }): Promise<Records<T>>;
+  /** This overload keeps the return type of 0.3.0 for the types that programs derive from it. */
+  list<T = any>(
+    namespace: string, options?: ListOptions & { servers?: string[] }): Promise<ListedRecord<T>[]>;
   /** Like `list`, with one page in memory at a time. */
   records<T = any>(
     namespace: string, options?: ListOptions): AsyncIterableIterator<ListedRecord<T>>;
