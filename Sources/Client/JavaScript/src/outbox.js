@@ -13,6 +13,7 @@ export class Outbox {
   #isOfOrigin;
   #limit;
   #additions = new Semaphore(1);
+  #lastRemoval = Promise.resolve();
   /**
    * The names of writes whose outcome could not be stored. They wait for the next page.
    * @type {Map<Api.TableKey, string>}
@@ -51,7 +52,10 @@ export class Outbox {
   async count() { return (await this.#entriesAfterAdditions()).filter(mayBeOwn).length; }
 
   async pending() {
-    return this.#waiting.read((await this.#entriesAfterAdditions()).filter(isOwn));
+    const entries = await this.#entriesAfterAdditions();
+    // An application that redraws on a result must not see that write as pending.
+    await Promise.allSettled([this.#lastRemoval]);
+    return this.#waiting.read(entries.filter(isOwn));
   }
 
   async refused() { return this.#refused.read((await this.#refused.entries()).filter(isOwn)); }
@@ -99,7 +103,8 @@ export class Outbox {
   /** @param {Api.TableKey} key */
   async remove(key) {
     try {
-      await this.#waiting.table.delete(key);
+      this.#lastRemoval = this.#waiting.table.delete(key);
+      await this.#lastRemoval;
     } catch (error) {
       // A row that cannot be deleted must not hold up the later ones.
       if (!this.#skipped.has(key)) this.#skipped.set(key, '');

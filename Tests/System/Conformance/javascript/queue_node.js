@@ -27,7 +27,8 @@ await second.flush();
 assert.deepEqual((await second.get('stock', 'node')).value, { value: 11 });
 assert.deepEqual((await second.stranded()).map(write => write.id), [sent.id]);
 const third = open(anna);
-await third.flush();
+const redrawn = new Promise(resolve => { third.ondelivered = () => resolve(third.pending()); });
+assert.deepEqual(await redrawn, []);
 third.close();
 assert.deepEqual(await second.stranded(), []);
 
