@@ -108,7 +108,9 @@ function mostInformative(errors) {
     refusals.find(one => one.code === 'outcome_unknown') ??
     (refusals.some(mayBeOutdated) ? refusals.find(one => one.code === 'busy') : null) ??
     refusals.find(one => hasOlderRelease && one.code && isTransient(one)) ??
-    refusals.find(isFinal) ?? refusals.find(concernsRequestOnly) ?? refusals[0];
+    refusals.find(isFinal) ?? refusals.find(concernsRequestOnly) ??
+    // A busy server may know a token that another does not, such as a delegated one.
+    refusals.find(one => hasCode(one, 'busy', 'rate_limited')) ?? refusals[0];
   if (!refusal) return new Unreachable(errors[0]);
   refusal.isUnanimous = errors.every(error => hasCode(error, refusal.code ?? ''));
   return refusal;

@@ -40,7 +40,7 @@ export const isFinal = error =>
  * @param {unknown} error
  */
 export const mayBeOutdated = error =>
-  hasCode(error, 'cursor_gone', 'not_implemented', 'unknown_parameter', 'bad_json');
+  hasCode(error, 'cursor_gone', 'not_implemented', 'unknown_parameter', 'bad_json', 'method');
 
 /**
  * Whether other requests may succeed although this one failed.

@@ -8,8 +8,8 @@ from ._request import Request
 
 # Another server may know a token or a namespace that this one lacks.
 _OF_ONE_SERVER = {"unauthorised", "unknown_namespace", "not_granted", "revoked", "host_refused", None}
-# A later release may know the parameter or the member.
-_OF_ONE_RELEASE = {"unknown_parameter", "bad_json"}
+# A later release may know the route, the parameter or the member.
+_OF_ONE_RELEASE = {"unknown_parameter", "bad_json", "method"}
 _TEMPORARY = {"too_slow", "rate_limited", "cursor_gone"}
 _WITHOUT_EFFECT = {"busy", "leaving", "locked", "damaged", "disk_full", "outcome_unknown"}
 # Under Mesh-Retry, a server sends these only when no earlier attempt can take effect.
@@ -59,6 +59,9 @@ class Attempts:
         responses = (one for one in self._failures.values() if isinstance(one, Refused))
         if not self.is_hopeless:
             responses = (one for one in responses if one.code not in _OF_ONE_RELEASE)
+        # A busy server may know a token that another does not, such as a delegated one.
+        if any(isinstance(one, Refused) and one.code in ("busy", "rate_limited") for one in self._failures.values()):
+            responses = (one for one in responses if one.status != 401)
         refusal = next((one for one in responses if one.status < 500 and one.status not in (408, 429)), None)
         if not (self.request.may_have_landed or self._is_undecided):
             return refusal or Unreachable(f"no server could serve the request ({reasons})")
