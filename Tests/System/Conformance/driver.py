@@ -4,7 +4,9 @@
 import json
 import os
 import queue
+import signal
 import subprocess
+import tempfile
 import threading
 from pathlib import Path
 
@@ -19,17 +21,29 @@ COMMANDS = {
     "python-async": [*_PYTHON, "async"],
     "swift": [BIN / "conformance-driver"],
 }
+# Each page takes one of these ports, which are free in a private network.
+BROWSERS = {"chromium": range(9000, 9004), "firefox": range(9004, 9008)}
+ALLOW_PAGES = "--http-origins=" + ",".join(f"http://127.0.0.1:{port}" for ports in BROWSERS.values() for port in ports)
 
 
 class Driver:
     def __init__(self, name):
+        assert name in COMMANDS | BROWSERS, f"the drivers are {', '.join(COMMANDS | BROWSERS)}"
         self.name = name
         self.has_live_queries = self.has_queue = name != "swift"
         self._replies = queue.Queue()
         self._events = []
         environment = {**os.environ, "PYTHONPATH": str(TOP / "Sources/Client/Python"), "no_proxy": "127.0.0.1"}
+        self._scratch = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)
+        environment["TMPDIR"] = self._scratch.name
+        command = COMMANDS.get(name) or [
+            "/usr/bin/python3",
+            _FOLDER / "browser/relay.py",
+            name,
+            *map(str, BROWSERS[name]),
+        ]
         self._process = subprocess.Popen(
-            COMMANDS[name], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment, process_group=0
         )
         threading.Thread(target=self._read, daemon=True).start()
 
@@ -72,6 +86,8 @@ class Driver:
             raise AssertionError(f"{error}; the last events: {self.events(subscription)[-5:]}") from None
 
     def kill(self):
-        self._process.kill()
+        if self._process.returncode is None:
+            os.killpg(self._process.pid, signal.SIGKILL)
         self._process.wait()
         self._process.stdin.close()
+        self._scratch.cleanup()

@@ -7,6 +7,7 @@ import unittest
 from importlib.metadata import distribution
 from importlib.resources import files
 from pathlib import Path
+from unittest import mock
 
 import httpx
 from holdfast import HoldfastError, OutcomeUnknown, Queue, QueueFull, Refused, Site, Unreachable, increment, put
@@ -125,6 +126,18 @@ class ScriptedServers(unittest.TestCase):
     def test_a_malformed_url_is_left_out(self):
         site = self.site(lambda _: httpx.Response(404, json={"code": "not_found"}), ["http://b:x", 7, "http://c"])
         site.get("carts", "x")
+        self.assertEqual(site.servers, ("http://a", "http://c"))
+
+    def test_an_open_feed_learns_of_a_new_server(self):
+        def lines():
+            urls.append("http://c")
+            yield b"\n"
+            yield b'{"checkpoint":"end"}\n'
+
+        urls = []
+        site = self.site(lambda _: httpx.Response(200, content=lines()), urls)
+        with mock.patch("holdfast._subscriptions.DISCOVERY_SECONDS", 0):
+            self.assertEqual(next(site.changes("orders")).cursor, "end")
         self.assertEqual(site.servers, ("http://a", "http://c"))
 
     def test_a_feed_outlasts_a_long_run_of_filtered_changes(self):

@@ -7,6 +7,8 @@ from contextlib import contextmanager
 
 from harness import Mesh, eventually
 
+from .driver import ALLOW_PAGES
+
 NAMESPACES = {"carts": "register", "items": "register", "photos": "register", "orders": "log", "stock": "counter"}
 
 
@@ -31,7 +33,7 @@ class Shop:
     def start(self, *servers):
         for server in servers:
             seeds = ",".join(other.address for other in (self.centre, *self.servers) if other is not server)
-            flags = "--http-loopback=token", "--content-open=true"
+            flags = "--http-loopback=token", "--content-open=true", ALLOW_PAGES
             server.start(f"--mesh-seeds={seeds}", f"--http-urls={url(server)}", *flags)
         eventually(lambda: all(map(self._is_ready, self.servers)), "the site")
         self.settle()

@@ -17,7 +17,9 @@ class Message:
 
 
 class Tap(ThreadingHTTPServer):
-    """`respond` gets each request except those for discovery. Header names are in lower case."""
+    """`respond` gets each request except preflights and those for discovery. Header names are in lower case."""
+
+    request_queue_size = 64
 
     def __init__(self, server):
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -54,7 +56,7 @@ class _Handler(BaseHTTPRequestHandler):
     def relay(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         request = Message(f"{self.command} {self.path}", _end_to_end(self.headers), body)
-        is_discovery = self.path in ("/livez", "/v1/servers")
+        is_discovery = self.path in ("/livez", "/v1/servers") or self.command == "OPTIONS"
         response = (self.server.forward if is_discovery else self.server.respond)(request)
         if self.path == "/v1/servers":
             # The client must not find its way around the proxy.
@@ -65,4 +67,4 @@ class _Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(response.body)
 
-    do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = relay
+    do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = do_OPTIONS = relay

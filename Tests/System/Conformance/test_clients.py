@@ -21,9 +21,10 @@ LIVE_QUERIES = [f"live-{number}" for number in range(8)]
 
 
 class Conformance(unittest.TestCase):
+    names = NAMES
+
     @classmethod
     def setUpClass(cls):
-        assert set(NAMES) <= set(COMMANDS), f"the drivers are {', '.join(COMMANDS)}"
         cls.sandbox = cls.enterClassContext(Sandbox())
         cls.shop = Shop(cls.sandbox)
         cls.shop.centre.stop()
@@ -34,14 +35,14 @@ class Conformance(unittest.TestCase):
 
     def each(self, clients, step):
         """Run a step for all clients at once, and report each one's failure."""
-        with ThreadPoolExecutor(len(COMMANDS) * 3) as pool:
+        with ThreadPoolExecutor(len(self.names) * 3) as pool:
             for client, future in [(client, pool.submit(step, client)) for client in clients]:
                 with self.subTest(driver=client.name, step=step.__name__):
                     future.result()
 
     def open(self, patience_ms=1000, timeout_ms=20_000, queue=False):
         """Start a client of each library. It is told only of the server `a`, and has used it."""
-        clients = [Driver(name) for name in NAMES]
+        clients = [Driver(name) for name in self.names]
         for client in clients:
             self.addCleanup(client.kill)
 
@@ -168,7 +169,7 @@ class Conformance(unittest.TestCase):
         # Each role has its own clients, so that each meets the paused server.
         watchers, counters, payers = self.open(), self.open(), self.open(timeout_ms=3000)
         self.subscribe(watchers)
-        self.shop.batch(self.a, [write("increment", f"stock/card/{name}", by=5000) for name in NAMES])
+        self.shop.batch(self.a, [write("increment", f"stock/card/{name}", by=5000) for name in self.names])
         keys = {}
 
         def pay(client, **options):
@@ -217,7 +218,7 @@ class Conformance(unittest.TestCase):
         self.subscribe(clients)
         impatient = self.open(patience_ms=20_000, timeout_ms=1000)
         self.shop.batch(self.a, [write("increment", "stock/stranded", by=10)])
-        sold = dict.fromkeys(NAMES, 0)
+        sold = dict.fromkeys(self.names, 0)
         killed = threading.Event()
 
         def sell(client):

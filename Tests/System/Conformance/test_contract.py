@@ -12,7 +12,7 @@ from harness import Mesh, Sandbox, eventually
 
 from .contract import CALLS, PATHS, WITHOUT_CALL, is_excused
 from .description import complete, example, headers_of, inlined, json_schema, options_of
-from .driver import Driver
+from .driver import ALLOW_PAGES, BROWSERS, Driver
 from .shop import NAMESPACES, url, write
 from .tap import Message, Tap
 from .test_clients import NAMES
@@ -21,6 +21,7 @@ from .test_clients import NAMES
 SCANNED = 10_100
 SCAN = {"selector": {"n": {"$lt": 0}}, "scan": True}
 REFUSAL = json.dumps({"code": "bad_key", "title": "Refused", "status": 400, "detail": "by the test"}).encode()
+IN_BROWSERS = [pytest.param(name, marks=[pytest.mark.release, pytest.mark.root]) for name in BROWSERS]
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +29,7 @@ def server():
     with Sandbox() as sandbox:
         mesh = Mesh(sandbox)
         server = mesh.join("centre")
-        server.start("--store-volatile")
+        server.start("--store-volatile", ALLOW_PAGES)
         for name, merge in (NAMESPACES | {"tabs": "fields", "many": "register"}).items():
             mesh.namespace(server, name, merge, audience="site")
         server.ctl("index", "create", "items", "cents:number")
@@ -69,6 +70,7 @@ class Client(ExitStack):
     def __init__(self, name, server):
         super().__init__()
         self.name = name
+        self.library = "javascript" if name in BROWSERS else name
         self.folder = server.sandbox.path
         self.tap = self.enter_context(Tap(server))
         self.driver = Driver(name)
@@ -102,7 +104,7 @@ class Client(ExitStack):
         return found
 
 
-@pytest.fixture(scope="module", params=NAMES)
+@pytest.fixture(scope="module", params=[*NAMES, *IN_BROWSERS])
 def shared_client(request, server):
     with Client(request.param, server) as client:
         yield client
@@ -140,7 +142,7 @@ def test_every_option_reaches_the_server(client, operations, call):
     dropped = [
         name
         for name, option, value, on_wire in options_of(operations[operation])
-        if name not in arguments and not is_excused(f"{client.name} {call} option {name}")
+        if name not in arguments and not is_excused(f"{client.library} {call} option {name}")
         if lost(on_wire, client.sent(call, {option: value}).get(name.lower()))
     ]
     assert dropped == []
@@ -150,14 +152,14 @@ def test_every_member_of_a_batch_reaches_the_server(client, operations):
     for variant in json_schema(operations["POST /v1/batch"]["requestBody"])["properties"]["writes"]["items"]["oneOf"]:
         one = example("write", variant)
         dropped = lost([one], client.sent("batch", writes=[one]).get("writes"))
-        assert [name for name in dropped if not is_excused(f"{client.name} batch option writes.{name}")] == []
+        assert [name for name in dropped if not is_excused(f"{client.library} batch option writes.{name}")] == []
 
 
 def dropped_members(client, call, operation):
     expected = {}
 
     def is_omitted(path):
-        return is_excused(f"{client.name} {call} member {path}")
+        return is_excused(f"{client.library} {call} member {path}")
 
     def amend(request):
         response = client.tap.forward(request)

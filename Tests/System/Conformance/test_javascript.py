@@ -56,6 +56,11 @@ class JavaScript(unittest.TestCase):
         self.shop.expect("carts/overflow", None)
         self.assertEqual(self.shop.http(self.shop.b, "GET", "/v1/records/carts/binary").body, b"\x00\xff")
 
+    def test_only_the_probe_allows_credentials_to_a_page_of_the_other_server(self):
+        for path, allowed in ("/livez", "true"), ("/v1/servers", None):
+            response = self.shop.b.http("GET", path, headers={"Origin": url(self.shop.a)})
+            self.assertEqual(response.headers["Access-Control-Allow-Credentials"], allowed)
+
     def test_page(self):
         shop = self.shop
         shop.centre.ctl("content", "publish", "page", SOURCES / "page", "--keys=keys")

@@ -61,7 +61,9 @@ const operations = {
     return method(...Object.values(request), Object.fromEntries(renamed));
   },
   open({ servers, token, patience_ms: patience, timeout_ms: timeout, queue }) {
-    site = new Site({ servers, token, patience, timeout, queue: queue && fileQueue(queue) });
+    // By default, a page is lenient and has a queue.
+    const options = { strict: true, queue: queue ? fileQueue(queue) : false };
+    site = new Site({ servers, token, patience, timeout, ...options });
   },
   get: ({ namespace, key }) => site.get(namespace, key),
   put: ({ namespace, key, value, ...rest }) => site.put(namespace, key, value, rest).then(written),
@@ -75,6 +77,10 @@ const operations = {
     site.putFile(namespace, key, await readFile(path), rest),
   get_file: async ({ namespace, key, path }) =>
     writeFile(path, (await site.getFile(namespace, key)).body),
+  async get_files({ namespace, keys, folder }) {
+    const files = await Promise.all(keys.map(key => site.getFile(namespace, key)));
+    await Promise.all(files.map((file, index) => writeFile(`${folder}/${keys[index]}`, file.body)));
+  },
   feed(request) { follow(request).catch(error => print({ id: request.id, ...describe(error) })); },
   live({ id, namespace, ...query }) {
     const show = page => print({ id, keys: page.records.map(record => record.key) });

@@ -6,6 +6,7 @@ import dataclasses
 import json
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
 import holdfast
@@ -129,6 +130,10 @@ class Driver:
 
     def get_file(self, namespace, key, path):
         self.site.get_file(namespace, key, path)
+
+    def get_files(self, namespace, keys, folder):
+        with ThreadPoolExecutor(len(keys)) as pool:
+            list(pool.map(lambda key: self.get_file(namespace, key, f"{folder}/{key}"), keys))
 
     def feed(self, id, namespace, since=None):
         self.subscribe(id, self.site.changes(namespace, since=since))
