@@ -42,12 +42,6 @@ struct Gatekeeper: Sendable {
                 "a valid token is required, because the request seems to come through a proxy (\(evidence))"
             )
         }
-        if audience == .pages, !isForDisplay {
-            throw Problem(
-                .unauthorised,
-                "a published page needs a valid token even on loopback, unless content.listen is 'shared'"
-            )
-        }
         return .local
     }
 

@@ -43,15 +43,15 @@ def take_over_the_console_from_a_page(bed):
         browser.switch_to.window(page)
         expect("Sync now" not in run("return attempts.heldWindow().text"), "the page controls the console")
         expect(run("return attempts.request('GET', '/ui')") == 404, "the console runs on the page's origin")
-        expect(run("return attempts.request('GET', '/v1/whoami')") == 401, "the page has loopback trust")
+        expect(run("return attempts.request('POST', '/v1/sync')") == 403, "loopback makes the page an operator")
         reply = run("return attempts.request('GET', arguments[0]).catch(error => error.name)", f"{api}/v1/whoami")
         expect(reply == "TypeError", f"the API's port responds {reply} to the page")
 
         browser.switch_to.window(console)
         browser.refresh()
         wait_for_operator()
-        worker = run("return navigator.serviceWorker.register('/content/page/published.js').catch(e => e.name)")
-        expect(worker == "SecurityError", "a published worker runs on the console's origin")
+        worker = centre.http("GET", "/content/page/published.js", headers={"Service-Worker": "script"})
+        expect(worker[0] == 307, "a published worker can be registered on the console's origin")
         session = "return fetch('/v1/session', {method: 'POST', headers: arguments[0]}).then(reply => reply.status)"
         expect(run(session, operator) == 204, "the operator gets no cookie")
         browser.get(f"{api}/content/page/")

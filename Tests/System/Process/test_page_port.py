@@ -32,10 +32,10 @@ def test_only_browsers_move_and_they_keep_the_api(server):
         assert (moved.status, moved.headers["Location"]) == (307, f"http://{pages}{PAGE}?a=%20")
     page = request(server.page_port, "GET", PAGE, headers=NAVIGATION)
     assert (page.body, page.headers["Content-Security-Policy"]) == (b"Soup", None)
-    assert "even on loopback" in request(server.page_port, "GET", "/v1/records/menu").json()["detail"]
+    assert request(server.page_port, "GET", "/v1/records/menu").status == 200
     secret = server.admin("POST", "/v1/tokens", {"name": "kiosk", "allow": ["menu:r"]}).json()["secret"]
     for credential in {"Authorization": f"Bearer {secret}"}, {"Cookie": f"mesh_token={secret}"}:
-        assert request(server.page_port, "GET", "/v1/records/menu", headers=credential).status == 200
+        assert request(server.page_port, "GET", "/v1/whoami", headers=credential).json()["kind"] == "token"
     assert not server.ctl("content", "status", check=False).stderr
 
 
