@@ -115,5 +115,5 @@ def test_the_example_in_the_manual(sandbox, centre, bearer):
         (sandbox.path / "film").write_bytes(bytes(2 << 20))
         curl("-f", token, "-Tfilm", f"{api}/v1/files/menu/film")
         log = sandbox.path / "feed.log"
-        sandbox.spawn(*client, "-N", token, f"{api}/v1/changes?namespace=menu&since=0", log=log)
+        sandbox.spawn(*client, "-N", token, f"{api}/v1/changes?namespace=menu", log=log)
         eventually(lambda: "soup" in log.read_text(), "the feed")
