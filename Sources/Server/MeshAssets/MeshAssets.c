@@ -133,6 +133,8 @@ END;
 const MeshAsset *const mesh_client_assets =
 FIRST("directory.js")
 #embed "../../Client/JavaScript/src/directory.js"
+NEXT("conditions.js")
+#embed "../../Client/JavaScript/src/conditions.js"
 NEXT("downloads.js")
 #embed "../../Client/JavaScript/src/downloads.js"
 NEXT("errors.js")
@@ -151,6 +153,8 @@ NEXT("indexeddb.js")
 #embed "../../Client/JavaScript/src/indexeddb.js"
 NEXT("live.js")
 #embed "../../Client/JavaScript/src/live.js"
+NEXT("liveness.js")
+#embed "../../Client/JavaScript/src/liveness.js"
 NEXT("options.js")
 #embed "../../Client/JavaScript/src/options.js"
 NEXT("ordering.js")
@@ -165,6 +169,8 @@ NEXT("queue.js")
 #embed "../../Client/JavaScript/src/queue.js"
 NEXT("reads.js")
 #embed "../../Client/JavaScript/src/reads.js"
+NEXT("results.js")
+#embed "../../Client/JavaScript/src/results.js"
 NEXT("rows.js")
 #embed "../../Client/JavaScript/src/rows.js"
 NEXT("site.js")
@@ -183,6 +189,8 @@ NEXT("verdicts.js")
 #embed "../../Client/JavaScript/src/verdicts.js"
 NEXT("views.js")
 #embed "../../Client/JavaScript/src/views.js"
+NEXT("watchdog.js")
+#embed "../../Client/JavaScript/src/watchdog.js"
 NEXT("writes.js")
 #embed "../../Client/JavaScript/src/writes.js"
 END;
