@@ -92,6 +92,15 @@ import Testing
         #expect(harness.step(.message(far, ack(of: shop))).acks.map(\.id) == [near])
     }
 
+    @Test func `is relayed by its author for a server that has received a retry`() {
+        var harness: EngineHarness = engine(of: author)
+        let (neighbour, _) = harness.link(relay.certificate, dialled: false)
+        let (downlink, _) = harness.link(shop.certificate, dialled: false)
+        #expect(
+            harness.step(.message(neighbour, remoteRequest)).ackRequests.map(\.id) == [downlink])
+        #expect(harness.step(.message(downlink, ack(of: shop))).acks.map(\.id) == [neighbour])
+    }
+
     @Test func `is relayed although unanswered requests have reached the limit`() throws {
         var requests = PendingAckRequests<Int>(logsMax: 1)
         let abandoned = LogName(scope: try #require(Scope("prices@site/s2")), author: order.author)

@@ -58,9 +58,10 @@ struct AckResponder {
         do { request = try AckRequest(decoding: bytes) } catch { throw .malformed(error) }
         let log: LogName = request.log
         // A server asks about its own writes, a gateway also about its neighbours', and a central
-        // server about those of the whole centre.
+        // server about those of the whole centre. That includes this server's, after a retry.
         let mayAsk: Bool =
             link.node == log.author.node
+            || (log.author.node == links.own.node && links.own.ticket.isCentral && link.isCentral)
             || membership.member(log.author.node).map {
                 $0.site == link.site || ($0.isCentral && link.isCentral)
             } == true
