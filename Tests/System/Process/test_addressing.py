@@ -117,6 +117,7 @@ class Delivery(Case):
     def test_a_write_for_an_offline_shop_is_confirmed_only_after_its_return(self):
         self.start_mesh()
         self.shop.stop()
+        self.assertEqual(self.centres[0].http("DELETE", f"/v1/records/orders/absent?{DELIVERED}").status, 202)
 
         def order(centre, key, wait):
             path = f"/v1/records/orders/{key}?site=bistro&ack=delivered&wait={wait}"

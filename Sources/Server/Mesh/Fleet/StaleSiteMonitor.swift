@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 package import MeshAPI
+internal import MeshEngine
 internal import MeshHealth
 internal import MeshMembership
 internal import MeshStore
@@ -110,6 +111,14 @@ package final class StaleSiteMonitor: Sendable {
     }
 }
 
+extension SiteHealth {
+    /// A server whose first report is still on its way here has not fallen silent.
+    fileprivate var hasSilentServer: Bool {
+        let hasOldReport: Bool = servers.contains { $0.reportAge != nil && !$0.isReportFresh }
+        return issues.contains { $0.code == .suspect || ($0.code == .silent && hasOldReport) }
+    }
+}
+
 extension StaleSites.Site {
     /// Nil if the site delivers its records, or has no server that could have any.
     fileprivate init?(_ health: SiteHealth) {
@@ -123,7 +132,7 @@ extension StaleSites.Site {
             state = "partly_offline"
         } else if let unsent, unsent.isStalled {
             (state, duration) = ("behind", unsent.age)
-        } else if health.issues.contains(where: { $0.code == .silent || $0.code == .suspect }) {
+        } else if health.hasSilentServer {
             state = "silent"
         } else {
             return nil

@@ -118,6 +118,14 @@ package struct Acknowledger: Sendable {
             for dot in dots { last[dot.author] = max(last[dot.author] ?? dot, dot) }
             positions += last.values.sorted().map { LogPosition(scope: part.scope, dot: $0) }
         }
+        // The site may have a key that this server found absent, and is told nothing.
+        if positions.isEmpty, required.level == .delivered,
+            case .site(let site) = request.first.scope.audience, !sites.isOwn(site)
+        {
+            return done(
+                Acknowledgement(
+                    level: .delivered, isReached: false, servers: names.onlyOwn, pending: []))
+        }
         guard request.skipsUnchanged, receipts.contains(where: { $0.dot == nil }) else {
             return wait(for: positions, until: required, done: done)
         }
