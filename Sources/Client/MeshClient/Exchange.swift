@@ -117,7 +117,8 @@ final class ExchangeHandler: ChannelDuplexHandler {
         if unsent < backlog || !exchange.throttle.isOpen { lastProgress = now }
         backlog = unsent
         let liveness: Liveness? = exchange.grace?.liveness
-        let rule = SilenceRule(timeout: Duration(timeout), limit: exchange.grace?.limit ?? .zero)
+        let limit: Duration? = hasHead ? exchange.grace?.bodyLimit : exchange.grace?.headLimit
+        let rule = SilenceRule(timeout: Duration(timeout), limit: limit ?? .zero)
         let (verdict, next) = rule.verdict(
             requestSilence: Duration(now - lastProgress),
             serverSilence: Duration(now - (liveness?.lastHeard ?? lastProgress)))

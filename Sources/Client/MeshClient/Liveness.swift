@@ -48,8 +48,10 @@ final class Liveness: Sendable {
 /// Lets a request outlast its timeout while its server shows signs of life.
 struct Grace: Sendable {
     let liveness: Liveness
-    /// How long the request may make no progress even so, for example because a disk hangs.
-    var limit: Duration
+    /// How long the request may stall even so before its response begins, as when a disk hangs.
+    var headLimit: Duration
+    /// How long the response may stall, as when its packets are lost.
+    let bodyLimit: Duration
 }
 
 /// Decides when a request that makes no progress probes its server, and when it gives up.

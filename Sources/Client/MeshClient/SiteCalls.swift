@@ -95,7 +95,7 @@ extension SiteClient {
     {
         let table: SQLTable = try await ask(within: limit) { client in
             var connection: HTTPConnection = client.connection
-            connection.grace?.limit += .seconds(min(max(seconds ?? 5, 0), 30))
+            connection.grace?.headLimit += .seconds(min(max(seconds ?? 5, 0), 30))
             return try SQLTable(await connection.perform(call))
         }
         guard partial || !table.cut else {

@@ -30,7 +30,7 @@ public actor SiteClient {
     private let isEncrypted: Bool
     /// In order of preference.
     private var urls: [String]
-    private var livenessByURL: [String: Liveness] = [:]
+    private var livenessByServer: [Endpoint: Liveness] = [:]
     private var lastRefresh: ContinuousClock.Instant?
 
     /// Creates a client without connecting.
@@ -117,14 +117,15 @@ public actor SiteClient {
             var refuser: String?
             let knownCount: Int = urls.count
             for url in urls where ContinuousClock.now < deadline {
-                // One attempt may stall for half of the remaining time, so that another can follow.
+                // One attempt awaits its response for half of the time left, so another can follow.
                 let share: Duration = (deadline - ContinuousClock.now) / 2
                 guard var client = client(url, min(timeout, share), key: key, attempts: attempts)
                 else {
                     continue
                 }
-                client.connection.grace = grace(
-                    at: url, for: client, limit: min(share, timeout + Self.graceMax))
+                let stall: Duration = timeout + Self.graceMax
+                client.connection.grace = Grace(
+                    liveness: liveness(of: client), headLimit: min(share, stall), bodyLimit: stall)
                 do {
                     let response = try await work(client)
                     promote(url)
@@ -146,8 +147,7 @@ public actor SiteClient {
                     isRetryable = isRetryable || advice == .later
                     // An outdated server does not know delegated tokens.
                     if error.isUnauthorised { refuser = url }
-                    // A server that is off must not hide that the token is wrong.
-                    if error is Problem || !failure.isUnauthorised { failure = error }
+                    if error.supersedes(failure) { failure = error }
                     demote(url)
                 }
             }
@@ -229,14 +229,17 @@ public actor SiteClient {
         let silence: Duration = min(backgroundTimeout * 2, Self.feedTimeout)
         guard let url = preferred()?.url, var client = client(url, silence, key: nil)
         else { return nil }
-        client.connection.grace = grace(at: url, for: client, limit: Self.feedTimeout)
+        client.connection.grace = Grace(
+            liveness: liveness(of: client), headLimit: Self.feedTimeout, bodyLimit: Self.feedTimeout
+        )
         return (url, client)
     }
 
-    private func grace(at url: String, for client: NodeClient, limit: Duration) -> Grace {
-        let liveness = livenessByURL[url] ?? Liveness(of: client.connection.endpoint, pool: pool)
-        livenessByURL[url] = liveness
-        return Grace(liveness: liveness, limit: limit)
+    private func liveness(of client: NodeClient) -> Liveness {
+        let endpoint: Endpoint = client.connection.endpoint
+        let liveness: Liveness = livenessByServer[endpoint] ?? Liveness(of: endpoint, pool: pool)
+        livenessByServer[endpoint] = liveness
+        return liveness
     }
 
     /// Moves a server to the end of the order of preference.
@@ -290,5 +293,11 @@ public actor SiteClient {
 extension Error {
     fileprivate var isUnauthorised: Bool {
         (self as? Problem)?.code == ErrorCode.unauthorised.rawValue
+    }
+
+    /// A round reports its last failure. However, a server that is off must not hide a wrong token,
+    /// nor must one that does not know the token hide the response of one that does.
+    fileprivate func supersedes(_ earlier: any Error) -> Bool {
+        isUnauthorised ? !(earlier is Problem) : self is Problem || !earlier.isUnauthorised
     }
 }
