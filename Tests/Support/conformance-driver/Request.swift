@@ -70,8 +70,8 @@ struct Request {
             query.join = RecordQuery.Join(
                 try join.required("namespace"), key: try join.required("key"))
         }
-        let sort: [String] = optional("sort") ?? []
-        query.sort = sort.map { .ascending($0) }
+        let sort: [[String: String]] = optional("sort") ?? []
+        query.sort = sort.joined().map { $1 == "desc" ? .descending($0) : .ascending($0) }
         query.fields = optional("fields") ?? []
         query.facets = optional("facets") ?? []
         query.page = optional("page")

@@ -79,6 +79,7 @@ EXAMPLES = {
     "base64": "AP8=",
     "expires": "2031-02-03T04:05:06Z",
     "selector": {"cents": {"$lt": 7}},
+    "sort": [{"cents": "desc"}],
     "join": {"namespace": "stock", "key": "{cents}"},
     "joined": [{"key": "b", "etag": "0123"}],
 }
