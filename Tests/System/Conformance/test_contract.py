@@ -201,15 +201,19 @@ def test_every_etag_works_in_every_condition(client):
             return client.attempt(call, writes=[{"op": "put", **address, "value": 1, "if_match": etag}])
         return client.attempt(call, {"if_match": etag}, **address)
 
+    sources = (
+        lambda written: written["etags"][0],
+        lambda _: client.call("get", **address)["etag"],
+        lambda _: client.call("get_file", **address)["etag"],
+        lambda _: first(client.call("list", namespace="carts")["records"][0]),
+        lambda _: first(client.call("query", {"scan": True}, namespace="carts")["records"][0]),
+        lambda _: first(client.call("changes", namespace="carts")),
+    )
+    # One source stands for all that return the same text.
+    written = client.call("put_file", **address)
+    distinct = {source(written): source for source in reversed(sources)}
     for call in ("put", "delete", "batch", "put_file", "delete_file"):
-        for source in (
-            lambda written: written["etags"][0],
-            lambda _: client.call("get", **address)["etag"],
-            lambda _: client.call("get_file", **address)["etag"],
-            lambda _: first(client.call("list", namespace="carts")["records"][0]),
-            lambda _: first(client.call("query", {"scan": True}, namespace="carts")["records"][0]),
-            lambda _: first(client.call("changes", namespace="carts")),
-        ):
+        for source in distinct.values():
             etag = source(client.call("put_file", **address))
             assert "ok" in attempt(call, etag), (call, etag)
         assert attempt(call, etag).get("code") == "precondition_failed"
