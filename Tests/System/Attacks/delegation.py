@@ -53,9 +53,9 @@ def exceed_an_invitation(bed):
             *(f"GET /v1/{path}" for path in ("digest", "peers", "tokens", "conflicts", "indexes", "scopes/menu")),
             *(f"GET /v1/records/{path}" for path in ("orders", f"orders/{victim['name']}/1", "menu?scan=true")),
             *(f"POST /v1/{path}" for path in ("pairings", "sql", "content/pass", "changes/backlog")),
-            "PUT /v1/records/orders/%7Bname%7D/1",
         ):
             expect(send(centre, secret, route)[0] == 403, route)
+        expect(send(centre, secret, "PUT /v1/records/orders/%7Bname%7D/1", {})[0] == 403, "the template is a prefix")
         expect(send(centre, secret, own, "x" * 16384)[0] == 413, "a large body is read")
     expect(send(centre, guest["secret"], f"{own}?series=a", {}, {"Idempotency-Key": "1"})[0] == 403, "a series")
     expect(send(centre, guest["secret"], own, {}, {"Mesh-Origin": "erp"})[0] == 403, "an origin")
@@ -107,7 +107,7 @@ def forge_a_delegation(bed):
                 return response.status
 
         expect(status() == 200, "a well-made token is refused")
-        bed.run("revoke", "hq/equal", "--keys", bed.keys, "--confirm", "equal", "--data", centre.data)
+        bed.run("revoke", "hq/equal", "--keys", bed.keys, "--confirm", "equal", "--erase", "--data", centre.data)
         expect(status() == 401, "a revoked server's token works on an open connection")
 
 

@@ -4,6 +4,7 @@
 import http.client
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
 import pytest
@@ -109,7 +110,7 @@ def test_staff_keep_their_identity_and_take_receipt_numbers(site):
     shifts = [delegate(server, parent, name="ann", ttl="12h") for server in site]
     assert [shift["expires_ms"] for shift in shifts] == [end, end]
     sale = ("PUT /v1/records/sales/a/1?series=till", {}, {"Idempotency-Key": "1"})
-    assert [send(site[0], shift, *sale).json()["number"] for shift in shifts] == [1, 1]
+    assert [send(site[0], shift, *sale).json()["numbers"][0]["number"] for shift in shifts] == [1, 1]
     assert send(site[0], delegate(site[0], parent, allow=["sales:a:a/"]), *sale).status == 403
 
 
@@ -154,16 +155,20 @@ def test_guests_leave_nothing_behind(site, count):
     def patiently(*request):
         return eventually(lambda: (result := exchange(*request))[0] != 429 and result, "the rate")
 
+    def visit(visits):
+        with connect(site[0]) as first, connect(site[1]) as second:
+            for _ in range(visits):
+                guest = json.loads(patiently(first, door, f"POST {ISSUE}")[1])
+                assert patiently(second, guest) == (200, b"tomato")
+                names.add(guest["name"])
+
     before, names = stored(), set()
-    with connect(site[0]) as first, connect(site[1]) as second:
-        for _ in range(count):
-            guest = json.loads(patiently(first, door, f"POST {ISSUE}")[1])
-            assert patiently(second, guest) == (200, b"tomato")
-            names.add(guest["name"])
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(visit, [count // 8] * 8))
     assert len(names) == count
     assert stored() == before
     for server in site:
-        assert guest["name"] not in server.admin("GET", "/metrics").body.decode() + server.log.read_text()
+        assert min(names) not in server.admin("GET", "/metrics").body.decode() + server.log.read_text()
 
 
 def test_a_clock_that_was_a_year_ahead_gives_no_long_life(mesh):
