@@ -16,7 +16,7 @@ class BrowserQueries(unittest.TestCase):
         sandbox = self.enterContext(Sandbox())
         mesh = Mesh(sandbox)
         api, web = mesh.join("api"), mesh.join("web")
-        origin = f"http://127.0.0.1:{web.http_port}"
+        origin = f"http://127.0.0.1:{web.page_port}"
         api.start(f"--http-origins={origin}", "--http-loopback=token")
         for name in ("menu", "parcels"):
             mesh.namespace(api, name, "register")
