@@ -37,7 +37,7 @@ function line({ key, label, cents }) {
 
 function draw() {
   show($('#receipts'), sales.map(({ value, numbers }) => h('li', {},
-    h('h3', {}, numbers.map(receipt).join(', also '),
+    h('h3', {}, h('div', {}, numbers.map(receipt)),
       h('time', {}, new Date(value.at).toLocaleTimeString([], { timeStyle: 'short' }))),
     value.items.map(line))));
 }

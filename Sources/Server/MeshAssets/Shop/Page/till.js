@@ -24,7 +24,7 @@ const total = (items) => money(items.reduce((sum, item) => sum + item.cents, 0))
 
 function sold(sale, { numbers }) {
   for (const { key } of sale.items) basket.delete(key);
-  say(sale, 'success', `Sold for ${total(sale.items)}. ${receipt(numbers[0])}`);
+  say(sale, 'success', [`Sold for ${total(sale.items)}. `, receipt(numbers[0])]);
 }
 
 function whyNotSold({ items }, { code, problem, message, outcome, isOutcomeUnknown }) {
@@ -87,7 +87,7 @@ function pendingNotice(write) {
 }
 
 function say(sale, kind, text) {
-  outcomes.set(sale.id, [sale, kind, text]);
+  outcomes.set(sale.id, notice(sale, kind, text));
   refresh();
 }
 
@@ -103,7 +103,7 @@ function draw() {
     pending.map(pendingNotice),
     refused.map((write) => notice(saleOf(write), 'failure', whyNotSold(saleOf(write), write),
       h('button', { name: 'dismiss', value: write.id }, 'OK'))),
-    [...outcomes.values()].map((outcome) => notice(...outcome)));
+    [...outcomes.values()].map((outcome) => outcome.cloneNode(true)));
 }
 
 function clearOutcomes() {

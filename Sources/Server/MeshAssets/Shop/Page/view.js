@@ -10,8 +10,11 @@ export const money = (cents) =>
 export const capitalised = (name) => name[0].toUpperCase() + name.slice(1);
 
 /** Each server numbers its own series, NAME/SITE/SERVER/RUN, so a number alone is ambiguous. */
-export const receipt = ({ series, number }) =>
-  `Receipt ${number} · ${series.split('/').slice(2).join('/')}`;
+export function receipt({ series, number }) {
+  const [, , server, run] = series.split('/');
+  const text = `Receipt ${number} · ${server}/${run.slice(0, 6)}`;
+  return h('span', { class: 'receipt', title: series }, text);
+}
 
 /** The end of a guest's random name is enough to tell the customers in a shop apart. */
 export const pickupCode = (name) => name.slice(-4).toUpperCase();
