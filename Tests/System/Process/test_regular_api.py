@@ -177,9 +177,9 @@ class RegularAPI(unittest.TestCase):
             return response.headers.get("Mesh-Warning", "")
 
         honoured = {"Idempotency-Key": "w", "If-None-Match": "*", "Mesh-Origin": "till", "Accept": "*/*"}
-        self.assertEqual(warning("PUT", "/v1/records/stock/w", 1, honoured | {"Mesh-Audit": "1"}), "")
+        self.assertEqual(warning("PUT", "/v1/records/stock/w?site=hq", 1, honoured | {"Mesh-Audit": "1"}), "")
         self.assertEqual(warning("GET", "/v1/root", None, {"Prefer": "return=minimal"}), "")
-        self.assertEqual(warning("GET", "/v1/records/stock?total=true", None, {"If-None-Match": '"0"'}), "")
+        self.assertEqual(warning("GET", "/v1/records/stock?site=hq&total=true", None, {"If-None-Match": '"0"'}), "")
         for name, value in (("If-None-Match", '"0"'), ("If-Match", '"0"'), ("Accept", "text/event-stream")):
             self.assertEqual(warning("GET", "/v1/records/stock", None, {name: value}).count(name), 1)
         self.assertIn("the body", warning("DELETE", "/v1/records/stock/w", {"if_match": "0"}))
