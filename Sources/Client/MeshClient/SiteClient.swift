@@ -118,7 +118,9 @@ public actor SiteClient {
             let knownCount: Int = urls.count
             for url in urls where ContinuousClock.now < deadline {
                 // One attempt awaits its response for half of the time left, so another can follow.
-                let share: Duration = (deadline - ContinuousClock.now) / 2
+                // But a hasty last attempt must not put an unapplied write in doubt.
+                let isUnapplied: Bool = attempts.isUndecided && !attempts.mayBeApplied
+                let share: Duration = (isUnapplied ? limit : deadline - ContinuousClock.now) / 2
                 guard var client = client(url, min(timeout, share), key: key, attempts: attempts)
                 else {
                     continue

@@ -216,7 +216,7 @@ class Conformance(unittest.TestCase):
     def test_killed_server(self):
         clients = self.open(patience_ms=5000)
         self.subscribe(clients)
-        impatient = self.open(patience_ms=20_000, timeout_ms=1000)
+        impatient = self.open(patience_ms=20_000, timeout_ms=6000)
         self.shop.batch(self.a, [write("increment", "stock/stranded", by=10)])
         sold = dict.fromkeys(self.names, 0)
         killed = threading.Event()
