@@ -42,7 +42,7 @@ class Case(unittest.TestCase):
         centre.ctl("index", "create", "orders", "cents:number")
 
     def start_mesh(self, shop_programs=None, second_site="hq"):
-        """Start two central servers, and a shop that is linked with only one of them."""
+        """Start two central servers, and a shop that is linked with only one of each site."""
         self.mesh = Mesh(self.enterContext(Sandbox()))
         self.centres = [self.mesh.join("first"), self.mesh.join("second", second_site, central=True)]
         self.shop = self.mesh.join("till", "bistro")
@@ -58,7 +58,7 @@ class Case(unittest.TestCase):
                 one["path"][:4] in ("lan ", "wan ") for one in self.shop.http("GET", "/v1/peers").json()["peers"]
             )
 
-        eventually(lambda: links() == 1, "a single uplink")
+        eventually(lambda: links() == len({"hq", second_site}), "one link for each central site")
 
     def await_namespace(self, server, name):
         eventually(lambda: server.http("GET", f"/v1/records/{name}").status == 200, name)
