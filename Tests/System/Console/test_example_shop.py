@@ -26,6 +26,8 @@ class ExampleShop(ConsoleTest):
         self.ports = {name: int(port) for name, port in re.findall(r"(\S+) +http://[\d.]+:(\d+) \(mesh", banner)}
         link = re.search(r"http\S+#token=(\S+)&demo=(\d+)", banner)
         self.token, self.ports["switches"] = link[1], int(link[2])
+        # A service worker from an older mesh would intercept a link to the API's port.
+        self.assertIn(f":{self.ports['market-1'] + 10_000}/content/", link[0])
         self.browser.get(link[0])
         self.see("Market shop", "Harbour stock as of")
 

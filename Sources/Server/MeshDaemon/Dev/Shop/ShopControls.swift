@@ -43,6 +43,7 @@ final class ShopControls: RequestHandler {
     private let network: DevNetwork
     private let office: HeadOffice
     private let tokens = Mutex<[String: Secrets]>([:])
+    private let pagePorts: Mutex<[String: UInt16]> = Mutex([:])
     private let bodies = Quota(total: 0) {}
 
     init(port: Int, supervisor: DevSupervisor, network: DevNetwork, office: HeadOffice) {
@@ -53,12 +54,16 @@ final class ShopControls: RequestHandler {
     /// Authorises a shop's kiosk page to call this API with its token.
     func accept(_ secrets: Secrets, of shop: String) { tokens.withLock { $0[shop] = secrets } }
 
+    func setPagePort(_ port: UInt16?, of node: DevNode) {
+        pagePorts.withLock { $0[node.name] = port }
+    }
+
     /// The link that opens and enrols a shop's kiosk; nil while none of its servers is running.
     func kioskLink(of shop: String) -> String? {
-        guard let token = tokens.withLock({ $0[shop]?.kiosk }), let url = node(of: shop)?.url else {
+        guard let token = tokens.withLock({ $0[shop]?.kiosk }), let node = node(of: shop) else {
             return nil
         }
-        return "\(url)/content/\(HeadOffice.channel)/#token=\(token)&demo=\(port)"
+        return "\(pages(of: node, at: node.url))#token=\(token)&demo=\(port)"
     }
 
     func serve() async throws {
@@ -135,8 +140,16 @@ final class ShopControls: RequestHandler {
     private func poster(of shop: String) -> Poster? {
         guard let token = tokens.withLock({ $0[shop]?.invitation }), let node = node(of: shop)
         else { return nil }
-        let url: String = "\(node.lanURL)/content/\(HeadOffice.channel)/guest.html#\(token)"
+        let url: String = "\(pages(of: node, at: node.lanURL))guest.html#\(token)"
         return QRCode.rows(of: url).map { Poster(url: url, qr: $0) }
+    }
+
+    /// Links cannot rely on the redirect to the page port, because a service worker that an older
+    /// mesh has left on the API's port would intercept it.
+    private func pages(of node: DevNode, at api: String) -> String {
+        let port: Int = pagePorts.withLock { $0[node.name] }.map { Int($0) } ?? node.http.port
+        let base: Substring = api.dropLast(String(node.http.port).count)
+        return "\(base)\(port)/content/\(HeadOffice.channel)/"
     }
 
     private func node(of site: String) -> DevNode? {

@@ -76,6 +76,7 @@ struct ShopExample {
                 guard .now < deadline else { throw SetupError("\(node.name): \(reason)") }
                 try await Task.sleep(for: .milliseconds(200))
             }
+            controls.setPagePort(try await server.caller().pagePort, of: node)
         }
         try await office.scheduleOffer(in: 120)
         return """
