@@ -58,6 +58,9 @@ def server():
 @pytest.fixture
 def connect(server):
     def connect(name, address=None, timeout_ms=1000):
+        if name == "swift":
+            # Its patience is at most half of the timeout.
+            timeout_ms = max(timeout_ms, 4000)
         client = Driver(name)
         stack.callback(client.kill)
         token = (server.sandbox.path / "token").read_text().strip()
