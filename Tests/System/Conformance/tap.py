@@ -61,6 +61,9 @@ class _Handler(BaseHTTPRequestHandler):
         if self.path == "/v1/servers":
             # The client must not find its way around the proxy.
             response.body = json.dumps(json.loads(response.body) | {"servers": []}).encode()
+        if "origin" in request.headers:
+            # A page must be able to read a response that the test made up.
+            response.headers.setdefault("access-control-allow-origin", request.headers["origin"])
         self.send_response_only(response.line)
         for name, text in (response.headers | {"content-length": len(response.body), "connection": "close"}).items():
             self.send_header(name, text)
