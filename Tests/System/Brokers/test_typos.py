@@ -72,11 +72,18 @@ class TypoTests(suite.Fixture, unittest.TestCase):
         valid = {"doc.gt": 0, "doc.lines": {"$elemMatch": {"n": {"$gt": 0}}}, "$not": {"cents": 0}}
         self.assertEqual(self.configure("source", filter=valid, value="doc.a").check().returncode, 0)
 
-    def test_check_warns_of_unknown_sites_and_a_constant_key(self):
+    def test_unknown_or_omitted_sites_and_a_constant_key_get_warnings(self):
         shop = self.mesh.join("shop", "s1")
         shop.start("--mesh-seeds", self.first.address)
         self.addCleanup(shop.stop)
         eventually(lambda: b'"s1"' in self.first.http("GET", "/v1/sites").body, "the shop")
+        eventually(lambda: "Mesh-Warning" in self.first.http("GET", f"/v1/records/{self.name}").headers, "its site")
+        self.restart("source")
+        for key in "123":
+            self.sql(f"INSERT INTO $T VALUES ({key})")
+            eventually(lambda key=key: key in self.keys(), "the row")
+        self.runner.stop()
+        self.assertEqual(self.runner.logs[-1].read_text().count("no site was given"), 1)
         self.assertNotIn("warning", self.configure("source", site="s1").check().stdout)
         self.runner.settings["sinks"]["out"] = self.sink | {"sites": ["hq", "s1", "s2"]}
         result = self.configure("source", site="sl").check()

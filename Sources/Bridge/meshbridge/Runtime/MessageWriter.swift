@@ -12,6 +12,7 @@ struct MessageWriter: Sendable {
     }
 
     let mesh: MeshSession
+    let monitor: Monitor
     let source: String
     let origin: String
     let ack: String?
@@ -59,8 +60,13 @@ struct MessageWriter: Sendable {
         let messageKey = single?.idempotencyKey(isLog: merge == "log", source: source)
         return try await mesh.site.withShardFailover { client in
             do {
-                try await send(writes, requestKey: messageKey ?? fallbackKey, to: client)
-                    .requireDurable()
+                let result: WriteView = try await send(
+                    writes, requestKey: messageKey ?? fallbackKey, to: client)
+                // At the centre, a mapping that omits the site reaches no shop.
+                if first.site == nil, let warning = result.warning {
+                    monitor.logOnce(warning, about: first.namespace)
+                }
+                try result.requireDurable()
                 return nil
             } catch let problem as Problem where problem.refusesRequest {
                 guard let single, problem.isConflict, try await Self.isStored(single, at: client)

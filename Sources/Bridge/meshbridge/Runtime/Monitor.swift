@@ -23,6 +23,7 @@ final class Monitor: Sendable {
         fileprivate var laggingSince: ContinuousClock.Instant?
         fileprivate var lastFailure: ContinuousClock.Instant?
         fileprivate var hasNewControls = false
+        fileprivate var warnedNamespaces: Set<String> = []
 
         var status: ConnectorStatus { condition.status }
         /// False until the first attempt to connect has ended.
@@ -136,6 +137,12 @@ final class Monitor: Sendable {
             return isNew
         }
         if isNew, let message { Log.warning(name, message) }
+    }
+
+    /// Logs the first warning about a namespace. It does not affect the connector's health.
+    func logOnce(_ warning: String, about namespace: String) {
+        let isFirst: Bool = state.withLock { $0.warnedNamespaces.insert(namespace).inserted }
+        if isFirst { Log.warning(name, warning) }
     }
 
     /// Stores a report of lost data, which the status shows until an operator acknowledges it.

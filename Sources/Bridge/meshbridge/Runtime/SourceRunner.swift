@@ -29,7 +29,8 @@ struct SourceRunner: Sendable {
 
     func run() async throws {
         let writer = MessageWriter(
-            mesh: mesh, source: settings.name, origin: mapper.identity.origin(of: settings.name),
+            mesh: mesh, monitor: monitor, source: settings.name,
+            origin: mapper.identity.origin(of: settings.name),
             ack: settings.ack, skipsUnchanged: mapper.readsRows)
         var driver = IntakeDriver(
             plan: RequestPlan(concurrency: settings.concurrency, batchesWrites: mapper.readsRows),
