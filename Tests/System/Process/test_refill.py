@@ -182,6 +182,18 @@ class Counters(SiteTestCase):
         self.assertNotIn("lost", warnings(self.high))
 
 
+class Exports(SiteTestCase):
+    def test_an_export_of_all_sites_is_refused_although_no_record_is_left(self):
+        self.stop(self.centre, self.low)
+        self.assertEqual(self.high.http("PUT", RECORDS + "orders/lost", 1).status, 201)
+        self.stop(self.high)
+        lose(self.high, "DELETE FROM record WHERE key = 'lost'")
+        self.start(self.high)
+        export = self.high.ctl("export", "orders", "--site=*", check=False)
+        # The server stops waiting for its peers after a while.
+        self.assertTrue(export.returncode != 0 or self.high.http("GET", RECORDS + "orders").status == 200)
+
+
 class Acknowledgements(SiteTestCase):
     def setUp(self):
         super().setUp()

@@ -50,12 +50,15 @@ struct Export: AsyncParsableCommand {
         var progress = ExportProgress()
         var isEmpty = true
         var fileCount: Int = 0
+        // For all sites, `parts` prints one warning, which the pages would repeat site by site.
+        var reader: NodeClient = client
+        if place.site == "*" { reader.onWarning = nil }
         for (site, start) in try await parts(client) {
             var next = start
             repeat {
                 let page = try await RecordLines(
                     of: namespace, after: next, site: site, counting: FileHead.contentType,
-                    at: client)
+                    at: reader)
                 Console.json(lines: page.bytes)
                 progress.show(more: page.count)
                 isEmpty = isEmpty && page.bytes.isEmpty
@@ -78,7 +81,8 @@ struct Export: AsyncParsableCommand {
         guard place.site == "*" else { return [(place.site, after)] }
         let sites: [String] = try await NamespaceScopes.all(of: namespace, client).sites
         guard try await audience(client) == "site" else { return [(nil, after)] }
-        guard let after else { return sites.map { ($0, nil) } }
+        // A server that is being refilled may know no sites yet, and refuses only the listing.
+        guard let after else { return sites.isEmpty ? [(nil, nil)] : sites.map { ($0, nil) } }
         let last = after.split(separator: "/", maxSplits: 1).map(String.init)
         guard last.count == 2, sites.contains(last[0]) else {
             throw Failure("with --site '*', --after must be SITE/KEY for a site that has records")
