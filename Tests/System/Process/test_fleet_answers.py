@@ -322,7 +322,6 @@ class Unpartitioned(unittest.TestCase):
         eventually(lambda: "shop (partly_offline)" in centre.ctl("sql", TOTAL).stderr, "the first warning")
         shop.stop()
         eventually(lambda: "shop (offline)" in centre.ctl("sql", TOTAL).stderr, "the warning")
-        # Each listener caches its own assessment.
         eventually(lambda: b'"offline"' in sql(centre, TOTAL, operator).body, "the member")
         result = sql(centre, TOTAL, operator).json()
         self.assertEqual(result["rows"], [[5]])

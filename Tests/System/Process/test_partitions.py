@@ -193,8 +193,10 @@ class OneFleet(unittest.TestCase):
         batch = {"namespace": "notes", "site": site, "writes": [{"op": "put", "key": "b", "text": "2"}]}
         self.assertLess(self.p1.http("POST", "/v1/batch", batch).status, 300)
         eventually(lambda: self.high.http("GET", "/v1/records/notes/b").body == b"2", "the batch")
-        read = self.p1.http("GET", f"/v1/records/notes/a?site={site}")
-        self.assertEqual((read.body, read.headers["Mesh-Warning"]), (large, None))
+        # The site can still count as stale after the split, or after another test's restart.
+        path = f"/v1/records/notes/a?site={site}"
+        eventually(lambda: "Mesh-Warning" not in self.p1.http("GET", path).headers, "a read without a warning")
+        self.assertEqual(self.p1.http("GET", path).body, large)
         self.assertEqual(self.p1.http("GET", f"/v1/records/orders/first?site={site}", None, self.token).status, 403)
         self.assertIn(b"first", self.p1.http("GET", f"/v1/changes?site={site}&follow=false").body)
         self.assertEqual(self.p1.admin("POST", f"/v1/ask/{site}/a").json()["site"], site)
