@@ -85,7 +85,8 @@ class Case(unittest.TestCase):
         eventually(lambda: "bistro (offline)" in warning(centre.http(*READS[0][:4])), "the warning")
         for *request, has_member in READS:
             with self.subTest(request):
-                response = centre.http(*request)
+                # A feed waits only briefly for another shard's list of stale sites.
+                response = eventually(lambda r=request: warning(one := centre.http(*r)) and one, "the warning")
                 self.assertEqual(warning(response).count("bistro (offline)"), 1)
                 self.assertEqual(response.headers["Cache-Control"], "no-store")
                 self.assertEqual(b'"stale"' in response.body, has_member)
@@ -134,6 +135,18 @@ class Delivery(Case):
             overwrite = author.ctl("put", "orders", author.name, "2", "--site=bistro", "--ack=delivered", check=False)
             self.assertEqual(overwrite.returncode, 2, overwrite.stderr)
 
+        # A repeated deletion waits for the first server's, which a poll at the second would leave out.
+        path = "/v1/records/orders/old?site=bistro"
+        for method, body, status in (("PUT", 1, 200), ("DELETE", None, 404)):
+            self.centres[0].http(method, path, body)
+            eventually(lambda s=status: self.centres[1].http("GET", path).status == s, method)
+        batch = {
+            "namespace": "orders",
+            "writes": [{"op": "delete", "key": "old"}, {"op": "put", "key": "a", "value": 1}],
+        }
+        mixed = self.centres[1].http("POST", "/v1/batch?site=bistro&ack=delivered&wait=0s", batch)
+        self.assertEqual((mixed.status, mixed.json()["sequences"][0], mixed.json().get("ask")), (202, 0, None))
+
         self.shop.start("--mesh-seeds", self.centres[0].address)
         for (author, other), poll in zip(pairs, polls, strict=True):
             self.assert_delivered(author.http("GET", f"{poll}&wait=30s"))
@@ -179,6 +192,7 @@ class Warnings(Case):
             self.assertEqual(warning(self.shop.http(method, path, body)), "", path)
         read = centre.ctl("get", "orders", "a")
         self.assertEqual((read.stdout.strip(), read.stderr.count(OMITTED)), ("1", 1))
+        self.assertEqual(centre.ctl("export", "prices", "--site=*").stderr, "")
         self.assertNotIn(OMITTED, centre.ctl("bridge", "status", "--namespace=orders", check=False).stderr)
 
         for server, name in ((centre, "orders"), (centre, "menu"), (self.shop, "menu")):

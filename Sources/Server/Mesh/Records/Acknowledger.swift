@@ -181,7 +181,9 @@ package struct Acknowledger: Sendable {
         _ level: AckLevel, holders: [NodeID], missing: [LogPosition],
         done: @escaping @Sendable (Acknowledgement) -> Void
     ) {
-        let pending: [LogPosition] = missing.filter { $0.dot.author.node == names.ownNode }
+        let own: [LogPosition] = missing.filter { $0.dot.author.node == names.ownNode }
+        // A poll covers only this server's logs, so it must not confirm a delivery that needs more.
+        let pending: [LogPosition] = level == .delivered && own.count < missing.count ? [] : own
         @Sendable func finish(_ servers: [Acknowledgement.Server]) {
             done(
                 Acknowledgement(
