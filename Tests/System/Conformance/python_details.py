@@ -123,6 +123,17 @@ class ScriptedServers(unittest.TestCase):
                 site.increment("stock", "pie", -1, floor=0, **options)
             self.assertEqual(caught.exception.outcome, outcome)
 
+    def test_a_repeated_warning_is_logged_once_and_stays_in_every_result(self):
+        body = {"records": [], "warnings": [{"message": "mixed types"}]}
+        site = self.site(lambda _: httpx.Response(200, json=body, headers={"Mesh-Warning": "stale"}))
+        with self.assertLogs("holdfast") as logs:
+            self.assertEqual([len(site.query(name).warnings) for name in ("items", "carts")], [2, 2])
+        self.assertEqual(len(logs.output), 2)
+
+    def test_matches_differ_if_their_joined_records_do(self):
+        records = [{"key": "a", "etag": "1", "joined": [{"key": "b", "etag": etag}]} for etag in "23"]
+        self.assertNotEqual(*self.site(lambda _: httpx.Response(200, json={"records": records})).matches("items"))
+
     def test_a_malformed_url_is_left_out(self):
         site = self.site(lambda _: httpx.Response(404, json={"code": "not_found"}), ["http://b:x", 7, "http://c"])
         site.get("carts", "x")

@@ -8,7 +8,7 @@ from ._effects import Call, Emit, Stream
 from ._errors import Refused
 from ._request import JSON, Request, check_options, encode, given, path, query_string
 from ._results import Page, Record, Records, Table, read_metadata, read_page, read_record, read_value, with_headers
-from ._session import Response, Session, log
+from ._session import Response, Session
 
 Selector = Mapping[str, object]
 
@@ -89,7 +89,7 @@ def query(
             resume = None
             restarts += 1
             continue
-        result = _result(response)
+        result = _result(session, response)
         if not (resume := result.get("scan", {}).get("resume")):
             return read_page(result)
 
@@ -110,12 +110,13 @@ def matches(
 def sql(session: Session, select: str, *parameters: object, seconds: int | None = None) -> Call[Table]:
     """Run a SELECT. `seconds` raises the server's time limit."""
     body = encode({"sql": select, "params": parameters, **({} if seconds is None else {"seconds": seconds})})
-    return _table((yield from session.send(Request("POST", "/v1/sql", JSON, body, delay=seconds or 0))))
+    return _table(session, (yield from session.send(Request("POST", "/v1/sql", JSON, body, delay=seconds or 0))))
 
 
 def statement(session: Session, name: str, /, **parameters: object) -> Call[Table]:
     """Run a named statement."""
-    return _table((yield from session.send(Request("GET", path("statements", name) + query_string(parameters)))))
+    request = Request("GET", path("statements", name) + query_string(parameters))
+    return _table(session, (yield from session.send(request)))
 
 
 def query_request(
@@ -130,18 +131,19 @@ def _list_page(session: Session, namespace: str, options: ListOptions) -> Call[d
     check_options(options, ListOptions)
     # Older servers do not know the parameter `values`, so its default is not sent.
     parameters = {**options, "limit": 1000, "values": None if options.get("values", True) else False}
-    return _result((yield from session.send(Request("GET", path("records", namespace) + query_string(parameters)))))
+    request = Request("GET", path("records", namespace) + query_string(parameters))
+    return _result(session, (yield from session.send(request)))
 
 
-def _result(response: Response) -> dict[str, Any]:
+def _result(session: Session, response: Response) -> dict[str, Any]:
     result = response.json()
     for warning in result.get("warnings", []):
-        log.warning("%s", warning["message"])
+        session.warn(warning["message"])
     return with_headers(result, response.headers)
 
 
-def _table(response: Response) -> Table:
-    result = _result(response)
+def _table(session: Session, response: Response) -> Table:
+    result = _result(session, response)
     if result.get("cut"):
         detail = f"the result exceeds the limit after {len(result['rows'])} rows; read it in parts with WHERE and LIMIT"
         raise Refused(413, {"code": "limit", "detail": detail})

@@ -4,7 +4,7 @@
 import base64
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -57,10 +57,12 @@ class Record(Result):
     expires: datetime | None = None
     numbers: list[Number] = field(default_factory=list)
     raw: dict[str, Any] = field(default_factory=dict, repr=False, compare=False)
+    joined: list["Record"] = field(default_factory=list, repr=False)
 
 
 class Records(list[Record], Result):
-    def __init__(self) -> None:
+    def __init__(self, records: Iterable[Record] = ()) -> None:
+        super().__init__(records)
         self.raw = {}
 
     @property
@@ -171,6 +173,7 @@ def read_record(raw: dict[str, Any]) -> Record:
         expires=read_time(raw.get("expires")),
         numbers=[Number(one["series"], one["number"]) for one in raw.get("numbers", [])],
         raw=raw,
+        joined=list(map(read_record, raw.get("joined", []))),
     )
 
 

@@ -21,6 +21,8 @@ log = logging.getLogger("holdfast")
 BODY_BYTES_MAX = 128 << 20
 DISCOVERY_SECONDS = 30.0
 _DISCOVERED_MAX = 64
+_WARNING_SECONDS = 3600.0
+_WARNINGS_MAX = 256
 _NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 
 
@@ -35,7 +37,7 @@ class Response:
 
 
 class Session:
-    """Threads may share a session, because it only ever replaces its lists whole."""
+    """Threads may share a session, because it only ever replaces its collections whole."""
 
     def __init__(self, servers: Sequence[str], token: str | None, patience: float, timeout: float) -> None:
         if not servers or not all(map(_is_url, servers)):
@@ -47,6 +49,14 @@ class Session:
         self.servers = self._seeds = [server.rstrip("/") for server in servers]
         self.timeout = timeout
         self._discovered_at = -math.inf
+        self._warned_at: dict[str, float] = {}
+
+    def warn(self, text: str, context: str = "") -> None:
+        """Log a warning unless it was logged recently, because a server repeats it in every response."""
+        now = time.monotonic()
+        if now > self._warned_at.get(text, -math.inf) + _WARNING_SECONDS:
+            self._warned_at = dict([*self._warned_at.items(), (text, now)][-_WARNINGS_MAX:])
+            log.warning("%s%s", context, text)
 
     def discover(self) -> Call[None]:
         """Learn the site's servers from the first that responds, and prefer that one."""
@@ -95,7 +105,7 @@ class Session:
         head: httpx.Response = yield Send(request.method, server, request.target, headers, request.body, request.delay)
         for name in ("Mesh-Warning", "Mesh-Partial"):
             if name in head.headers:
-                log.warning("%s %s: %s: %s", request.method, request.target, name, head.headers[name])
+                self.warn(head.headers[name], f"{request.method} {request.target}: {name}: ")
         body = b"" if streams and head.is_success else (yield from _read_body())
         return Response(head.status_code, head.headers, body)
 
