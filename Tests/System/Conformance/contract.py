@@ -29,7 +29,7 @@ CALLS = {
 
 WITHOUT_CALL = {
     "GET /v1/acknowledgements/.*": "Only one server knows the URL. Repeating the write with its key waits again.",
-    "GET /v1/conflicts": "Operators resolve conflicts, in the console or with meshctl.",
+    "GET /v1/conflicts": "It serves the console and meshctl. Applications see `siblings` on each record.",
     "POST /v1/batch/dry-run": "It serves imports.",
     "POST /v1/changes.*": "The paged feed serves connectors.",
     "GET /v1/statements|(PUT|DELETE) /v1/statements/.*": "Operators manage statements.",
@@ -39,8 +39,8 @@ WITHOUT_CALL = {
 OMITTED = {
     r".* (get|get_file|list|query) option If-(None-)?Match": "The clients keep no cache to validate.",
     r".* option Last-Event-ID": "It is how EventSource resumes. The clients resume by themselves.",
-    r".* (get option (siblings|after)|get_file option upload)": "Operators resolve conflicts.",
-    r".* get_file option (If-)?Range": "A download sets these when it resumes.",
+    r".* (get option (siblings|after)|get_file option upload)": "The clients only count siblings; HTTP reads them.",
+    r".* get_file option (If-)?Range": "The call fetches a whole file. Python has no call for a part of one.",
     r".* list (option limit|member next)": "The call reads all pages.",
     r".* list option (order|select|text|facets|total|page|scan)": "These turn a list into a query.",
     r".* query member scan\.resume": "The call runs a scan to its end.",
