@@ -3,7 +3,6 @@
 
 /** @type {Record<string, (text: string) => unknown>} */
 const headerDecoders = {
-  siblings: Number,
   numbers: JSON.parse,
   writes: text => Object.fromEntries(
     [...text.matchAll(/(\w+)=(\d+)/g)].map(([, name, count]) => [name, Number(count)])),
@@ -37,4 +36,5 @@ export const metadataOf = reply => resultOf(reply, {
   // A proxy that compresses the body marks its tag as weak, and a weak tag meets no condition.
   etag: reply.headers.get('ETag')?.replace(/^W\//, '') ?? '',
   content_type: reply.headers.get('Content-Type') ?? '',
+  siblings: Number(reply.headers.get('Mesh-Siblings')),
 });

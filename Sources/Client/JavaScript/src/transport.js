@@ -33,11 +33,9 @@ export class Transport {
       const pause = (this.#resumesAt.get(server) ?? 0) - performance.now();
       if (pause > 0) await sleep(pause, call.signal);
       const reply = await this.#exchange(server, call);
-      if (reply.status < 400) {
-        const warning = reply.headers.get('Mesh-Warning');
-        if (warning) this.#settings.warn(warning);
-        return reply;
-      }
+      const warning = reply.headers.get('Mesh-Warning');
+      if (warning) this.#settings.warn(warning);
+      if (reply.status < 400) return reply;
       if (reply.status !== 429) throw refusalOf(reply);
       const seconds = Math.min(Number(reply.headers.get('Retry-After')) || 1, 60);
       const resumesAt = performance.now() + seconds * 1000;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks what a driver cannot express: mistaken options, and the other ways to run a scan.
-/* global process */
+/* global process, Response */
 import assert from 'node:assert/strict';
 import { Site } from 'holdfast-client';
 
@@ -56,7 +56,20 @@ async function runsScansToTheirEnd() {
   assert.deepEqual(keys, matches);
 }
 
+async function readsSparseResponses() {
+  const { fetch } = globalThis;
+  const get = response => {
+    globalThis.fetch = async (url, init) => url.endsWith('/sparse') ? response : fetch(url, init);
+    return site.get('photos', 'sparse');
+  };
+  assert.equal((await get(Response.json(1))).siblings, 0);
+  const headers = { 'Mesh-Warning': 'stale' };
+  assert.equal(await get(Response.json({ code: 'not_found' }, { status: 404, headers })), null);
+  assert.equal(warnings.at(-1), 'stale');
+}
+
 await neverDropsACondition();
 await onlyWarnsOfWhatWasReleased();
 await runsScansToTheirEnd();
+await readsSparseResponses();
 site.close();
