@@ -8,11 +8,13 @@ package enum PagePort {
     private static let distance: UInt16 = 10_000
 
     package static func of(apiPort: UInt16) -> UInt16 {
-        apiPort <= .max - distance ? apiPort + distance : apiPort - distance
+        // Browsers refuse port 10080 (Fetch Standard, "Port blocking").
+        if apiPort == 80 { return 10_081 }
+        return apiPort <= .max - distance ? apiPort + distance : apiPort - distance
     }
 
     /// The API ports that have this page port.
     package static func apiPorts(of port: UInt16) -> [UInt16] {
-        [port &- distance, port &+ distance].filter { of(apiPort: $0) == port }
+        [port &- distance, port &+ distance, 80].filter { of(apiPort: $0) == port }
     }
 }

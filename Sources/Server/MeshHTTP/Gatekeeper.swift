@@ -39,7 +39,7 @@ struct Gatekeeper: Sendable {
         {
             throw Problem(
                 .unauthorised,
-                "a valid token is required, because the request seems to come through a proxy (\(evidence))"
+                "a valid token is required, because the request seems to come through a proxy (\(evidence)); a local program can instead call localhost with HTTP/1.1"
             )
         }
         return .local

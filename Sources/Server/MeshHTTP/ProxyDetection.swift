@@ -13,8 +13,8 @@ enum ProxyDetection {
         if let name = FieldName.proxyHeaders.first(where: { request.headers.has($0) }) {
             return "the header \(name.text)"
         }
-        // This is all that marks nginx's bare `proxy_pass`. HTTP/1.0 closes by default, so direct
-        // clients rarely ask for it.
+        // This is all that marks nginx's bare `proxy_pass`. PHP 7's streams send the same fields
+        // in the same order, so no narrower test spares them.
         if request.isHTTP10, request.headers[.connection] == "close" {
             return "HTTP/1.0 with Connection: close"
         }

@@ -24,12 +24,13 @@ def test_only_browsers_move_and_they_keep_the_api(server):
         assert (stayed.body, stayed.headers["Content-Security-Policy"]) == (b"Soup", "sandbox")
     for host, pages in [
         (f"127.0.0.1:{server.http_port}", f"127.0.0.1:{server.page_port}"),
-        ("localhost", "localhost:10080"),
+        ("localhost", "localhost:10081"),
         ("[::1]:55535", "[::1]:65535"),
         ("localhost:55536", "localhost:45536"),
     ]:
         moved = server.get(f"{PAGE}?a=%20", NAVIGATION | {"Host": host})
         assert (moved.status, moved.headers["Location"]) == (307, f"http://{pages}{PAGE}?a=%20")
+        assert server.get("/v1/servers", {"Host": host, "Origin": f"http://{pages}"}).status == 200
     page = request(server.page_port, "GET", PAGE, headers=NAVIGATION)
     assert (page.body, page.headers["Content-Security-Policy"]) == (b"Soup", None)
     assert request(server.page_port, "GET", "/v1/records/menu").status == 200
