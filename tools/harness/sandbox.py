@@ -10,6 +10,7 @@ import socket
 import subprocess
 import tempfile
 import time
+from collections import deque
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Self, TypeVar
@@ -21,8 +22,9 @@ SWIFT_TESTS: Path = TOP / ".build/debug/holdfastPackageTests.xctest"
 T = TypeVar("T")
 
 # Below the kernel's ephemeral range, so an outgoing connection cannot take the port of a stopped server.
-# The next 10,000 are the servers' page ports.
-_ports: list[int] = random.SystemRandom().sample(range(10_000, 20_000), 10_000)
+# The next 10,000 are the servers' page ports. Browsers refuse port 10080.
+_ports: deque[int] = deque(random.SystemRandom().sample(range(10_100, 20_000), 9_900))
+_reserved: deque[int] = deque()
 
 
 @functools.cache
@@ -32,18 +34,25 @@ def _reservations() -> int:
 
 
 def free_port() -> int:
-    """Return a loopback port that is free for TCP and UDP and that no running process was given before."""
+    """Return a loopback port that is free for TCP and UDP and not among the last 1,000 of any running process."""
     reservations = _reservations()
-    while True:
-        port = _ports.pop()
+    for _ in range(len(_ports)):
+        if len(_reserved) > 1000:
+            _ports.append(_reserved.popleft())
+            fcntl.lockf(reservations, fcntl.LOCK_UN, 1, _ports[-1])
+        port = _ports.popleft()
         with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
             try:
                 fcntl.lockf(reservations, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
                 tcp.bind(("127.0.0.1", port))
                 udp.bind(("127.0.0.1", port))
             except OSError:
+                fcntl.lockf(reservations, fcntl.LOCK_UN, 1, port)
+                _ports.append(port)
                 continue
+        _reserved.append(port)
         return port
+    raise AssertionError("no port is free")
 
 
 def eventually(probe: Callable[[], T | None], what: str, seconds: float = 60) -> T:
