@@ -3,6 +3,7 @@
 
 import os
 import sys
+import time
 
 from holdfast import PendingBatch, Queue, Site, increment
 
@@ -14,6 +15,14 @@ with Site(OFFLINE, ANNA, timeout=0) as site, Queue(site, PATH) as queue:
     assert queue.pending()[0] == PendingBatch(cancelled, [increment("stock", "python", 100)], sent=False)
     assert queue.cancel(queue.pending()[0])
     assert not queue.cancel(cancelled)
+
+with Site(OFFLINE, ANNA, timeout=0) as site, Queue(site, "emptied.queue") as queue:
+    cancelled = queue.add([increment("stock", "python", 100)])
+    while not queue.trouble:
+        time.sleep(0.05)
+    assert queue.cancel(cancelled)
+    while queue.trouble:
+        time.sleep(0.05)
 
 if os.fork() == 0:
     Queue(Site(ONLINE, ANNA, patience=20), PATH, on_delivered=lambda *_: os._exit(0)).flush(60)

@@ -2,8 +2,10 @@
 """A durable queue for writes that can wait until a server is available."""
 
 import json
+import math
 import os
 import threading
+import time
 from collections.abc import Callable, Sequence
 from typing import Self, Unpack
 
@@ -19,6 +21,7 @@ from ._writes import WriteOptions, batch_request
 # These concern the client or a server, so every later batch would get them too.
 _NOT_OF_THE_BATCH = {"unauthorised", "revoked", "host_refused", None}
 _RETRY_SECONDS = 1.0
+_RECENT_SECONDS = 1.0
 
 
 class Queue:
@@ -42,6 +45,8 @@ class Queue:
         self._site = site
         self._on_delivered = on_delivered
         self._in_flight: int | None = None
+        self._identity: str | None = None
+        self._delivered_at = -math.inf
         self._outbox = Outbox(path, max_bytes)
         self._changed = threading.Condition()
         self._closed = threading.Event()
@@ -125,12 +130,15 @@ class Queue:
 
     def _send_first(self) -> None:
         with self._changed:
+            if not self._outbox.first():
+                self.trouble = None
             self._changed.wait_for(lambda: self._closed.is_set() or self._outbox.first())
         if self._closed.is_set():
             return
         # This is also a probe, so the batch stays cancellable while no server responds.
-        identity = self._site._identify()
-        if not (first := self._claim_first(identity)):
+        if time.monotonic() > self._delivered_at + _RECENT_SECONDS:
+            self._identity = self._site._identify()
+        if not (first := self._claim_first(self._identity)):
             return
         batch, request = first
         try:
@@ -140,6 +148,7 @@ class Queue:
                 self._in_flight = None
                 self._changed.notify_all()
         if written is not None:
+            self._delivered_at = time.monotonic()
             self._finish(batch, request, written)
 
     def _claim_first(self, identity: str | None) -> tuple[int, Request] | None:
