@@ -102,6 +102,32 @@ class Queues(unittest.TestCase):
         self.js("site.flush()")
         self.assertEqual(self.value("carts/routed"), "old")
 
+    def test_published_channels_that_share_a_token_have_separate_queues(self):
+        self.open(self.anna, "/content/till/")
+        self.js("await site.put('stock', 'not-a-register', 1, atOnce), site.flush()")
+        self.js("faults.offline = true, site.put('carts', 'channel', 1, atOnce)")
+        counts = "[await site.waiting(), (await site.refused()).length]"
+        for path, expected in ("/content/kitchen/", [0, 0]), ("/content/till/tables/4", [1, 1]):
+            self.open(self.anna, path, offline=True)
+            self.assertEqual(self.js(counts), expected)
+
+    def test_a_write_needs_no_probe_just_after_a_response(self):
+        self.open(self.anna)
+        self.js("window.now = performance.now(), performance.now = () => now, 0")
+        put = "await site.put('carts', 'burst', 1), await site.flush(), probes"
+        probes = self.js(put)
+        self.assertEqual(self.js(put), probes)
+        self.assertEqual(self.js(f"now += 2000, {put}"), probes + 1)
+
+    def test_a_write_whose_token_has_ended_waits_and_can_be_cancelled(self):
+        self.open(self.token("dora"))
+        self.js("await site.put('carts', 'ended', 1), site.flush()")
+        self.server.ctl("token", "revoke", "dora")
+        self.until("site.get('carts', 'ended').then(() => false, error => error.status === 401)")
+        self.js("site.ontrouble = error => { window.trouble = error.code; }, site.put('carts', 'ended', 2, atOnce)")
+        self.until("window.trouble === 'unauthorised'")
+        self.assertTrue(self.js("site.cancel((await site.pending())[0])"))
+
     def test_a_write_waits_for_its_owner_and_counts_once_under_a_renewed_token(self):
         carla = self.token("carla")
         self.open(carla, loseResponse=True)
@@ -153,7 +179,7 @@ class Queues(unittest.TestCase):
         self.js("connections.forEach(one => one.close()), connections.clear()")
         self.until("connections.size > 1")
         self.js("faults.offline = false")
-        eventually(lambda: self.value("carts/errors") == 2, "the delivery", 20)
+        eventually(lambda: self.value("carts/errors") == 2, "the delivery")
         self.js("site.flush()")
         self.assertEqual((self.value("carts/errors"), self.js("requests")), (2, 1))
 
@@ -161,13 +187,14 @@ class Queues(unittest.TestCase):
         self.open(self.anna, offline=True)
         self.js("site.put('carts', 'unreadable', 1, atOnce)")
         self.open(self.anna, storageErrors=8)
-        eventually(lambda: self.value("carts/unreadable"), "the delivery", 20)
+        eventually(lambda: self.value("carts/unreadable"), "the delivery")
 
     def test_a_write_during_an_outage_can_be_cancelled_or_gets_its_receipt_later(self):
         self.open(self.anna)
         self.js("await site.put('carts', 'before', 1), site.flush()")
         self.server.stop(signal.SIGKILL)
         try:
+            self.js("window.now = performance.now.bind(performance), performance.now = () => now() + 1000, 0")
             self.js("site.ontrouble = () => { window.hasTried = true; }, 0")
             self.js("site.increment('stock', 'a b/increment', 2, atOnce)")
             self.js("site.put('carts', 'bytes', Uint8Array.of(255), { ttl: '1h', ...atOnce })")

@@ -4,6 +4,7 @@ import { Unreachable } from './errors.js';
 import { Watchdog } from './watchdog.js';
 
 const discoveryInterval = 30_000;
+const recentInterval = 1000;
 const serversMax = 64;
 
 /** Knows the servers of the site, and which of them respond. */
@@ -26,6 +27,7 @@ export class Directory {
   #current = null;
   /** @type {string | null} */
   #lastFailed = null;
+  #succeededAt = -Infinity;
   #refreshedAt = -Infinity;
   /** @type {Promise<unknown>} */
   #refreshing = Promise.resolve();
@@ -58,12 +60,15 @@ export class Directory {
     return [...all];
   }
 
+  get hasJustSucceeded() { return performance.now() - this.#succeededAt < recentInterval; }
+
   /** @param {string} server */
   isCurrent(server) { return server === this.#current; }
 
   /** @param {string} server */
   succeeded(server) {
     this.#current = server;
+    this.#succeededAt = performance.now();
     if (this.#lastFailed === server) this.#lastFailed = null;
   }
 
@@ -71,6 +76,7 @@ export class Directory {
   failed(server) {
     if (this.#current === server) this.#current = null;
     this.#lastFailed = server;
+    this.#succeededAt = -Infinity;
   }
 
   /** @param {string} server */
@@ -121,6 +127,7 @@ export class Directory {
         failure = error;
       }
     }
+    this.#succeededAt = -Infinity;
     throw new Unreachable(failure);
   }
 

@@ -61,6 +61,9 @@ export class Identity {
 
   /** Asks for the identity. Throws unless a server responds and accepts the token. */
   async verify() {
+    const { directory, settings } = this.#failover;
+    // A burst of writes would otherwise take two round trips for each.
+    if (this.#isVerified && settings.token && directory.hasJustSucceeded) return;
     try {
       const { text } = await this.#failover.round({ path: '/v1/whoami' });
       const { identity, mesh, site, kind, token } = JSON.parse(text);

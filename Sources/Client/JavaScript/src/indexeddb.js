@@ -96,10 +96,14 @@ const unlessHung = operation => new Promise((resolve, reject) => {
   operation.then(resolve, reject).finally(() => clearTimeout(timer));
 });
 
-/** The default queue holds the writes of all identities, whose idempotency keys may coincide. */
-export const indexedOriginQueue = () => ({
-  waiting: new IndexedTable('holdfast-queue', 'writes', { keyPath: 'number', autoIncrement: true }),
-  refused: new IndexedTable('holdfast-refused', 'refused', { keyPath: 'id' }),
+/**
+ * The default queue holds the writes of all identities, whose idempotency keys may coincide.
+ * @param {string} scope the path of a published channel, or empty
+ */
+export const indexedOriginQueue = scope => ({
+  waiting:
+    new IndexedTable(`holdfast-queue${scope}`, 'writes', { keyPath: 'number', autoIncrement: true }),
+  refused: new IndexedTable(`holdfast-refused${scope}`, 'refused', { keyPath: 'id' }),
 });
 
 /**

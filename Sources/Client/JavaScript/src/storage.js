@@ -31,9 +31,11 @@ const withFallback = ({ waiting, refused }, warn) =>
  */
 function originQueue(warn) {
   const path = location.pathname.split('/').slice(0, 3).join('/');
+  // One published application must not receive the results and refusals of another.
+  const scope = path.startsWith('/content/') ? path : '';
   /** @param {'waiting' | 'refused'} kind */
   const chain = kind => new ChainedTable(
-    new MemoryFallback(indexedOriginQueue()[kind], warn),
+    new MemoryFallback(indexedOriginQueue(scope)[kind], warn),
     async () => (await formerTables(path, kind)).map(table => new MemoryFallback(table, warn)));
   return { waiting: chain('waiting'), refused: chain('refused'), isOfOrigin: true };
 }

@@ -110,7 +110,7 @@ interface RowTable extends Omit<Api.Table, 'replace'>, Partial<Pick<Api.Table, '
 interface QueueTables {
   waiting: RowTable;
   refused: RowTable;
-  /** Whether this is a browser's default queue, which all users and applications share. */
+  /** Whether this is a browser's default queue, which all users share. */
   isOfOrigin?: boolean;
 }
 

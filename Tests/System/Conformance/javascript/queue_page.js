@@ -3,9 +3,10 @@
 /* global DOMException, IDBDatabase, indexedDB, window */
 
 export async function start(library, options, faults) {
-  Object.assign(window, { faults, delivered: [], warnings: [], connections: new Set() });
+  Object.assign(window, { faults, probes: 0, delivered: [], warnings: [], connections: new Set() });
   const { fetch } = window;
   window.fetch = async (url, request) => {
+    if (url.endsWith('/v1/whoami')) window.probes++;
     if (faults.offline) throw new TypeError('offline');
     const response = await fetch(url, request);
     if (!faults.loseResponse || !request.body) return response;
