@@ -104,7 +104,8 @@ async function resumesADownload() {
   // The file exceeds the sockets' buffers, so the server dies before it has sent everything.
   const content = randomBytes(12 << 20);
   const site = open();
-  await site.putFile('photos', 'large', content, { type: 'text/plain', ...copied });
+  const stored = await site.putFile('photos', 'large', content, { type: 'text/plain', ...copied });
+  assert.ok(stored.reached, JSON.stringify(stored));
   assert.equal(await site.getFile('photos', 'missing'), null);
   const file = await site.getFile('photos', 'large', { start: 5, end: content.length - 5 });
   assert.equal(file.size, content.length);
