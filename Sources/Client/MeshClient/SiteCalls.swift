@@ -30,25 +30,23 @@ extension SiteClient {
     }
 
     /// Reads all pages into memory. The feed from the result's `cursor` misses no change.
-    ///
-    /// - Parameter limit: applies to each page.
     public func list(
         _ namespace: String, prefix: String = "", after: String? = nil, site: String? = nil,
         values: Bool = true, within limit: Duration = .seconds(10)
     ) async throws -> RecordsView {
-        func page(after key: String?) async throws -> RecordsView {
-            try await ask(within: limit) {
-                try await $0.list(namespace, prefix: prefix, after: key, site: site, values: values)
+        // A failover starts again, because the next server may lack records that the cursor covers.
+        try await ask(within: limit) { client in
+            var all: RecordsView = try await client.list(
+                namespace, prefix: prefix, after: after, site: site, values: values)
+            while let next = all.next {
+                let more: RecordsView = try await client.list(
+                    namespace, prefix: prefix, after: next, site: site, values: values)
+                all.records += more.records
+                all.next = more.next
+                all.add(more.warnings)
             }
+            return all
         }
-        var all: RecordsView = try await page(after: after)
-        while let next = all.next {
-            let more: RecordsView = try await page(after: next)
-            all.records += more.records
-            all.next = more.next
-            all.add(more.warnings)
-        }
-        return all
     }
 
     /// Runs one `SELECT`.

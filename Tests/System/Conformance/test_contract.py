@@ -263,6 +263,20 @@ def test_a_scan_runs_to_its_end_although_the_server_forgets_it(client, matches):
     assert statuses[:2] == [200, 412]
 
 
+def test_a_swift_list_takes_its_cursor_and_all_pages_from_one_attempt(server, matches):
+    targets = []
+
+    def fail_second_page(request):
+        targets.append(request.line)
+        return Message(503, {}, b"") if len(targets) == 2 else client.tap.forward(request)
+
+    with Client("swift", server) as client:
+        client.tap.respond = fail_second_page
+        keys = client.driver.call("list", namespace="many", after=f"{SCANNED - 601:05}", values=False)
+    assert keys == [f"{n:05}" for n in range(SCANNED - 600, SCANNED)]
+    assert targets[:2] == targets[2:]
+
+
 def test_the_options_and_live_scans_of_javascript(server, matches):
     script = Path(__file__).with_name("javascript") / "contract.js"
     server.sandbox.run("/usr/bin/env", "node", script, url(server), json.dumps(SCAN), json.dumps(matches))
