@@ -107,6 +107,7 @@ public actor SiteClient {
         let deadline = ContinuousClock.now + limit
         let key: String = attempts.key
         var pause = Duration.milliseconds(50)
+        var earlier: (any Error)?
         while true {
             var failure: any Error = ClientError.unreachable("no server was tried")
             var isRetryable = false
@@ -119,8 +120,7 @@ public actor SiteClient {
             for url in urls where ContinuousClock.now < deadline {
                 // One attempt awaits its response for half of the time left, so another can follow.
                 // But a hasty last attempt must not put an unapplied write in doubt.
-                let isUnapplied: Bool = attempts.isUndecided && !attempts.mayBeApplied
-                let share: Duration = (isUnapplied ? limit : deadline - ContinuousClock.now) / 2
+                let share: Duration = (attempts.isUnapplied ? limit : deadline - .now) / 2
                 guard var client = client(url, min(timeout, share), key: key, attempts: attempts)
                 else {
                     continue
@@ -153,6 +153,9 @@ public actor SiteClient {
                     demote(url)
                 }
             }
+            // The deadline may have ended the round before the server that knows the token.
+            if let earlier, deadline <= .now, !failure.supersedes(earlier) { throw earlier }
+            earlier = failure
             if let refuser { await discover(at: refuser) }
             if urls.count > knownCount, ContinuousClock.now < deadline { continue }
             if let outdated, !mayBeOverruled { throw outdated }

@@ -17,6 +17,7 @@ final class WriteAttempts: Sendable {
         var unanswered: Int
         /// Whether a server has responded `outcome_unknown`.
         var isUndecided: Bool = false
+        var wasDeclined: Bool = false
     }
 
     /// The idempotency key of the write that the caller repeats. A new key would write twice.
@@ -33,6 +34,8 @@ final class WriteAttempts: Sendable {
     /// Whether an attempt may have been applied, in which case the next must send `Mesh-Retry`.
     var mayBeApplied: Bool { state.withLock { $0.unanswered > 0 } }
     var isUndecided: Bool { state.withLock { $0.isUndecided } }
+    /// Whether attempts have reached a server, and none of them can take effect.
+    var isUnapplied: Bool { state.withLock { $0.wasDeclined && $0.unanswered == 0 } }
 
     func recordSending(key: String) {
         state.withLock { state in
@@ -47,6 +50,7 @@ final class WriteAttempts: Sendable {
         guard hadNoEffect || code == .outcomeUnknown else { return }
         state.withLock { state in
             state.unanswered -= 1
+            state.wasDeclined = true
             if code == .outcomeUnknown { state.isUndecided = true }
         }
     }

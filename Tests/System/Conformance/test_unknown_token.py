@@ -2,6 +2,7 @@
 """During an upgrade, only some servers know a delegated token. The others' 401 must not hide their responses."""
 
 import json
+import time
 from contextlib import ExitStack
 
 import pytest
@@ -31,6 +32,10 @@ def test_the_server_that_knows_the_token_decides(mesh, name):
             return refusal(405, "method")
         return refusal(401, "unauthorised")
 
+    def slowly_busy(_):
+        time.sleep(0.5)
+        return busy
+
     def connect(timeout_ms=20_000):
         client = Driver(name)
         stack.callback(client.kill)
@@ -47,5 +52,6 @@ def test_the_server_that_knows_the_token_decides(mesh, name):
         assert put("prices").get("code") == "forbidden"
         refusals.append(busy)
         assert "ok" in put("orders")
-        new.respond = lambda _: busy
-        assert put("orders", timeout_ms=500).get("error") == "unavailable"
+        new.respond = slowly_busy
+        # Swift waits for half of the timeout, even in the last attempt.
+        assert put("orders", timeout_ms=6000 if name == "swift" else 500).get("error") == "unavailable"
