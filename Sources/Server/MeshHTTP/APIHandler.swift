@@ -164,10 +164,10 @@ final class APIHandler: RequestHandler {
                 Response(status: .temporaryRedirect, headers: [.location: api + request.path]))
         }
         let access = try authenticate(request, for: &findings.observer)
-        if let warning = try resources.sites.warning(about: request.parameter("site")) {
-            findings.headers[.warning] = warning
-        }
+        let unknownSite: String? = try resources.sites.warning(about: request.parameter("site"))
+        if let unknownSite { findings.headers[.warning] = unknownSite }
         try countRequest(request, of: access)
+        try access.refuseGuestWrite(request, toUnknownSite: unknownSite)
         try countConnection(of: request, as: access)
         if audience == .content {
             throw Problem.notFound("this port serves only /content; the API is on http.listen")
@@ -258,7 +258,7 @@ final class APIHandler: RequestHandler {
             if problem == .unauthorised, let secret = Gatekeeper.secret(of: request) {
                 let refusal = try gate.tokens.refusal(of: secret)
                 observer.anonymousCaller = refusal.caller
-                if refusal.hasExpired { problem = .tokenExpired }
+                if let reason = refusal.reason { problem = Problem(.unauthorised, reason) }
             }
             try countRequest(request, of: .anonymous)
             throw problem

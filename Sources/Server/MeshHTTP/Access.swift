@@ -36,8 +36,6 @@ extension Access {
 extension Problem {
     static let unauthorised = Problem(
         .unauthorised, "a valid token is required (Authorization: Bearer …)")
-    static let tokenExpired: Problem = Problem(
-        .unauthorised, "the token has expired; a valid token is required")
     static let originRefused = Problem(
         .originRefused, "the request's origin is not listed in http.origins")
 

@@ -182,6 +182,32 @@ def test_a_clock_that_was_a_year_ahead_gives_no_long_life(mesh):
     server.stop()
     server.start()
     assert [send(server, token).status for token in (timely, early)] == [200, 401]
+    assert "clocks" in send(server, early).json()["detail"]
+
+
+def test_a_guest_cannot_invent_a_site(mesh):
+    server = mesh.join("centre")
+    server.start()
+    mesh.namespace(server, "orders", "register", "site", "any")
+    guest = delegate(server, create([server], "door", *INVITATION))
+    route = f"PUT /v1/records/orders/guests/{guest['name']}/1?site="
+    own = send(server, guest).json()["site"]
+    assert [send(server, guest, route + name, {}).status for name in (own, "nowhere")] == [201, 400]
+
+
+def test_slow_statements_of_guests_build_no_backlog(mesh):
+    server = mesh.join("centre")
+    server.start()
+    mesh.namespace(server, "menu", "register")
+    server.ctl("index", "create", "menu", "name")
+    endless = "WITH RECURSIVE n(i) AS (SELECT count(*) FROM menu UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
+    assert server.admin("PUT", "/v1/statements/slow", {"sql": endless}).status < 300
+    door = create([server], "door", *INVITATION, "_statements:r:slow")
+    with connect(server) as first, connect(server) as second, connect(server) as third:
+        for connection in (first, second, third):
+            connection.request("GET", "/v1/statements/slow", headers=bearer(door))
+        bodies = [connection.getresponse().read() for connection in (first, second, third)]
+    assert any(b"other guests" in body for body in bodies), bodies
 
 
 @pytest.mark.release

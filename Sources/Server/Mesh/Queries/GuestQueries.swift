@@ -7,9 +7,16 @@ package import MeshQuery
 extension QueryEngine {
     /// Runs the queries and statements of guests one at a time, so that a till waits for at most
     /// one of them.
-    func inTurn<Value>(of access: Access, _ run: () async throws -> Value) async rethrows -> Value {
+    func inTurn<Value>(of access: Access, _ run: () async throws -> Value) async throws -> Value {
         guard access.isGuest else { return try await run() }
-        return try await guestTurn.withPermit(run)
+        // A request stays queued after its client has left, so only this deadline ends a backlog.
+        let deadline: ContinuousClock.Instant = .now + .seconds(3)
+        return try await guestTurn.withPermit {
+            guard ContinuousClock.now < deadline else {
+                throw MeshError(.busy, "the queries of other guests took too long; try again")
+            }
+            return try await run()
+        }
     }
 }
 

@@ -57,11 +57,15 @@ struct SiteTokens {
         guard let delegation = SignedDelegation(secret: secret) else {
             return try storedToken(withHash: Blake2b.hash(Array(secret.utf8)))
         }
+        return try verified(delegation).flatMap { $0.isValid(at: store.nowMs) ? $0 : nil }
+    }
+
+    /// Checks everything but the time.
+    private func verified(_ delegation: SignedDelegation) throws -> AppToken? {
         guard let parent = try parent(of: delegation),
-            delegation.isSigned(in: store.identity.root.meshID),
-            let token = AppToken(delegation, parent: parent), token.isValid(at: store.nowMs)
+            delegation.isSigned(in: store.identity.root.meshID)
         else { return nil }
-        return token
+        return AppToken(delegation, parent: parent)
     }
 
     /// Returns nil unless the parent is valid here, and the issuer could store a token here now.
@@ -102,20 +106,25 @@ struct SiteTokens {
 
     /// Finds out who has presented a secret that was refused. The caller is nil for a delegated
     /// token, whose end is no sign of a fault.
-    func refusal(of secret: String) throws -> (caller: ClientMonitor.Caller?, hasExpired: Bool) {
+    func refusal(of secret: String) throws -> (caller: ClientMonitor.Caller?, reason: String?) {
+        let expired: String = "the token has expired; a valid token is required"
         if let delegation = SignedDelegation(secret: secret) {
-            return (nil, delegation.terms.period.upperBound <= store.nowMs)
+            if delegation.terms.period.upperBound <= store.nowMs { return (nil, expired) }
+            guard try verified(delegation)?.isValid(at: store.nowMs) == false else {
+                return (nil, nil)
+            }
+            return (nil, "the token is not valid yet; check the clocks of this site's servers")
         }
         let hash: Digest = Blake2b.hash(Array(secret.utf8))
         let cached: Cached = try cached()
-        if let name = cached.records.revoked[hash] { return (.revoked(name), false) }
+        if let name = cached.records.revoked[hash] { return (.revoked(name), nil) }
         let found: Entry? = cached.records.tokens.first {
             Sodium.equal($0.token.hash.array, hash.array)
         }
         guard let token = found?.token, !token.isValid(at: store.nowMs) else {
-            return (.unauthenticated, false)
+            return (.unauthenticated, nil)
         }
-        return (token.isForApp ? .expired(token.name) : .unauthenticated, true)
+        return (token.isForApp ? .expired(token.name) : .unauthenticated, expired)
     }
 
     /// A token grants no more than the server that created it has. Otherwise an ordinary server at

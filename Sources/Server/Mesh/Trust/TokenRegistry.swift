@@ -34,7 +34,7 @@ package struct TokenRegistry: Sendable {
     }
 
     package func refusal(of secret: String) throws -> (
-        caller: ClientMonitor.Caller?, hasExpired: Bool
+        caller: ClientMonitor.Caller?, reason: String?
     ) {
         try SiteTokens(store: store).refusal(of: secret)
     }
