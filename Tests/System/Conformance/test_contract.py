@@ -67,7 +67,7 @@ def matches(server):
 class Client(ExitStack):
     """A driver that reaches the server through a tap."""
 
-    def __init__(self, name, server):
+    def __init__(self, name, server, *spares):
         super().__init__()
         self.name = name
         self.library = "javascript" if name in BROWSERS else name
@@ -76,7 +76,7 @@ class Client(ExitStack):
         self.driver = Driver(name)
         self.callback(self.driver.kill)
         token = (self.folder / "token").read_text().strip()
-        self.driver.call("open", servers=[self.tap.url], token=token, patience_ms=30_000, timeout_ms=30_000)
+        self.driver.call("open", servers=[self.tap.url, *spares], token=token, patience_ms=30_000, timeout_ms=30_000)
 
     def attempt(self, call, options=None, **arguments):
         arguments = CALLS[call][1] | arguments
@@ -275,6 +275,14 @@ def test_a_swift_list_takes_its_cursor_and_all_pages_from_one_attempt(server, ma
         keys = client.driver.call("list", namespace="many", after=f"{SCANNED - 601:05}", values=False)
     assert keys == [f"{n:05}" for n in range(SCANNED - 600, SCANNED)]
     assert targets[:2] == targets[2:]
+
+
+@pytest.mark.parametrize("name", ["javascript", "python"])
+def test_a_list_from_two_servers_has_no_cursor(server, matches, name):
+    with Tap(server) as spare, Client(name, server, spare.url) as client:
+        client.tap.respond = lambda one: Message(503, {}, b"") if "after=" in one.line else client.tap.forward(one)
+        result = client.call("list", {"values": False}, namespace="many")
+    assert (len(result["records"]), result.get("cursor")) == (SCANNED, None)
 
 
 def test_the_options_and_live_scans_of_javascript(server, matches):

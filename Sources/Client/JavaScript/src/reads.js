@@ -63,11 +63,18 @@ export async function* listPages(failover, namespace, { prefix, after, values, s
 export async function joinPages(pages) {
   /** @type {Api.ListedRecord[]} */
   const all = [];
-  for await (const { records, members } of pages) {
+  const servers = new Set();
+  /** @type {{cursor?: string}} */
+  let first = {};
+  for await (const { server, records, members } of pages) {
     all.push(...records);
-    for (const [name, value] of Object.entries(members)) {
-      if (!(name in all)) Object.defineProperty(all, name, { value });
-    }
+    servers.add(server);
+    first = { ...members, ...first };
+  }
+  // Another server may lack records that the cursor covers.
+  if (servers.size > 1) delete first.cursor;
+  for (const [name, value] of Object.entries(first)) {
+    if (!(name in all)) Object.defineProperty(all, name, { value });
   }
   return all;
 }

@@ -311,7 +311,7 @@ export interface Value<T = any> extends Metadata {
   bytes: Uint8Array;
 }
 
-/** `changes` takes `cursor` as `since`, to continue where the list was read. */
+/** `changes` takes `cursor` as `since`, to continue where the list was read. A failover unsets it. */
 export type Records<T = any> = ListedRecord<T>[] & Caveats & { cursor?: string };
 
 export interface ListedRecord<T = any> extends Value<T> {

@@ -52,12 +52,15 @@ def get(session: Session, namespace: str, key: str, *, site: str | None = None) 
 def list_records(session: Session, namespace: str, **options: Unpack[ListOptions]) -> Call[Records]:
     """Return all records in key order."""
     result = Records()
+    servers: set[str] = set()
     while True:
-        page = yield from _list_page(session, namespace, options)
+        response = yield from _list_page(session, namespace, options)
+        page = _result(session, response)
+        servers.add(response.server)
         result.extend(map(read_record, page.pop("records")))
         options["after"] = page.pop("next", None)
-        # Only the first page's cursor misses no change.
-        result.raw = page | result.raw
+        # Only the first page's cursor misses no change, and another server may lack records that it covers.
+        result.raw = page | result.raw | ({"cursor": None} if len(servers) > 1 else {})
         if not options["after"]:
             return result
 
@@ -65,7 +68,7 @@ def list_records(session: Session, namespace: str, **options: Unpack[ListOptions
 def records(session: Session, namespace: str, **options: Unpack[ListOptions]) -> Stream[Record]:
     """Like `list`, with one page in memory at a time."""
     while True:
-        page = yield from _list_page(session, namespace, options)
+        page = _result(session, (yield from _list_page(session, namespace, options)))
         for raw in page["records"]:
             yield Emit(read_record(raw))
         if not page.get("next"):
@@ -127,12 +130,12 @@ def query_request(
     return Request("POST", path("query", namespace), JSON, encode(body))
 
 
-def _list_page(session: Session, namespace: str, options: ListOptions) -> Call[dict[str, Any]]:
+def _list_page(session: Session, namespace: str, options: ListOptions) -> Call[Response]:
     check_options(options, ListOptions)
     # Older servers do not know the parameter `values`, so its default is not sent.
     parameters = {**options, "limit": 1000, "values": None if options.get("values", True) else False}
     request = Request("GET", path("records", namespace) + query_string(parameters))
-    return _result(session, (yield from session.send(request)))
+    return (yield from session.send(request))
 
 
 def _result(session: Session, response: Response) -> dict[str, Any]:

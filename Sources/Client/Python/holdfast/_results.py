@@ -67,7 +67,7 @@ class Records(list[Record], Result):
 
     @property
     def cursor(self) -> str | None:
-        """Passing this as `since` starts the feed where the list was read."""
+        """Passing this as `since` starts the feed where the list was read. It is None after a failover."""
         return self.raw.get("cursor")
 
 

@@ -31,6 +31,7 @@ class Response:
     status: int
     headers: Mapping[str, str]
     body: bytes
+    server: str
 
     def json(self) -> Any:
         return json.loads(self.body)
@@ -107,7 +108,7 @@ class Session:
             if name in head.headers:
                 self.warn(head.headers[name], f"{request.method} {request.target}: {name}: ")
         body = b"" if streams and head.is_success else (yield from _read_body())
-        return Response(head.status_code, head.headers, body)
+        return Response(head.status_code, head.headers, body, server)
 
 
 def _is_url(text: object) -> bool:
