@@ -20,11 +20,11 @@ package final class RootDocument: Sendable {
     /// The maximum size of all versions together.
     package static let chainBytesMax = 48 << 10
 
-    /// In the first version's revoke keys, this marks a mesh whose published pages have their own
-    /// origin by default. Earlier releases refuse unknown fields, but take this for a key under
-    /// which no signature verifies, much as TLS signals through cipher suites (RFC 5746, §3.3).
+    /// In the first version's revoke keys, this marks a mesh that `hasSafeDefaults`. Earlier
+    /// releases refuse unknown fields, but take this for a key under which no signature verifies,
+    /// much as TLS signals through cipher suites (RFC 5746, §3.3).
     /// These bytes encode no point of the curve.
-    package static let separatePagesSignal: Bytes32 = Bytes32(filling: {
+    package static let safeDefaultsSignal: Bytes32 = Bytes32(filling: {
         $0.update(repeating: 0xfd, count: 32)
     })
 
@@ -42,8 +42,8 @@ package final class RootDocument: Sendable {
         package let enrolKeys: [Bytes32]
         /// Keys that sign revocations, ascending.
         package let revokeKeys: [Bytes32]
-        /// Whether the signed revoke keys include `separatePagesSignal`, which `revokeKeys` omits.
-        let signalsSeparatePages: Bool
+        /// Whether the signed revoke keys include `safeDefaultsSignal`, which `revokeKeys` omits.
+        let signalsSafeDefaults: Bool
         /// Nil for the first version.
         package let link: Link?
         /// The signed bytes.
@@ -73,8 +73,9 @@ package final class RootDocument: Sendable {
     package var name: String { current.name }
     package var enrolKeys: [Bytes32] { current.enrolKeys }
     package var revokeKeys: [Bytes32] { current.revokeKeys }
-    /// Whether the mesh was created with a separate origin for published pages as its default.
-    package var separatesPages: Bool { versions[0].signalsSeparatePages }
+    /// Whether the mesh was created after 0.3.0, and so has HTTP defaults that could break the
+    /// applications of an older mesh.
+    package var hasSafeDefaults: Bool { versions[0].signalsSafeDefaults }
 
     /// Whether the current version's allowlist is present. A new node gets it from its first peer.
     package var hasAllowlist: Bool { current.link.map { $0.allowlist == allowlist.hash } ?? true }

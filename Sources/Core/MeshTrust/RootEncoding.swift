@@ -128,8 +128,8 @@ extension RootDocument.Version {
         threshold = fields.threshold
         rootKeys = fields.roots
         enrolKeys = fields.enrol
-        revokeKeys = fields.revoke.filter { $0 != RootDocument.separatePagesSignal }
-        signalsSeparatePages = revokeKeys.count < fields.revoke.count
+        revokeKeys = fields.revoke.filter { $0 != RootDocument.safeDefaultsSignal }
+        signalsSafeDefaults = revokeKeys.count < fields.revoke.count
         link = fields.link
         self.body = body
         self.signatures = signatures

@@ -51,7 +51,7 @@ struct ServerProcess {
         setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
     }
 
-    /// Completes the API's settings with the default that the mesh was created with.
+    /// Completes the API's settings with the defaults that the mesh was created with.
     private func apiConfiguration() throws -> APIConfiguration {
         var api: APIConfiguration = settings.api
         api.logTail = { LogTail.all }
@@ -59,7 +59,8 @@ struct ServerProcess {
         try Sodium.start()
         // Opening the store explains a missing or corrupt root document, and ends the start.
         let root: RootDocument? = try? settings.mesh.directory.root()
-        guard api.usesPagePort == nil, root?.separatesPages == true,
+        api.refusesProbableProxies = root?.hasSafeDefaults == true
+        guard api.usesPagePort == nil, root?.hasSafeDefaults == true,
             let http: Listener = listeners.first(where: { $0.setting == "http.listen" })
         else { return api }
         // A default must not take a port that the settings give to another listener.

@@ -166,6 +166,9 @@ final class APIHandler: RequestHandler {
         let access = try authenticate(request, for: &findings.observer)
         let unknownSite: String? = try resources.sites.warning(about: request.parameter("site"))
         if let unknownSite { findings.headers[.warning] = unknownSite }
+        if let warning = gate.warning(about: request, with: access) {
+            findings.headers.add([.warning: warning])
+        }
         try countRequest(request, of: access)
         try access.refuseGuestWrite(request, toUnknownSite: unknownSite)
         try countConnection(of: request, as: access)

@@ -51,6 +51,8 @@ public struct APIConfiguration: Sendable {
     /// Whether browsers open published pages on the port of `listen` plus 10,000, which serves the
     /// API but not the console. Nil is like false, with a warning. `contentListen` overrides it.
     public var usesPagePort: Bool?
+    /// Whether a request that only resembles a proxy's loses loopback trust, or gets a warning.
+    package var refusesProbableProxies: Bool = false
     /// An additional `host:port` that serves metrics and health probes without a token.
     public var metricsListen: String?
 

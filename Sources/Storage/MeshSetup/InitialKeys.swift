@@ -24,7 +24,7 @@ package struct InitialKeys {
         root = RootDocument(
             name: name, created: created, threshold: threshold, roots: rootKeys,
             enrol: [enrol.publicKey.id],
-            revoke: [revoke.publicKey.id, RootDocument.separatePagesSignal])
+            revoke: [revoke.publicKey.id, RootDocument.safeDefaultsSignal])
     }
 
     /// The secret files of a key directory, before any encryption under a passphrase.

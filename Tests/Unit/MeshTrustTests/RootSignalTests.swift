@@ -7,7 +7,7 @@ import MeshTrust
 import Testing
 
 @Suite struct `The signal for separate pages` {
-    private let signal: Bytes32 = RootDocument.separatePagesSignal
+    private let signal: Bytes32 = RootDocument.safeDefaultsSignal
 
     @Test(arguments: [false, true])
     func `counts in the first version only and is never a key`(isNew: Bool) throws {
@@ -20,7 +20,7 @@ import Testing
             created: 2, threshold: 1, roots: keys, enrol: keys,
             revoke: isNew ? keys : keys + [signal], allowlist: Allowlist([]), signers: [key])
         for root in [first, rotated] {
-            #expect(root.separatesPages == isNew)
+            #expect(root.hasSafeDefaults == isNew)
             #expect(root.revokeKeys == keys)
         }
         #expect(!VerifyingKey(signal).isValid)
