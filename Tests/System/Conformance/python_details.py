@@ -30,6 +30,11 @@ class Details(unittest.TestCase):
             self.assertEqual(self.site.get("carts", key).value, value)
         self.assertEqual({one.key: one.value for one in self.site.records("carts", prefix="v/")}, values)
 
+    def test_calls_work_without_new_threads_as_when_the_interpreter_exits(self):
+        with mock.patch("threading.Thread.start", side_effect=RuntimeError("can't create new thread")):
+            self.site.put("carts", "till", "closed")
+            self.assertEqual(self.site.get("carts", "till").value, "closed")
+
     def test_text_is_stored_without_quotes(self):
         self.site.put("carts", "text/a", "süß", content_type="text/plain")
         self.site.batch([put("carts", "text/b", "süß", content_type="text/plain")])

@@ -3,16 +3,16 @@
 
 import asyncio
 import contextvars
-import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator
 from contextlib import AsyncExitStack, ExitStack, aclosing, closing, suppress
+from functools import partial
 from queue import Empty, SimpleQueue
 from typing import Any, BinaryIO
 
 import httpx
 
 from ._effects import Send, T
-from ._watchdog import Watch, Watchdog
+from ._watchdog import Watch, Watchdog, start_thread
 
 Part = httpx.Response | bytes
 
@@ -44,9 +44,12 @@ def exchange(http: httpx.Client, watchdog: Watchdog, send: Send, stack: ExitStac
     # Closing the file also ends an abandoned upload.
     content = send.body if isinstance(send.body, bytes) else stack.enter_context(send.body.open("rb"))
     stack.callback(demands.put, False)
-    arguments = (work, _receive(http, send, content, watch))
-    threading.Thread(target=contextvars.copy_context().run, args=arguments, name="holdfast", daemon=True).start()
-    return read(), read
+    parts = _receive(http, send, content, watch)
+    if start_thread(partial(contextvars.copy_context().run, work, parts)):
+        return read(), read
+    # Without a thread, only the timeouts of httpx end the request.
+    stack.callback(parts.close)
+    return next(parts), lambda: next(parts, b"")
 
 
 def _next_result(results: SimpleQueue[Part | BaseException], watch: Watch) -> Part | BaseException:

@@ -2,6 +2,7 @@
 """Gives `Liveness` the time, and sends the probes that it asks for."""
 
 import ssl
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -12,6 +13,17 @@ import httpx
 
 from ._effects import Send
 from ._liveness import Liveness, Wait
+
+
+def start_thread(function: Callable[[], None]) -> bool:
+    """Return whether the thread runs. An exiting interpreter refuses a new thread, or in 3.11 awaits it forever."""
+    if sys.is_finalizing():
+        return False
+    try:
+        threading.Thread(target=function, name="holdfast", daemon=True).start()
+    except RuntimeError:
+        return False
+    return True
 
 
 class Watch:
@@ -40,7 +52,7 @@ class Watch:
         # An unsent request ends by httpx's own timeout, whose error proves that it had no effect.
         while not ((verdict := self._liveness.check(wait, time.monotonic())).is_gone and self._is_sent):
             if verdict.probes:
-                threading.Thread(target=self._probe, name="holdfast-probe", daemon=True).start()
+                start_thread(self._probe)
             yield verdict.pause
 
     def heard(self) -> None:
