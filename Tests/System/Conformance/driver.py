@@ -57,7 +57,8 @@ class Driver:
         """Return the reply, which may be an error."""
         print(json.dumps({"op": op, **members}), file=self._process.stdin, flush=True)
         try:
-            return self._replies.get(timeout=60)
+            # The first reply includes the start of a browser with a new profile.
+            return self._replies.get(timeout=180 if op == "open" else 60)
         except queue.Empty:
             raise AssertionError(f"no reply to {op} {members}") from None
 

@@ -75,7 +75,8 @@ def launch(name, profile, url):
     command = [*COMMANDS[name].split(), url]
     if name == "chromium":
         command.append("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
-    environment = os.environ | {"HOME": str(profile)}
+    # Under sudo, Firefox refuses to start if a variable such as XDG_RUNTIME_DIR names another user's file.
+    environment = {"PATH": os.environ["PATH"], "TMPDIR": tempfile.gettempdir(), "HOME": str(profile)}
     return subprocess.Popen(command, cwd=profile, env=environment, stdin=subprocess.DEVNULL, stdout=sys.stderr)
 
 
