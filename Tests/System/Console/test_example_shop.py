@@ -141,9 +141,14 @@ class ExampleShop(ConsoleTest):
             bearer = {"Authorization": f"Bearer {secret}"}
             for path in baskets, f"{baskets}/guests/{guest['name']}/coat-navy/L", "/v1/records/sales":
                 self.assertEqual(request(port, "GET", path, None, bearer).status, 403)
+        claim = f"{baskets}/guests/{other['name']}/jumper-green/S"
+        self.assertEqual(request(port, "PUT", claim, {"state": "ready"}, bearer).status, 201)
 
         turn_to(kiosk)
-        self.see(code, "Raincoat, Navy, L", "Wool jumper, Green, M", within="#reservations")
+        self.see(code, "Raincoat, Navy, L", "Wool jumper, Green, M", "Wool jumper, Green, S", within="#reservations")
+        self.assertNotIn("To till", self.text("#reservations"))
+        self.assertEqual(request(port, "DELETE", claim, None, bearer).status, 200)
+        eventually(lambda: "Green, S" not in self.text("#reservations"), "the withdrawal")
         self.look("shop-reservations")
         self.find("//*[@aria-label='Ready: Raincoat, Navy, L']").click()
         self.find("//*[@aria-label='Decline: Wool jumper, Green, M']").click()
