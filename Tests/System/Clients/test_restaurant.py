@@ -181,6 +181,7 @@ class Restaurant(unittest.TestCase):
         self.bob("wifi", "up")
         self.assertEqual(self.bob.late(edit)["code"], "precondition_failed")
         self.bob.late(tea)
+        self.assertEqual(self.ann("open", tab).get("code"), "precondition_failed")
         self.assertEqual(self.pay(self.ann, (tab, self.ann.see("late/", {"dish": "tea"}), 300)), "refused")
         self.assert_paid_once("late")
 
@@ -262,9 +263,11 @@ class Restaurant(unittest.TestCase):
         eventually(lambda: self.records(self.a, "tabs", "web/1"), "its tab")
         first = self.ann.see("web/1/", {"dish": "soup"})
         with unlinked(self.centre):
+            self.assertEqual(self.pay(self.ann, ("web/1", first, 450)), "paid")
+        # Without NAT in between, the centre may have dialled the restaurant's ports.
+        with unlinked(*self.servers):
             self.assertFalse(is_confirmed("web/2"))
             self.assertFalse(at_the_restaurant("web/2"))
-            self.assertEqual(self.pay(self.ann, ("web/1", first, 450)), "paid")
         eventually(lambda: is_confirmed("web/2"), "the second order")
         eventually(lambda: self.records(self.b, "tabs", "web/2"), "its tab")
         second = self.kitchen.see("web/", {"dish": "soup"})
