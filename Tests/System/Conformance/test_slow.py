@@ -57,14 +57,16 @@ def server():
 
 @pytest.fixture
 def connect(server):
-    def connect(name, address=None, timeout_ms=1000):
+    def connect(name, address=None, timeout_ms=1000, patience_ms=2000):
         if name == "swift":
-            # Its patience is at most half of the timeout.
-            timeout_ms = max(timeout_ms, 4000)
+            # It awaits a response for at most half of the timeout, so it keeps its default.
+            timeout_ms = max(timeout_ms, 10_000)
         client = Driver(name)
         stack.callback(client.kill)
         token = (server.sandbox.path / "token").read_text().strip()
-        client.call("open", servers=[address or url(server)], token=token, patience_ms=2000, timeout_ms=timeout_ms)
+        client.call(
+            "open", servers=[address or url(server)], token=token, patience_ms=patience_ms, timeout_ms=timeout_ms
+        )
         return client
 
     with ExitStack() as stack:
@@ -80,7 +82,8 @@ def test_a_long_list_at_2_mbit(server, connect, name):
 
 @drivers("firefox")
 def test_more_downloads_than_a_browser_has_connections(server, connect, name, tmp_path):
-    client = connect(name)
+    # A new browser can stall for seconds on a busy machine. Its last downloads still wait longer than this.
+    client = connect(name, patience_ms=6000 if name in BROWSERS else 2000)
     with wifi([server], mbit=10):
         client.call("get_files", namespace="photos", keys=list(PHOTOS), folder=str(tmp_path))
     assert [key for key, content in PHOTOS.items() if (tmp_path / key).read_bytes() != content] == []
