@@ -114,6 +114,17 @@ def test_staff_keep_their_identity_and_take_receipt_numbers(site):
     assert send(site[0], delegate(site[0], parent, allow=["sales:a:a/"]), *sale).status == 403
 
 
+def test_a_guest_inherits_the_right_to_load_pages(site):
+    door = create(site, "poster", *INVITATION, "_content:r", "_sql:r")
+    assert delegate(site[0], door)["allow"][2:] == ["_content:r"]
+
+
+def test_a_guest_is_offered_no_poll_that_it_may_not_use(site):
+    guest = delegate(site[0], create(site, "window", *INVITATION))
+    late = send(site[0], guest, f"PUT /v1/records/orders/guests/{guest['name']}/1?ack=site:3&wait=0s", {})
+    assert (late.status, late.json().get("ask"), late.headers["Location"]) == (202, None, None)
+
+
 def test_size_and_rate_are_limited(site):
     parent = create(site, "limits", "_delegate:w", "orders:w")
     small, slow = delegate(site[0], parent, max_bytes=100), delegate(site[0], parent, rate=1)

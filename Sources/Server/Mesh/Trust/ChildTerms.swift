@@ -45,7 +45,7 @@ extension Delegation {
             throw MeshError(.forbidden, "an invitation cannot choose a name; omit it")
         }
         let name: String = try ChildTerms.name(request.name ?? randomName)
-        let allow: [String] = request.allow ?? parent.grants.filter { !$0.isBuiltIn }.map(\.text)
+        let allow: [String] = request.allow ?? parent.grants.filter(Self.mayHold).map(\.text)
         let grants: [AppGrant] = try allow.map { try Self.grant($0, for: name) }
         try ChildTerms.require(grants, for: name, from: parent)
         let ceiling: (seconds: Int, limits: Limits) = parent.delegationCeiling

@@ -73,17 +73,18 @@ final class WriteResource: Sendable {
         let isMinimal = call.prefersMinimal && !isNumbered
         let applied: [String] =
             (isMinimal ? ["return=minimal"] : []) + (skipsUnchanged ? [WriteCounts.preference] : [])
+        let mayPoll: Bool = !call.access.isGuest
         return submit(prepared) { [self] result in
             var headers: Fields = [:]
             headers[.warning] = warning
             if !applied.isEmpty { headers[.preferenceApplied] = applied.joined(separator: ", ") }
             if skipsUnchanged { headers[.writeCounts] = result.counts.header }
             guard isMinimal else {
-                return response(result, tags: result.versions, headers: headers)
+                return response(result, tags: result.versions, mayPoll: mayPoll, headers: headers)
             }
             return result.acknowledgement.isReached
                 ? Response(status: .noContent, headers: headers)
-                : response(result, tags: [], headers: headers)
+                : response(result, tags: [], mayPoll: mayPoll, headers: headers)
         }
     }
 
@@ -131,6 +132,7 @@ final class WriteResource: Sendable {
     func responder(to call: Call) throws -> @Sendable (MeshWriteResult) -> Response {
         let isPut = call.request.method == .PUT
         let warning = try self.warning(about: call.site, in: CollectionOfOne(call.name), call)
+        let mayPoll: Bool = !call.access.isGuest
         return { [self] result in
             let tags = result.versions
             guard let tag = tags.first else { return Response(status: .noContent) }
@@ -138,7 +140,7 @@ final class WriteResource: Sendable {
             if let warning { headers[.warning] = warning }
             return response(
                 result, tags: tags, status: isPut && result.isNewKey ? .created : .ok,
-                headers: headers)
+                mayPoll: mayPoll, headers: headers)
         }
     }
 
@@ -190,10 +192,10 @@ final class WriteResource: Sendable {
     /// - Parameter status: used if the acknowledgement level was reached.
     private func response(
         _ result: MeshWriteResult, tags: [String], status: HTTPResponseStatus = .ok,
-        headers: consuming Fields
+        mayPoll: Bool, headers: consuming Fields
     ) -> Response {
         let (ack, values) = (acknowledgements.view(result.acknowledgement), result.counterValues)
-        let url = AcknowledgementResource.url(of: result.acknowledgement)
+        let url: String? = mayPoll ? AcknowledgementResource.url(of: result.acknowledgement) : nil
         if let url { headers[.location] = url }
         var json = JSONWriter()
         var view = WriteView(

@@ -5,7 +5,7 @@ enum DelegationSchemas {
     static let request: Schema = .object(
         [
             "name": .text("Replaces `{name}` in the grants. Default: a random name."),
-            "allow": .texts("Grants. Default: the caller's grants on ordinary namespaces."),
+            "allow": .texts("Grants. Default: all that the caller can pass on."),
             "ttl": .text("The lifetime, up to `24h`. Default: `4h`."),
             "max_bytes": .count("The largest record, batch or file. Default: 16,384."),
             "rate": .count("The most requests per second at each server. Default: 50."),
