@@ -41,7 +41,7 @@ def test_the_comparison_reports_breaking_edits_of_the_clients_and_allows_additio
         ("JavaScript/types/index.d.ts", "maxBytes?: number", "limit?: number"),
         ("JavaScript/types/index.d.ts", "waiting()", "waiting(needed: string, optional?: number)"),
         ("JavaScript/types/index.d.ts", "{ op: 'delete' }", "{ op: 'delete'; reason: string }"),
-        ("JavaScript/types/index.d.ts", "Uint8Array;\n  etag: string", "Uint8Array;\n  etag?: string"),
+        ("JavaScript/types/index.d.ts", "Caveats {\n  etag: string", "Caveats {\n  etag?: string"),
     ]:
         (copy / name).write_text((copy / name).read_text().replace(old, new))
     released = interface.read("*/interface.txt") & clients.collect(sandbox, TOP)
@@ -54,5 +54,5 @@ def test_the_comparison_reports_breaking_edits_of_the_clients_and_allows_additio
         "typescript fileQueue(2).maxBytes: number",
         "required typescript Site.waiting 1",
         "required typescript Site.batch(1)[] reason",
-        *(f"typescript {name}.etag is present" for name in ["Value", "ListedRecord", "FeedEvent"]),
+        *(f"typescript {name}.etag is present" for name in ["Value", "ListedRecord", "FeedEvent", "Download"]),
     }

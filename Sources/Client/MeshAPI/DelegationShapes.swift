@@ -4,7 +4,7 @@
 public struct DelegationRequest: Codable, Sendable, Equatable {
     /// The name replaces `{name}` in the prefixes of the grants. By default it is random.
     public var name: String?
-    /// By default, the token gets its parent's grants on ordinary namespaces.
+    /// By default, the token gets every grant that its parent can pass on.
     public var allow: [String]?
     /// The lifetime, such as `2h`.
     public var ttl: String?

@@ -279,6 +279,8 @@ class Table(ConsoleTest):
         self.visit("/data/menu?prefix=soup/11x")
         self.see("No records match.", "only for keys that start with salad/ or soup/11.")
         self.open(self.leeds, token(self.leeds, "till", ["orders:r:order/3"]))
+        # The tab would stay signed in, and other tests open this server without a token.
+        self.addCleanup(self.browser.execute_script, "sessionStorage.clear()")
         self.visit("/data/orders?site=york")
         self.see("These records belong to another site.")
         self.click("Show leeds")
