@@ -53,7 +53,7 @@ package struct SignedDocument: Hashable, Sendable {
         return status
     }
 
-    /// Verifies the signature, whoever owns the key.
+    /// Verifies the signature, but not that the key is trusted.
     package func isSigned(for context: SigningContext, in mesh: MeshID) -> Bool {
         let verifying = VerifyingKey(key)
         return verifying.isValid && verifying.verify(signature, of: body, for: context, in: mesh)

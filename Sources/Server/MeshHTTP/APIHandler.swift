@@ -170,7 +170,6 @@ final class APIHandler: RequestHandler {
             findings.headers.add([.warning: warning])
         }
         try countRequest(request, of: access)
-        try access.refuseGuestWrite(request, toUnknownSite: unknownSite)
         try countConnection(of: request, as: access)
         if audience == .content {
             throw Problem.notFound("this port serves only /content; the API is on http.listen")

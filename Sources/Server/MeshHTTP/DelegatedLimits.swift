@@ -31,11 +31,6 @@ extension Access {
         try require(route.permission)
     }
 
-    /// Each site name that a guest invented would add a scope to the centre for good.
-    func refuseGuestWrite(_ request: Request, toUnknownSite warning: String?) throws {
-        if let warning, isGuest, request.isWrite { throw Problem(.badSite, warning) }
-    }
-
     func bodyLimit(of route: Route) -> BodyLimit {
         let general: BodyLimit = route.body.limit
         guard var bytes = limits?.bodyBytes else { return general }

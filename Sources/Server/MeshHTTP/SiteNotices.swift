@@ -36,7 +36,7 @@ struct SiteNotices: Sendable {
 
     /// Annotates a read whose path names the namespace, and whose parameter `site` the site.
     func annotated(_ result: HandlerResult, to call: Call) throws -> HandlerResult {
-        guard sites.isCentreOfOthers else { return result }
+        guard try sites.isCentreOfOthers() else { return result }
         let selection = SiteSelection(
             namespaces: [call.name], sites: call.site.map { .among([$0]) } ?? .omitted)
         let mayBeStale: Bool = try mayBeStale(selection)
@@ -95,7 +95,7 @@ struct SiteNotices: Sendable {
         case .fleet:
             return try sites.isCentral && names.contains(where: namespaces.isWrittenBySites)
         case .among(let named):
-            guard sites.isCentreOfOthers, named.isEmpty || !named.allSatisfy(sites.isOwn) else {
+            guard try sites.isCentreOfOthers(), named.isEmpty || !named.allSatisfy(sites.isOwn) else {
                 return false
             }
             return try names.isEmpty || names.contains(where: directory.isKnownPerSite)

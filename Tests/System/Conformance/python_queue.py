@@ -2,6 +2,7 @@
 """python_queue.py ONLINE OFFLINE TOKEN TOKEN: two users take turns at a queue, and the first one's process dies."""
 
 import os
+import signal
 import sys
 import time
 
@@ -9,6 +10,8 @@ from holdfast import PendingBatch, Queue, Site, increment
 
 ONLINE, OFFLINE, ANNA, BEN = sys.argv[1:]
 PATH = "python.queue"
+
+signal.alarm(120)  # This is the deadline of all waits below.
 
 with Site(OFFLINE, ANNA, timeout=0) as site, Queue(site, PATH) as queue:
     cancelled, sent, _ = (queue.add([increment("stock", "python", by)]) for by in (100, 1, 10))

@@ -204,6 +204,9 @@ def test_a_guest_cannot_invent_a_site(mesh):
     route = f"PUT /v1/records/orders/guests/{guest['name']}/1?site="
     own = send(server, guest).json()["site"]
     assert [send(server, guest, route + name, {}).status for name in (own, "nowhere")] == [201, 400]
+    writes = [{"namespace": "orders", "op": "put", "key": f"guests/{guest['name']}/2", "value": 1}]
+    batches = [{"site": name, "writes": writes} for name in (own, "nowhere")]
+    assert [send(server, guest, "POST /v1/batch", batch).status for batch in batches] == [200, 400]
 
 
 def test_slow_statements_of_guests_build_no_backlog(mesh):

@@ -64,7 +64,7 @@ package struct Acknowledger: Sendable {
                 "'\(scope.namespace)' is shared between sites, so ack=delivered has no site to wait for"
             )
         }
-        if options.site == nil, sites.isCentreOfOthers {
+        if options.site == nil, try sites.isCentreOfOthers() {
             throw MeshError(.badAck, "at the centre, ack=delivered needs the site to deliver to")
         }
     }

@@ -29,14 +29,13 @@ package final class KnownSites: Sendable {
     package var isCentral: Bool { ticket.isCentral }
 
     /// Whether this is a central server, and the mesh has a site besides the centre.
-    package var isCentreOfOthers: Bool {
+    package func isCentreOfOthers() throws -> Bool {
         guard isCentral else { return false }
         let version: Int = store.certificates.version
         if searchedVersion.load(ordering: .acquiring) != version,
-            !hasOtherSites.load(ordering: .relaxed),
-            // Advice must not fail a request, and the next one reads again.
-            let all = try? store.certificates.all()
+            !hasOtherSites.load(ordering: .relaxed)
         {
+            let all: [Certificate] = try store.certificates.all()
             if all.contains(where: { !$0.ticket.isCentral && !isOwn($0.ticket.site) }) {
                 hasOtherSites.store(true, ordering: .relaxed)
             }
@@ -53,7 +52,7 @@ package final class KnownSites: Sendable {
         -> String?
     {
         guard site == nil else { return try warning(about: site) }
-        guard isCentreOfOthers else { return nil }
+        guard try isCentreOfOthers() else { return nil }
         let perSite: String? = try namespaces.first {
             try !$0.hasPrefix("_") && store.policies.current(of: $0)?.audience == .site
         }

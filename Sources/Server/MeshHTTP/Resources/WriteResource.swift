@@ -144,11 +144,15 @@ final class WriteResource: Sendable {
         }
     }
 
-    /// Describes a probable mistake in how a write is addressed.
+    /// Describes a probable mistake in how a write is addressed, or refuses a guest's.
     private func warning(
         about site: String?, in namespaces: some Sequence<String>, _ call: Call
     ) throws -> String? {
-        if let warning = try sites.warning(about: site, in: namespaces) { return warning }
+        if let warning = try sites.warning(about: site, in: namespaces) {
+            // Each site name that a guest invented would add a scope to the centre for good.
+            if site != nil, call.access.isGuest { throw Problem(.badSite, warning) }
+            return warning
+        }
         guard let site, !sites.isOwn(site), let ack = call.request.parameter("ack"),
             case .site = AckLevel(name: ack)
         else { return nil }

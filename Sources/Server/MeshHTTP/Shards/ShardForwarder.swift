@@ -139,8 +139,6 @@ struct ShardForwarder: Sendable {
             throw Problem.forbidden("\(match.route.path) is not served to other shards")
         }
         try access.require(match.route)
-        try access.refuseGuestWrite(
-            request, toUnknownSite: resources.sites.warning(about: request.parameter("site")))
         if match.route.body.limit.isStreamed {
             try request.streamBody {
                 try await relay.send([])
