@@ -13,6 +13,7 @@ package struct FleetChange: Hashable, Sendable {
         case membership(group: String, site: String, isMember: Bool)
         /// The addresses at which servers reach the centre: 1 to `TicketFile.seedsMax`, ascending.
         case seeds([Address])
+        case declaration(Declaration)
     }
 
     /// The built-in namespace that replicates changes.
@@ -45,6 +46,10 @@ package struct FleetChange: Hashable, Sendable {
             writer.count(seeds.count)
             for seed in seeds { writer.short(seed.description.utf8) }
             self.setting = .seeds(seeds)
+        case .declaration(let declaration):
+            writer.u8(3)
+            writer.append(declaration.encoded)
+            self.setting = setting
         }
         self.created = created
         document = SignedDocument(writer.bytes, .fleet, key: key, mesh: mesh)
@@ -73,6 +78,7 @@ package struct FleetChange: Hashable, Sendable {
             guard flag <= 1 else { throw .invalid("membership") }
             setting = .membership(group: group, site: site, isMember: flag == 1)
         case 2: setting = .seeds(try Self.seeds(from: &reader))
+        case 3: setting = .declaration(try Declaration(from: &reader))
         default: throw .invalid("setting")
         }
         try reader.finish()
@@ -107,6 +113,10 @@ package struct FleetChange: Hashable, Sendable {
         return id < other.id
     }
 
+    package var declaration: Declaration? {
+        if case .declaration(let declaration) = setting { declaration } else { nil }
+    }
+
     var isAddition: Bool { if case .membership(_, _, true) = setting { true } else { false } }
 }
 
@@ -116,6 +126,7 @@ extension FleetChange.Setting: CustomStringConvertible {
         case .membership(let group, let site, true): "add \(site) to group \(group)"
         case .membership(let group, let site, false): "remove \(site) from group \(group)"
         case .seeds(let seeds): "set seeds \(seeds.map(\.description).joined(separator: " "))"
+        case .declaration(let declaration): "declare \(declaration.topic) of \(declaration.subject)"
         }
     }
 }

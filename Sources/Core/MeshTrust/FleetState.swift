@@ -13,11 +13,17 @@ package struct FleetState: Equatable, Sendable {
         var wasAdded: Bool
     }
 
+    private struct Topic: Hashable {
+        let name: String
+        let subject: Declaration.Subject
+    }
+
     /// Every change, superseded ones included, by its hash.
     package private(set) var changes = ShardedDictionary<Digest, FleetChange>()
     /// By site, then by group.
     private var memberships = ShardedDictionary<String, [String: Membership]>()
     package private(set) var seedChange: FleetChange?
+    private var topics = ShardedDictionary<Topic, FleetChange>()
 
     /// Merges changes. The caller has checked that they are valid.
     package init(_ changes: [FleetChange] = []) {
@@ -42,6 +48,9 @@ package struct FleetState: Equatable, Sendable {
             memberships.set(groups, for: site)
         case .seeds:
             if seedChange.map(change.supersedes) ?? true { seedChange = change }
+        case .declaration(let declaration):
+            let topic = Topic(name: declaration.topic, subject: declaration.subject)
+            if topics[topic].map(change.supersedes) ?? true { topics.set(change, for: topic) }
         }
         return true
     }
@@ -56,8 +65,30 @@ package struct FleetState: Equatable, Sendable {
 
     /// The change that a new one of the same setting must supersede.
     package func latest(of setting: FleetChange.Setting) -> FleetChange? {
-        guard case .membership(let group, let site, _) = setting else { return seedChange }
-        return memberships[site]?[group]?.latest
+        switch setting {
+        case .membership(let group, let site, _): memberships[site]?[group]?.latest
+        case .seeds: seedChange
+        case .declaration(let new): topics[Topic(name: new.topic, subject: new.subject)]
+        }
+    }
+
+    /// The declarations in force that have values, sorted by topic and subject.
+    package var declarations: [Declaration] {
+        topics.compactMap(\.value.declaration).filter { !$0.values.isEmpty }
+            .sorted { ($0.topic, $0.subject) < ($1.topic, $1.subject) }
+    }
+
+    /// The values of a topic for exactly this subject.
+    package func declared(_ topic: String, for subject: Declaration.Subject) -> [String: String] {
+        topics[Topic(name: topic, subject: subject)]?.declaration?.values ?? [:]
+    }
+
+    /// The values of a topic for one server. For each name, the narrowest subject wins.
+    package func effective(
+        _ topic: String, site: String, node: String, groups: [String]
+    ) -> [String: String] {
+        Declaration.Subject.including(site: site, node: node, groups: groups)
+            .reduce(into: [:]) { $0.merge(declared(topic, for: $1)) { _, narrower in narrower } }
     }
 
     /// The groups that changes name for a site, and whether it belongs to each.
