@@ -194,7 +194,7 @@ targets += [
         list(
             store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery"],
             ["MeshSQLite", "MeshIdentity", "MeshSetup", "MeshSchema4", "MeshAPI", "MeshClient"],
-            ["MeshTable", "MeshTableIO", "MeshProcess", "MeshX509"], basics, arguments)),
+            ["MeshTable", "MeshTableIO", "MeshProcess", "MeshX509", "MeshYAML"], basics, arguments)),
 ]
 
 let bridge = Layer(folder: "Sources/Bridge")

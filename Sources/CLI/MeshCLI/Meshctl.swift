@@ -66,7 +66,9 @@ struct Meshctl: AsyncParsableCommand {
                     Downgrade.self,
                 ]),
             CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
-            CommandGroup(name: "Fleet", subcommands: [GroupCommand.self, SeedsCommand.self]),
+            CommandGroup(
+                name: "Fleet",
+                subcommands: [FleetCommand.self, GroupCommand.self, SeedsCommand.self]),
             CommandGroup(name: "Scaling", subcommands: [PartitionCommand.self]),
             CommandGroup(
                 name: "Security",
