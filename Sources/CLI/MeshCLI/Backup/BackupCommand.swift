@@ -20,12 +20,12 @@ struct BackupCommand: AsyncParsableCommand {
               meshctl backup - --passphrase-file backup.pass | ssh vault 'cat > centre.backup'
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The file to write, or - for standard output.") var file: String
     @Flag(help: "Include the files of published content.") var content = false
     @Flag(help: "Encrypt the backup with a passphrase, which is prompted for.") var encrypt = false
     @Option(help: "Encrypt the backup with the passphrase on the first line of this file.")
     var passphraseFile: String?
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         try Sodium.start()

@@ -71,11 +71,11 @@ struct NamespaceRestore {
     {
         let policy = try await sharedPolicy(backup)
         let backedUp = try backup.reader.scopes().filter { $0.namespace == namespace }.sorted()
-        let wanted = policy.scope(of: namespace, site: options.site ?? ownSite)
+        let wanted = policy.scope(of: namespace, site: options.site.text ?? ownSite)
         let scopes = backedUp.filter {
-            $0 == wanted || options.site == "*" && wanted.siteName != nil && $0.siteName != nil
+            $0 == wanted || options.site.isAll && wanted.siteName != nil && $0.siteName != nil
         }
-        if let site = wanted.siteName, options.site == "*" || scopes.isEmpty {
+        if let site = wanted.siteName, options.site.isAll || scopes.isEmpty {
             BackupCoverage(ticket: backup.reader.identity.certificate.ticket).reportGap(
                 selecting: site)
         }
@@ -174,6 +174,7 @@ struct NamespaceRestore {
     }
 
     private func confirm(_ plan: RestorePlan) throws {
+        if options.consent.isGiven { return try options.consent.require(namespace, to: "write") }
         if options.yes { return }
         guard Console.isInteractive else {
             throw Failure(

@@ -31,8 +31,8 @@ struct RestoreCommand: AsyncParsableCommand {
     @Flag(help: "Only check that the backup is intact.") var verify = false
     @Option(help: "A file whose first line is the passphrase of an encrypted backup.")
     var passphraseFile: String?
-    @OptionGroup var connection: Connection
     @OptionGroup(title: "Restoring values") var values: ValueOptions
+    @OptionGroup var connection: Connection
 
     func validate() throws {
         if verify, values.namespace != nil {
@@ -73,20 +73,18 @@ struct ValueOptions: ParsableArguments {
     @Option(help: "Write the old values of this namespace into a running server.")
     var namespace: String?
     @Option(help: "Only keys that start with this.") var prefix: String?
-    @Option(
-        help:
-            "The site, in a per-site namespace, or '*' for all. Default: the server's own, or at a shard the original central site."
-    )
-    var site: String?
+    @Option(sitesOr: "the server's own, or at a shard the original central site") var site:
+        SiteSelection
     @Flag(help: "Only bring back deleted keys; keep the values that have changed.")
     var onlyDeleted = false
     @Flag(help: "Also delete the keys that were added since the backup.") var deleteAdded = false
     @Flag(help: "List every change and write nothing.") var dryRun = false
-    @Flag(help: "Write without asking.") var yes = false
+    @Option(repeating: "the namespace's name") var consent: Consent
+    @Flag(help: "Like --confirm, without the name.") var yes: Bool = false
 
     func validate() throws {
         guard let namespace else {
-            guard prefix == nil, site == nil, !onlyDeleted, !deleteAdded, !dryRun else {
+            guard prefix == nil, site.text == nil, !onlyDeleted, !deleteAdded, !dryRun else {
                 throw ValidationError(
                     "--prefix, --site, --only-deleted, --delete-added and --dry-run need --namespace"
                 )
@@ -96,7 +94,7 @@ struct ValueOptions: ParsableArguments {
         if namespace.hasPrefix("_") {
             throw ValidationError("'\(namespace)' belongs to the mesh and cannot be written back")
         }
-        if let site, site != "*", !Name.isValid(site) {
+        if let site = site.name, !Name.isValid(site) {
             throw ValidationError("'\(site)' is not a valid site name")
         }
         if onlyDeleted, deleteAdded {

@@ -38,7 +38,7 @@ struct Publish: AsyncParsableCommand {
             if the directory changes meanwhile.
 
             With --stage, sites get the release in turn. A stage opens when the previous one has \
-            been healthy for --hold seconds, and a failed probe halts the rollout. Sites that are \
+            been healthy for the --hold time, and a failed probe halts the rollout. Sites that are \
             in no stage come last.
 
             A new release cancels those that are scheduled for the same or a later time. At a \
@@ -47,10 +47,9 @@ struct Publish: AsyncParsableCommand {
             Examples:
               meshctl content publish signage ./signage --message "autumn menu"
               meshctl content publish signage ./christmas --activate-at 2026-12-24T06:00
-              meshctl content publish signage ./signage --stage site:s1 --stage 10% --hold 300
+              meshctl content publish signage ./signage --stage site:s1 --stage 10% --hold 5m
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
     @Argument(help: "The directory to publish.") var folder: String
     @OptionGroup var keys: KeysOption
@@ -61,7 +60,7 @@ struct Publish: AsyncParsableCommand {
     @OptionGroup var scheduled: ScheduleOptions
     @Option(help: "A rollout stage: site:NAME[,NAME], group:NAME, 10% or all. Repeatable.")
     var stage: [String] = []
-    @Option(help: "Seconds that a stage must be healthy before the next opens.")
+    @Option(duration: .seconds, help: "How long a stage must be healthy before the next opens.")
     var hold: UInt32 = 600
     @OptionGroup var files: FolderOptions
     @Flag(help: "Publish a release without content, without a prompt or a warning.")
@@ -70,6 +69,7 @@ struct Publish: AsyncParsableCommand {
     @Option(help: "For a new channel: the number of publish keys. All must sign each release.")
     var publishers = 1
     @Option(help: ArgumentHelp("", visibility: .hidden)) var threshold: Int?
+    @OptionGroup var connection: Connection
 
     func validate() throws {
         guard Name.isValid(channel) else {
@@ -144,7 +144,7 @@ struct Publish: AsyncParsableCommand {
             "warning: \(folder) \(state), so '\(channel)' will serve no content; pass --allow-empty if that is intended"
         )
         guard !dryRun, Console.isInteractive else { return }
-        try Console.confirm(channel, given: nil, to: "publish an empty release")
+        try Consent.prompt.require(channel, to: "publish an empty release")
     }
 
     /// Warns of excluded files, and of a fallback page that only the previous release has.
@@ -240,14 +240,13 @@ struct Rollback: AsyncParsableCommand {
               meshctl content rollback signage 1.2 --keys keys
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
     @Argument(help: "The release to return to, such as 1.2. Default: the previous one.")
     var release: String?
     @OptionGroup var keys: KeysOption
     @OptionGroup var scheduled: ScheduleOptions
-    @Option(help: "With --keys and no release: confirm this release instead of being prompted.")
-    var confirm: String?
+    @Option(repeating: "the release that --keys alone selects") var consent: Consent
+    @OptionGroup var connection: Connection
 
     var needsKeys: Bool { keys.keys != nil || release != nil || scheduled.keepScheduled }
 
@@ -277,7 +276,7 @@ struct Rollback: AsyncParsableCommand {
             Console.line(
                 "\(channel) \(old.number) of \(Console.date(old.created)): \(old.files) files, \(Console.size(old.totalBytes)) \(old.message)"
             )
-            try Console.confirm("\(old.number)", given: confirm, to: "serve it again")
+            try consent.require("\(old.number)", to: "serve it again")
         }
         let delegation = try folder.delegation(channel) ?? latest.delegation
         let number = try folder.nextRelease(of: channel, delegation, after: latest.release.number)
@@ -332,11 +331,11 @@ struct Rotate: AsyncParsableCommand {
               meshctl content rotate signage --keys keys
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
     @OptionGroup var keys: KeysOption
     @Option(help: "The number of publish keys.") var publishers = 1
     @Option(help: "How many of them must sign a release. Default: all.") var threshold: Int?
+    @OptionGroup var connection: Connection
 
     func validate() throws {
         try Publication.check(publishers: publishers, threshold: threshold ?? publishers)

@@ -7,9 +7,9 @@ import MeshContent
 
 /// The arguments that `content list` and `content status` share.
 struct ChannelOptions: ParsableArguments {
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "Show only this channel.") var channel: String?
+    @OptionGroup var connection: Connection
 
     /// Fetches and prints the channels. Exits with 4 if the selected channel is unknown.
     func show(table: (ContentView) -> Void, exitCode: (ContentView) -> ExitCode) async throws {
@@ -17,10 +17,8 @@ struct ChannelOptions: ParsableArguments {
         try await output.show {
             var view = try await client.content()
             if let channel { view.channels.removeAll { $0.channel != channel } }
-            switch output.output {
-            case .json, .ndjson: try Console.json(view)
-            case .name: for entry in view.channels { Console.line(entry.channel) }
-            case .table, .wide: table(view)
+            try output.document(view, names: view.channels.map(\.channel)) {
+                table(view)
             }
             return channel != nil && view.channels.isEmpty ? ExitCode(4) : exitCode(view)
         }
@@ -38,8 +36,8 @@ struct Verify: AsyncParsableCommand {
               meshctl content verify signage
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let view = try await connection.client().verifyContent(channel)
@@ -63,10 +61,10 @@ struct Diff: AsyncParsableCommand {
               meshctl content diff signage 1.2 1.4
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
     @Argument(help: "The older release. Default: the one before the newer.") var from: String?
     @Argument(help: "The newer release. Default: the newest.") var to: String?
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()

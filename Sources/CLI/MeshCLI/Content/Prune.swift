@@ -21,10 +21,10 @@ struct Prune: AsyncParsableCommand {
         let channels: [PruneView]
     }
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The channel. Default: all.") var channel: String?
     @Flag(help: "Show what would be removed without removing it.") var dryRun = false
     @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()

@@ -29,9 +29,9 @@ struct ContentExport: AsyncParsableCommand {
               meshctl content export signage --out signage.release
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
     @Option(help: "The file to write.") var out: String
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         try Sodium.start()
@@ -83,8 +83,8 @@ struct ContentImport: AsyncParsableCommand {
               meshctl content import signage.release
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "A file written by 'meshctl content export'.") var file: String
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         try Sodium.start()

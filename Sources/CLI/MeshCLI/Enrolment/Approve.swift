@@ -22,11 +22,11 @@ struct Approve: AsyncParsableCommand {
             soon after approval.
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "The fingerprint shown on the new server. Omit it to list pending servers.")
     var fingerprint: String?
     @OptionGroup var keys: KeysOption
+    @OptionGroup var connection: Connection
 
     struct JSONRow: Encodable {
         let site: String
@@ -103,11 +103,7 @@ struct Approve: AsyncParsableCommand {
                 remote: server.remote, lastHeardSeconds: server.lastHeard,
                 sameTicket: Self.ticketCopies(of: server.certificate, among: pending))
         }
-        switch output.output {
-        case .name: for line in lines { Console.line("\(line.site)/\(line.node)") }
-        case .json: try Console.json(lines)
-        case .ndjson: for line in lines { try Console.json(line) }
-        case .table, .wide:
+        try output.list(lines, json: lines, name: { "\($0.site)/\($0.node)" }) {
             let rows = lines.map { line in
                 [
                     "\(line.site)/\(line.node)", line.role, line.remote,

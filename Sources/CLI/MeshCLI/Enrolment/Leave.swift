@@ -20,12 +20,12 @@ struct Leave: AsyncParsableCommand {
               meshctl leave
             """)
 
-    @OptionGroup var connection: Connection
     @Flag(
         help:
             "Leave even if no peer holds all records. Those that exist only here are never replicated."
     )
     var force = false
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client: NodeClient = try connection.client()
@@ -61,6 +61,6 @@ struct Leave: AsyncParsableCommand {
             "warning: this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left; export them first, then run 'meshctl incidents ack'"
         )
         guard Console.isInteractive else { return }
-        try Console.confirm(own.node, given: nil, to: "leave without them")
+        try Consent.prompt.require(own.node, to: "leave without them")
     }
 }

@@ -18,15 +18,14 @@ struct Replace: AsyncParsableCommand {
               meshctl replace shop1/a --keys ./keys --out a.ticket
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The server: NAME, SITE/NAME or the name of its ticket.") var old: String
     @OptionGroup var keys: KeysOption
     @Option(help: "A seed (HOST:PORT). Repeatable. Default: the fleet's and the old ticket's.")
     var seed: [String] = []
     @Option(help: "The ticket file to write.") var out: String
 
-    @Option(help: "The server's name, to confirm without a prompt.")
-    var confirm: String?
+    @Option(repeating: "the server's name") var consent: Consent
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         try Sodium.start()
@@ -60,8 +59,7 @@ struct Replace: AsyncParsableCommand {
         // them only if they grant nothing beyond the SITE/NAME on the command line.
         let isExplicit =
             old == "\(known.site)/\(known.node)" && !known.isCentral && known.groups.isEmpty
-        try Console.confirm(
-            known.node, given: confirm, to: "create the ticket", allowsNoInput: isExplicit)
+        try consent.require(known.node, to: "create the ticket", allowsNoInput: isExplicit)
         try SigningClock(.ticket, in: folder).advance(to: IssuedTicket(known).created)
         try folder.makeTicket(order, to: out)
     }

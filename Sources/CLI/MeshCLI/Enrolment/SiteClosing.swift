@@ -20,13 +20,12 @@ extension SiteCommand {
                 gone and not just disconnected, and run this against a central server.
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The site.") var site: String
         @OptionGroup var keys: KeysOption
         @Flag(help: "Proceed even if all writes of one of its servers would be discarded.")
         var erase = false
-        @Option(help: "Confirm without a prompt by repeating the site's name.")
-        var confirm: String?
+        @Option(repeating: "the site's name") var consent: Consent
+        @OptionGroup var connection: Connection
 
         /// A server to revoke, with the cutoffs up to which its logs remain valid.
         private struct PlannedRevocation {
@@ -58,11 +57,11 @@ extension SiteCommand {
                 }
                 Console.line(
                     "! any writes that these servers accepted since then will be discarded")
-                try Console.confirm(site, given: confirm, to: "close it")
+                try consent.require(site, to: "close it")
                 // The site may have reconnected while the prompt was waiting.
                 let latest = try await planRevocations(client)
                 if latest.map(\.cutoffs) == all.map(\.cutoffs) { break }
-                guard confirm == nil else {
+                guard !consent.isGiven else {
                     throw Failure(
                         "new records from \(site) have just arrived, so the site may be back; nothing was done"
                     )

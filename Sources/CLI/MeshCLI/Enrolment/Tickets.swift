@@ -68,19 +68,16 @@ struct TicketCommand: AsyncParsableCommand {
                   meshctl ticket list --unused
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
         @OptionGroup var keys: KeysOption
         @Flag(help: "Show only unused tickets.") var unused = false
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let tickets = try await IssuedTickets(keys.folder(for: connection), connection.client())
             let shown = tickets.all.filter { !unused || tickets.state(of: $0) == .unused }
-            switch output.output {
-            case .name: for ticket in shown { Console.line(ticket.name) }
-            case .json: try Console.json(shown.map { tickets.jsonRow($0) })
-            case .ndjson: for ticket in shown { try Console.json(tickets.jsonRow(ticket)) }
-            case .table, .wide:
+            let items = shown.map(tickets.jsonRow)
+            try output.list(items, json: items, names: shown.map(\.name)) {
                 let rows = shown.map { ticket in
                     [
                         ticket.name, ticket.server, Console.date(ticket.created),
@@ -109,13 +106,14 @@ struct TicketCommand: AsyncParsableCommand {
                   meshctl ticket cancel --older-than 30
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "Ticket names, as shown by 'meshctl ticket list'.") var tickets: [String] =
             []
         @OptionGroup var keys: KeysOption
-        @Option(help: "Cancel all unused tickets older than this many days.")
+        @Option(duration: .days, help: "Cancel all unused tickets older than this many days.")
         var olderThan: UInt64?
-        @Flag(help: "Do not prompt for confirmation.") var yes = false
+        @Option(repeating: "the word 'cancel'") var consent: Consent
+        @Flag(help: "Like --confirm, without the name.") var yes: Bool = false
+        @OptionGroup var connection: Connection
 
         func validate() throws {
             guard tickets.isEmpty != (olderThan == nil) else {
@@ -135,9 +133,8 @@ struct TicketCommand: AsyncParsableCommand {
             Console.line(
                 "! any server that joined with one of these tickets but has not yet connected will be removed"
             )
-            if !yes {
-                try Console.confirm(
-                    "cancel", given: nil, to: "cancel the listed tickets (\(chosen.count))")
+            if !yes || consent.isGiven {
+                try consent.require("cancel", to: "cancel the listed tickets (\(chosen.count))")
             }
             for revocation in try folder.cancel(chosen, reason: "unused tickets cancelled") {
                 _ = try await client.revoke(revocation.encoded)

@@ -19,12 +19,12 @@ struct Ask: AsyncParsableCommand {
         case status, why, discovery, logs
     }
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "The server's name, or SITE/NAME.") var server: String
     @Argument(help: "What to show.") var question = Topic.status
     @Argument(help: "The subject of 'why'. By default, the server on which you run this.")
     var subject: String?
+    @OptionGroup var connection: Connection
 
     func validate() throws {
         guard subject == nil || question == .why else {

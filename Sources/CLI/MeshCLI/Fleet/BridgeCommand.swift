@@ -16,11 +16,10 @@ struct BridgeCommand: AsyncParsableCommand {
         ])
 
     struct Location: ParsableArguments {
-        @OptionGroup var connection: Connection
         @Option(help: "The namespace that holds the bridges' records.")
         var namespace = ConnectorKeys.defaultNamespace
-        @Option(help: "The site of the bridges. Default: the server's own site.")
-        var site: String?
+        @Option(oneSite: "The site of the bridges.") var site: String?
+        @OptionGroup var connection: Connection
 
         /// Bridges often run at the centre, so omitting their site deserves no warning.
         func client() throws -> NodeClient {

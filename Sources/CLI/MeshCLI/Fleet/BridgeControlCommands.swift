@@ -31,8 +31,8 @@ extension BridgeCommand {
                   meshctl bridge pause centre/orders
                 """)
 
-        @OptionGroup var sender: RequestSender
         @OptionGroup var name: ConnectorName
+        @OptionGroup var sender: RequestSender
 
         func run(on status: ConnectorStatus) async throws {
             try await sender.send(.pause, to: status, done: "is paused")
@@ -49,8 +49,8 @@ extension BridgeCommand {
                   meshctl bridge resume centre/orders
                 """)
 
-        @OptionGroup var sender: RequestSender
         @OptionGroup var name: ConnectorName
+        @OptionGroup var sender: RequestSender
 
         func run(on status: ConnectorStatus) async throws {
             try await sender.send(.resume, to: status, done: "has resumed")
@@ -68,9 +68,9 @@ extension BridgeCommand {
                   meshctl bridge skip centre/orders
                 """)
 
-        @OptionGroup var sender: RequestSender
         @OptionGroup var name: ConnectorName
         @Argument(help: "Skip only if the blocking event has this id.") var id: String?
+        @OptionGroup var sender: RequestSender
 
         func run(on status: ConnectorStatus) async throws {
             guard let blocking = status.blocking, id == nil || id == blocking.id else {
@@ -91,8 +91,8 @@ extension BridgeCommand {
                   meshctl bridge acknowledge centre/orders
                 """)
 
-        @OptionGroup var sender: RequestSender
         @OptionGroup var name: ConnectorName
+        @OptionGroup var sender: RequestSender
 
         func run(on status: ConnectorStatus) async throws {
             guard let gap = status.gap else {
@@ -114,8 +114,8 @@ extension BridgeCommand {
                   meshctl bridge reload centre
                 """)
 
-        @OptionGroup var sender: RequestSender
         @Argument(help: "The name of the bridge, without a connector.") var bridge: String
+        @OptionGroup var sender: RequestSender
 
         func run() async throws {
             let all = try await sender.location.statuses().filter { $0.bridge == bridge }

@@ -7,12 +7,11 @@ import MeshClient
 extension BridgeCommand {
     /// Writes a request record for `meshbridge`, and polls its status records for the response.
     struct RequestSender: ParsableArguments {
-        @OptionGroup var location: Location
         @Option(
-            help: ArgumentHelp(
-                "Wait up to this long for the bridge to confirm, or exit with 2.",
-                valueName: "seconds"))
+            duration: .seconds,
+            help: "Wait up to this long for the bridge to confirm, or exit with 2.")
         var wait: UInt32 = 15
+        @OptionGroup var location: Location
 
         func send(
             _ action: ConnectorRequest.Action, to status: ConnectorStatus, target: String? = nil,

@@ -14,19 +14,15 @@ extension BridgeCommand {
                 twice, failed to reload, or is a standby without an active bridge.
                 """)
 
-        @OptionGroup var location: Location
         @OptionGroup var output: Output
+        @OptionGroup var location: Location
 
         func run() async throws {
             try await output.show {
                 let (site, requests) = (try await location.statuses(), try await storedRequests())
                 let all = site.map { ConnectorRow($0, among: site, requests: requests) }
-                switch output.output {
-                case .json: try Console.json(["connectors": all])
-                case .ndjson: for row in all { try Console.json(row) }
-                case .name:
-                    for status in site where status.secondary != true { Console.line(status.name) }
-                case .table, .wide:
+                let names: [String] = site.filter { $0.secondary != true }.map(\.name)
+                try output.list(all, json: ["connectors": all], names: names) {
                     output.table(
                         ConnectorRow.header, all.map(\.cells),
                         optional: ["DIRECTION", "TYPE", "UPDATED", "LAG-TIME"])

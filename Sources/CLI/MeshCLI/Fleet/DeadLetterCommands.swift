@@ -13,10 +13,10 @@ extension BridgeCommand {
                   meshctl bridge dead-letters centre/prices
                 """)
 
-        @OptionGroup var location: Location
         @OptionGroup var output: Output
         @OptionGroup var name: ConnectorName
         @Argument(help: "Print the event or message of this dead letter as JSON.") var id: String?
+        @OptionGroup var location: Location
 
         func run() async throws {
             let keys = try await name.keys(at: location)
@@ -48,10 +48,10 @@ extension BridgeCommand {
     }
 
     struct Selection: ParsableArguments {
-        @OptionGroup var location: Location
         @OptionGroup var name: ConnectorName
         @Argument(help: "The ids of dead letters.") var ids: [String] = []
         @Flag(help: "Select all of the connector's dead letters.") var all = false
+        @OptionGroup var location: Location
 
         func validate() throws {
             guard all == ids.isEmpty else { throw ValidationError("give either ids or --all") }

@@ -18,12 +18,12 @@ struct Why: AsyncParsableCommand {
               meshctl why centre.example:7374
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(
         help:
             "A server (NAME or SITE/NAME), a namespace, a scope such as orders@site/s12, a connector ([SITE/]BRIDGE/CONNECTOR), or a dialled HOST:PORT."
     ) var subject: String
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()
@@ -33,10 +33,7 @@ struct Why: AsyncParsableCommand {
     }
 
     static func show(_ view: WhyView, _ output: Output) throws -> ExitCode {
-        switch output.output {
-        case .json, .ndjson: try Console.json(view)
-        case .name: Console.line(view.code.rawValue)
-        case .table, .wide:
+        try output.document(view, names: [view.code.rawValue]) {
             let verdict: String =
                 Console.isTerminal && view.code == .inStep ? "In sync" : view.code.rawValue
             Console.paragraph("\(verdict): \(view.detail)")
@@ -61,8 +58,8 @@ struct Discovery: AsyncParsableCommand {
               meshctl discovery
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()
@@ -72,10 +69,8 @@ struct Discovery: AsyncParsableCommand {
     }
 
     static func show(_ view: DiscoveryView, _ output: Output) throws -> ExitCode {
-        switch output.output {
-        case .json, .ndjson: try Console.json(view)
-        case .name: for address in view.addresses { Console.line(address.address) }
-        case .table, .wide: table(view, output)
+        try output.document(view, names: view.addresses.map(\.address)) {
+            table(view, output)
         }
         return view.causes.isEmpty ? .success : ExitCode(2)
     }

@@ -26,10 +26,10 @@ struct Sites: AsyncParsableCommand {
               meshctl sites shop1
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "Show only this site, in detail.") var site: String?
     @Flag(help: "List healthy sites too.") var all = false
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()
@@ -114,8 +114,8 @@ struct Check: AsyncParsableCommand {
               meshctl check --fleet
             """)
 
-    @OptionGroup var connection: Connection
     @Flag(help: "Check all sites instead of this server.") var fleet = false
+    @OptionGroup var connection: Connection
 
     enum Verdict: Int32 {
         case ok = 0

@@ -15,10 +15,10 @@ struct IncidentExport: AsyncParsableCommand {
               meshctl incidents export discarded-1a2b3c4d orders --from shop1/b > lost.ndjson
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The incident.") var id: String
     @Argument(help: "The namespace.") var namespace: String
     @Option(help: "A server that has reported the incident, as NAME or SITE/NAME.") var from: String
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         var isComplete: Bool = true

@@ -11,14 +11,14 @@ struct IncidentsCommand: AsyncParsableCommand {
         defaultSubcommand: List.self)
 
     struct Selection: ParsableArguments {
+        @Option(sitesOr: "all") var site: SiteSelection
         @OptionGroup var connection: Connection
-        @Option(help: "Only this site. Default: all that the server holds.") var site: String?
 
         func client() throws -> IncidentClient { IncidentClient(try connection.client()) }
 
         /// Returns the incidents with this ID, which several sites may share; all of them for nil.
         func incidents(withID id: String?) async throws -> [IncidentView] {
-            let all: [IncidentView] = try await client().list(site: site).incidents
+            let all: [IncidentView] = try await client().list(site: site.name).incidents
             if let id, !all.contains(where: { $0.id == id }) {
                 throw Problem(.notFound, "there is no incident '\(id)' (run: meshctl incidents)")
             }
@@ -36,8 +36,8 @@ struct IncidentsCommand: AsyncParsableCommand {
                   meshctl incidents list --site shop1
                 """)
 
-        @OptionGroup var selection: Selection
         @OptionGroup var output: Output
+        @OptionGroup var selection: Selection
 
         func run() async throws {
             try await output.show {
@@ -60,9 +60,9 @@ struct IncidentsCommand: AsyncParsableCommand {
                   meshctl incidents show rollback-5d41402a
                 """)
 
-        @OptionGroup var selection: Selection
         @OptionGroup var output: Output
         @Argument(help: "The incident's ID.") var id: String
+        @OptionGroup var selection: Selection
 
         func run() async throws {
             try await output.show {
@@ -75,10 +75,7 @@ struct IncidentsCommand: AsyncParsableCommand {
 
         private func show(_ incident: IncidentView) throws {
             let records: [IncidentView.Record] = incident.records ?? []
-            switch output.output {
-            case .json, .ndjson: try Console.json(incident)
-            case .name: for key in records.compactMap(\.key) { Console.line(key) }
-            case .table, .wide:
+            try output.document(incident, names: records.compactMap(\.key)) {
                 IncidentsCommand.table([incident], output)
                 Console.line("\(incident.server): \(incident.message)")
                 Console.line("reported by \(incident.reporters.joined(separator: ", "))")
@@ -102,9 +99,9 @@ struct IncidentsCommand: AsyncParsableCommand {
                   meshctl incidents ack --all --site shop1
                 """)
 
-        @OptionGroup var selection: Selection
         @Argument(help: "The incident's ID.") var id: String?
         @Flag(help: "Acknowledge every open incident.") var all: Bool = false
+        @OptionGroup var selection: Selection
 
         func validate() throws {
             if all == (id != nil) { throw ValidationError("give either an incident's ID or --all") }

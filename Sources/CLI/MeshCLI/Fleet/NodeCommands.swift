@@ -26,9 +26,8 @@ struct Peers: AsyncParsableCommand {
         case site, node, state, behind
     }
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
-    @Option(help: "Show only servers of this site.") var site: String?
+    @Option(sitesOr: "all") var site: SiteSelection
     @Option(help: "Show only servers in this state.")
     var state: PeerState?
     @Flag(help: "Show only servers whose health is not ok.")
@@ -36,11 +35,12 @@ struct Peers: AsyncParsableCommand {
     @Flag(help: "Show only servers that are away (unreachable), have left or are revoked.")
     var gone = false
     @Option(help: "The sort order; 'behind' puts the largest lag first.") var sort = Order.site
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()
         try await output.show {
-            var view = try await client.peers(site: site)
+            var view = try await client.peers(site: site.name)
             view.peers = view.peers.filter { peer in
                 (state ?? peer.state) == peer.state && (!trouble || peer.hasTrouble)
                     && (!gone || peer.isGone)
@@ -108,8 +108,8 @@ struct Status: AsyncParsableCommand {
               meshctl status
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()
@@ -126,10 +126,7 @@ struct Status: AsyncParsableCommand {
     }
 
     private func show(_ lock: LockView) throws {
-        switch output.output {
-        case .json, .ndjson: try Console.json(lock)
-        case .name: Console.line(lock.node)
-        case .table, .wide:
+        try output.document(lock, names: [lock.node]) {
             let name: String = "\(lock.site)/\(lock.node)"
             guard lock.locked else { return Console.line("\(name) is unlocked and is starting") }
             Console.line("! \(name) is locked and waits for its encryption key")
@@ -141,10 +138,8 @@ struct Status: AsyncParsableCommand {
     }
 
     static func show(_ view: StatusView, _ output: Output) throws -> ExitCode {
-        switch output.output {
-        case .json, .ndjson: try Console.json(view)
-        case .name: Console.line(view.node)
-        case .table, .wide: table(view)
+        try output.document(view, names: [view.node]) {
+            table(view)
         }
         return view.trouble.isEmpty ? .success : ExitCode(2)
     }
@@ -198,21 +193,16 @@ struct DigestCommand: AsyncParsableCommand {
               meshctl digest orders@site/shop1
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @OptionGroup var part: PartitionOption
     @Argument(help: "Show only this scope, such as orders@site/s12.") var scope: String?
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try part.client(connection)
         try await output.show {
             let view = try await client.digest(scope)
-            switch output.output {
-            case .json: try Console.json(view)
-            case .ndjson: for digest in view.digests { try Console.json(digest) }
-            case .name:
-                for digest in view.digests { Console.line("\(digest.scope) \(digest.root)") }
-            case .table, .wide:
+            try output.list(view.digests, json: view, name: { "\($0.scope) \($0.root)" }) {
                 let rows = view.digests.map { digest in
                     [
                         digest.scope,

@@ -27,16 +27,16 @@ struct PartitionCommand: AsyncParsableCommand {
                   meshctl partition list --site shop1
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
-        @Option(help: "Show only the shards whose range contains this site.") var site: String?
+        @Option(sitesOr: "all") var site: SiteSelection
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             try Sodium.start()
             let client = try connection.client()
             try await output.show {
                 var view = try await client.partitions()
-                if let site {
+                if let site = site.name {
                     view.partitions.removeAll { SiteRange($0.range)?.contains(site: site) != true }
                     view.uncovered.removeAll { SiteRange($0)?.contains(site: site) != true }
                 }
@@ -86,7 +86,6 @@ struct PartitionCommand: AsyncParsableCommand {
                     --into p2=p2.example:7374 --seed hq.example:7374 --out-dir tickets
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var keys: KeysOption
         @Argument(help: "The shard to replace.") var partition: String
         @Option(help: "A new shard, as \(NewServer.syntax). Repeatable.")
@@ -94,6 +93,7 @@ struct PartitionCommand: AsyncParsableCommand {
         @Option(help: "The HOST:PORT of PARTITION, if its ticket has none. Repeatable.")
         var seed: [String] = []
         @Option(help: "The directory to write the tickets to.") var outDir: String
+        @OptionGroup var connection: Connection
 
         func validate() throws {
             guard !into.isEmpty else { throw ValidationError("give --into for each new shard") }
@@ -146,13 +146,13 @@ struct PartitionCommand: AsyncParsableCommand {
                   meshctl partition add p5=p5.example:7374 --range 4000-7fff --out p5.ticket
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var keys: KeysOption
         @Argument(help: "The server, as \(NewServer.syntax).") var server: NewServer
         @Option(help: "The range of a new shard, such as 4000-7fff.") var range: String?
         @Option(help: "A HOST:PORT of the centre, besides those in its tickets. Repeatable.")
         var seed: [String] = []
         @Option(help: "The file to write.") var out: String
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let planner = try await PartitionPlanner(connection.client(), seeds: seed)

@@ -24,9 +24,9 @@ struct UICommand: AsyncParsableCommand {
     /// The token expires by itself, in case this command fails to revoke it.
     private static let tokenLifetime: TimeInterval = 12 * 3600
 
-    @OptionGroup var connection: Connection
     @Flag(help: "Sign in with a token that can change nothing.") var readOnly = false
     @Flag(help: "Print the link without opening a browser.") var noBrowser = false
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()

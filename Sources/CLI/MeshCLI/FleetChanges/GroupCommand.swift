@@ -14,10 +14,10 @@ struct GroupCommand: AsyncParsableCommand {
 
     /// The arguments that `add` and `remove` share.
     struct Selection: ParsableArguments {
-        @OptionGroup var connection: Connection
         @Argument(help: "The group.") var group: String
         @Argument(help: "One or more sites.") var sites: [String]
         @OptionGroup var keys: KeysOption
+        @OptionGroup var connection: Connection
 
         func validate() throws {
             if let name = ([group] + sites).first(where: { !Name.isValid($0) }) {
@@ -60,9 +60,9 @@ struct GroupCommand: AsyncParsableCommand {
                   meshctl group add north shop1 shop2
                 """)
 
-        @OptionGroup var selection: Selection
         @Flag(help: "Accept an unknown group or site, and old servers that would fall behind.")
         var force = false
+        @OptionGroup var selection: Selection
 
         func run() async throws {
             let client = try selection.connection.client()
@@ -117,8 +117,8 @@ struct GroupCommand: AsyncParsableCommand {
                   meshctl group remove north shop2
                 """)
 
-        @OptionGroup var selection: Selection
         @Flag(help: "Accept a site that is not known to be in the group.") var force = false
+        @OptionGroup var selection: Selection
 
         func run() async throws {
             let client = try selection.connection.client()
@@ -143,9 +143,9 @@ struct GroupCommand: AsyncParsableCommand {
                 or if the tickets of its servers disagree about a group.
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
         @Argument(help: "Show only this group.") var group: String?
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = try connection.client()
@@ -162,11 +162,7 @@ struct GroupCommand: AsyncParsableCommand {
         }
 
         private func show(_ rows: [GroupRow]) throws {
-            switch output.output {
-            case .json: try Console.json(["groups": rows])
-            case .ndjson: for row in rows { try Console.json(row) }
-            case .name: for name in Set(rows.map(\.group)).sorted() { Console.line(name) }
-            case .table, .wide:
+            try output.list(rows, json: ["groups": rows], names: Set(rows.map(\.group)).sorted()) {
                 output.table(["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells))
                 for row in rows where row.status == GroupRow.partial {
                     Console.report(

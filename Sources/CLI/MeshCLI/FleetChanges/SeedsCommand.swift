@@ -24,9 +24,9 @@ struct SeedsCommand: AsyncParsableCommand {
                   meshctl seeds set centre.example:7374 standby.example:7374
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The HOST:PORT of each central server.") var seeds: [String]
         @OptionGroup var keys: KeysOption
+        @OptionGroup var connection: Connection
 
         func validate() throws { _ = try addresses() }
 
@@ -80,8 +80,8 @@ struct SeedsCommand: AsyncParsableCommand {
             let servers: [Row]
         }
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = try connection.client()
@@ -100,11 +100,7 @@ struct SeedsCommand: AsyncParsableCommand {
         }
 
         private func show(_ report: Report) throws {
-            switch output.output {
-            case .json: try Console.json(report)
-            case .ndjson: for row in report.servers { try Console.json(row) }
-            case .name: for seed in report.seeds { Console.line(seed) }
-            case .table, .wide:
+            try output.list(report.servers, json: report, names: report.seeds) {
                 guard let changed = report.changedMs else {
                     return Console.line("no seeds were set; each server uses those of its ticket")
                 }

@@ -22,12 +22,12 @@ struct Export: AsyncParsableCommand {
               meshctl export menu > menu.ndjson
             """)
 
-    @OptionGroup var connection: Connection
-    @OptionGroup var place: SiteOption
+    @Option(sitesOr: "the server's own site") var site: SiteSelection
     @OptionGroup var part: PartitionOption
     @Argument(help: "The namespace.") var namespace: String
     @Flag(help: "Export signed commits instead of values.") var signed = false
     @Option(help: "Start after this key.") var after: String?
+    @OptionGroup var connection: Connection
 
     func validate() throws {
         if signed, after != nil {
@@ -39,7 +39,7 @@ struct Export: AsyncParsableCommand {
     func run() async throws {
         let client = try part.client(connection)
         if signed {
-            if let site = place.site, site != "*" {
+            if let site = site.name {
                 Console.report("warning: --signed exports all sites, not only \(site)")
             }
             for try await line in try await client.signedExport(namespace) {
@@ -52,7 +52,7 @@ struct Export: AsyncParsableCommand {
         var fileCount: Int = 0
         // For all sites, `parts` prints one warning, which the pages would repeat site by site.
         var reader: NodeClient = client
-        if place.site == "*" { reader.onWarning = nil }
+        if site.isAll { reader.onWarning = nil }
         for (site, start) in try await parts(client) {
             var next = start
             repeat {
@@ -72,27 +72,19 @@ struct Export: AsyncParsableCommand {
                 "warning: the export lacks the content of \(Console.count(fileCount, "file")); use 'meshctl file get', --signed or a backup"
             )
         }
-        if isEmpty, after == nil { await place.suggestOtherSites(of: namespace, client) }
+        if isEmpty, after == nil { await site.suggestOtherSites(of: namespace, client) }
         await warnOfHiddenRecords(client)
     }
 
     /// The sites to export, each with the key to start after.
     private func parts(_ client: NodeClient) async throws -> [(site: String?, after: String?)] {
-        guard place.site == "*" else { return [(place.site, after)] }
-        let sites: [String] = try await NamespaceScopes.all(of: namespace, client).sites
-        guard try await audience(client) == "site" else { return [(nil, after)] }
-        // A server that is being refilled may know no sites yet, and refuses only the listing.
-        guard let after else { return sites.isEmpty ? [(nil, nil)] : sites.map { ($0, nil) } }
+        let sites: [String?] = try await site.sites(of: namespace, client)
+        guard site.isAll, sites != [nil], let after else { return sites.map { ($0, after) } }
         let last = after.split(separator: "/", maxSplits: 1).map(String.init)
         guard last.count == 2, sites.contains(last[0]) else {
             throw Failure("with --site '*', --after must be SITE/KEY for a site that has records")
         }
         return sites.drop { $0 != last[0] }.map { ($0, $0 == last[0] ? last[1] : nil) }
-    }
-
-    private func audience(_ client: NodeClient) async throws -> String? {
-        let policies = try await client.namespaces().namespaces.filter { $0.name == namespace }
-        return (policies.first { $0.current == true } ?? policies.first)?.audience
     }
 
     /// The audiences (sets of replicating sites) that have records, such as `all` or `site/s1`.
@@ -107,7 +99,8 @@ struct Export: AsyncParsableCommand {
             let policies = try? await client.namespaces().namespaces.filter({ $0.name == namespace }
             ),
             Set(policies.map(\.audience)).count > 1,
-            let current = try? await audience(client), let held = try? await scopes(client)
+            let current = try? await client.policyView(of: namespace)?.audience,
+            let held = try? await scopes(client)
         else { return }
         let own = current.split(separator: ":").joined(separator: "/")
         let hidden = held.filter { $0 != own && !(own == "site" && $0.hasPrefix("site/")) }

@@ -29,8 +29,7 @@ struct Import: AsyncParsableCommand {
               meshctl import menu dishes.csv --key sku
             """)
 
-    @OptionGroup var connection: Connection
-    @OptionGroup var place: SiteOption
+    @Option(sitesOr: "the server's own site") var site: SiteSelection
     @Argument(help: "The namespace.") var namespace: String
     @Argument(
         help: "A CSV, TSV, xlsx, NDJSON or JSON file, or - for standard input. Text may be gzipped."
@@ -50,10 +49,10 @@ struct Import: AsyncParsableCommand {
     var dryRun = false
     @Flag(help: "In a register namespace, write the unchanged rows too.")
     var rewrite: Bool = false
+    @OptionGroup var connection: Connection
 
     private var name: InputName { InputName(path: file) }
     private var keyColumns: [String] { key.split(separator: ",").map(String.init) }
-    private var isForAllSites: Bool { place.site == "*" }
 
     func validate() throws {
         guard (1...1000).contains(batch) else { throw ValidationError("--batch must be 1 to 1000") }
@@ -90,8 +89,7 @@ struct Import: AsyncParsableCommand {
         policy: NamespaceView?, obstacle: String?
     ) {
         do {
-            let policies = try await client.namespaces().namespaces.filter { $0.name == namespace }
-            let policy = policies.first { $0.current == true } ?? policies.first
+            let policy: NamespaceView? = try await client.policyView(of: namespace)
             if policy == nil {
                 Console.report(
                     "cannot read the merge kind of \(namespace): it does not exist, or these credentials do not show it; rows already imported from this file will not be written again"
@@ -116,7 +114,7 @@ struct Import: AsyncParsableCommand {
             throw Failure(
                 "--value applies only to counters, and \(namespace) is not a counter namespace")
         }
-        if isForAllSites, let policy, policy.audience != "site" {
+        if site.isAll, let policy, policy.audience != "site" {
             throw Failure(
                 "--site '*' applies only to per-site namespaces, and \(namespace) is shared")
         }
@@ -126,7 +124,7 @@ struct Import: AsyncParsableCommand {
     private func scan(_ source: ImportSource, policy: NamespaceView?) throws -> FileScan {
         var scan: FileScan = FileScan(
             limits: RecordLimits(mergesByField: policy?.merge == "fields"),
-            isForAllSites: isForAllSites,
+            isForAllSites: site.isAll,
             comparesValues: dryRun)
         var progress: ImportProgress = ImportProgress("read", size: source.input.file.size)
         defer {
@@ -177,7 +175,7 @@ struct Import: AsyncParsableCommand {
             for row in 0..<scan.rowCount where sender.failure == nil {
                 // Exported records may have expired since the scan.
                 guard let record = try records.next() else { break }
-                let site: String? = isForAllSites ? record.site : place.site
+                let site: String? = site.isAll ? record.site : self.site.name
                 if row == repeats.first {
                     let notice: String = "key \(record.key[...].quoted) is the first to be repeated"
                     Console.report("warning: " + name(notice, line: record.line))
@@ -222,7 +220,7 @@ struct Import: AsyncParsableCommand {
             return ["Record", "\(record.key[...].string)  \(value.prefix(1000))"]
         }
         var facts: [[String]] = source.summary
-        if isPerSite { facts.append(["Site", place.site ?? "the server's own (see --site)"]) }
+        if isPerSite { facts.append(["Site", site.text ?? "the server's own (see --site)"]) }
         facts.append(["Rows", "\(scan.rowCount)"])
         Console.table(["", ""], facts + samples, noHeaders: true)
     }

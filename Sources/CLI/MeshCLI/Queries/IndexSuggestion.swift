@@ -18,13 +18,13 @@ extension IndexCommand {
                   meshctl index suggest menu cents=lt.500 --order name
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var namespace: String
         @Argument(help: "Filters, such as price=lt.4000.") var filters: [String] = []
         @Option(help: "Fields to sort by, such as price.desc,name.") var order: String?
         @Option(help: "Fields to count distinct values of, comma-separated.")
         var facets: String?
         @Option(help: "A field to index for full-text search. Repeatable.") var text: [String] = []
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = try connection.client()

@@ -27,7 +27,6 @@ struct IndexCommand: AsyncParsableCommand {
                   meshctl index create menu cents:number name --text name
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var namespace: String
         @Argument(help: "The fields to index, such as price:number variants[].colour.")
         var fields: [String] = []
@@ -36,6 +35,7 @@ struct IndexCommand: AsyncParsableCommand {
         var trigrams = false
         @Option(help: "Sort text by the rules of this language, such as sv or de-u-co-phonebk.")
         var locale: String?
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = try connection.client()
@@ -52,12 +52,11 @@ struct IndexCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List index definitions.")
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let view = try await connection.client().indexes()
-            guard output.isTable else { return try Console.json(view) }
             let rows = view.indexes.map { index in
                 [
                     index.namespace, index.fields.joined(separator: " "),
@@ -66,7 +65,9 @@ struct IndexCommand: AsyncParsableCommand {
                     index.locale ?? "-",
                 ]
             }
-            output.table(["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
+            try output.document(view, names: view.indexes.map(\.namespace)) {
+                output.table(["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
+            }
         }
     }
 
@@ -74,8 +75,8 @@ struct IndexCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove the index of a namespace.")
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var namespace: String
+        @OptionGroup var connection: Connection
 
         func run() async throws { try await connection.client().removeIndex(of: namespace) }
     }
@@ -96,7 +97,6 @@ struct QueryCommand: AsyncParsableCommand {
               meshctl query menu --text soup
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @OptionGroup var part: PartitionOption
     @Argument(help: "The namespace.") var namespace: String
@@ -106,11 +106,9 @@ struct QueryCommand: AsyncParsableCommand {
     @Option(help: "Fields to return, comma-separated.") var select: String?
     @Option(help: "Fields to count distinct values of, comma-separated.") var facets: String?
     @Option(help: "The maximum number of records.") var limit = 20
-    @Option(
-        help:
-            "The site to query, or * for every site stored on the server. Default: the server's own site."
-    ) var site: String?
+    @Option(sitesOr: "the server's own site") var site: SiteSelection
     @Option(help: "The complete query as JSON, or - for standard input.") var selector: String?
+    @OptionGroup var connection: Connection
 
     static func validate(_ filters: [String]) throws {
         for filter in filters where !filter.contains("=") {
@@ -126,7 +124,7 @@ struct QueryCommand: AsyncParsableCommand {
 
     func validate() throws {
         try Self.validate(filters)
-        let others: [Any?] = [text, order, select, facets, site, filters.first]
+        let others: [Any?] = [text, order, select, facets, site.text, filters.first]
         guard selector == nil || others.allSatisfy({ $0 == nil }) else {
             throw ValidationError(
                 "--selector cannot be combined with filters, --text, --order, --select, --facets or --site"
@@ -143,14 +141,16 @@ struct QueryCommand: AsyncParsableCommand {
                 return try await client.find(namespace, parameters)
             }
             defer { QueryOutput.report(notesIn: response) }
-            return try show(response)
+            let code: ExitCode = try show(response)
+            if code != .success, body == nil { await site.suggestOtherSites(of: namespace, client) }
+            return code
         }
     }
 
     private var parameters: [(String, String)] {
         let named = [
             ("text", text), ("order", order), ("select", select), ("facets", facets),
-            ("site", site), ("limit", "\(limit)"), ("total", "true"),
+            ("site", site.text), ("limit", "\(limit)"), ("total", "true"),
         ].compactMap { name, value in value.map { (name, $0) } }
         return named
             + filters.map(Self.sides).map { name, value in
@@ -215,7 +215,6 @@ struct SQLCommand: AsyncParsableCommand {
               meshctl sql 'SELECT name, cents FROM menu WHERE cents < ?' 500
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "One SELECT statement, with ? for each parameter.") var statement: String
     @Argument(
@@ -225,10 +224,12 @@ struct SQLCommand: AsyncParsableCommand {
     var parameters: [String] = []
     @Option(
         name: [.customLong("time-limit"), .long],
-        help: "The time limit for the statement in seconds (1 to 30). Default: 5, or 30 with --csv."
+        duration: .seconds,
+        help: "The time limit for the statement (1s to 30s). Default: 5s, or 30s with --csv."
     ) var seconds: Int?
     @OptionGroup var format: CSVOptions
     @OptionGroup var part: PartitionOption
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try part.client(connection)

@@ -30,12 +30,12 @@ struct StatementCommand: AsyncParsableCommand {
                     'SELECT name FROM menu WHERE cents < ?'
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The name of the statement.") var name: String
         @Argument(help: "One SELECT statement, as for 'meshctl sql'.") var statement: String
         @Option(
             name: .customLong("parameter"), help: "The name of the next ? placeholder. Repeatable.")
         var parameters: [String] = []
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             try await connection.client().define(
@@ -51,12 +51,12 @@ struct StatementCommand: AsyncParsableCommand {
                   meshctl statement run cheap max=500
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
         @Argument(help: "The name of the statement.") var name: String
         @Argument(help: "The parameters, as NAME=VALUE.") var values: [String] = []
         @OptionGroup var format: CSVOptions
         @OptionGroup var part: PartitionOption
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let given = try values.map { value in
@@ -85,19 +85,20 @@ struct StatementCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the statements that you may run.")
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let view = try await connection.client().statements()
-            guard output.isTable else { return try Console.json(view) }
             let rows = view.statements.map {
                 [
                     $0.name, $0.parameters.isEmpty ? "-" : $0.parameters.joined(separator: " "),
                     $0.sql,
                 ]
             }
-            output.table(["STATEMENT", "PARAMETERS", "SQL"], rows)
+            try output.document(view, names: view.statements.map(\.name)) {
+                output.table(["STATEMENT", "PARAMETERS", "SQL"], rows)
+            }
         }
     }
 
@@ -105,8 +106,8 @@ struct StatementCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove a saved statement.")
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The name of the statement.") var name: String
+        @OptionGroup var connection: Connection
 
         func run() async throws { try await connection.client().remove(statement: name) }
     }
@@ -130,7 +131,6 @@ extension NamespaceCommand {
                   meshctl namespace schema menu menu.schema.json
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var name: String
         @Argument(
             help: "The schema file, or - for standard input. Omit it to show the current schema.")
@@ -140,6 +140,7 @@ extension NamespaceCommand {
             name: [.customLong("dry-run"), .customLong("try")],
             help: "List the existing records that fail validation, and change nothing.")
         var isTrial = false
+        @OptionGroup var connection: Connection
 
         func validate() throws {
             guard !remove || (file == nil && !isTrial) else {

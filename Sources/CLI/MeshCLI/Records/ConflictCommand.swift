@@ -18,11 +18,11 @@ struct Conflicts: AsyncParsableCommand {
               meshctl conflicts menu
             """)
 
-    @OptionGroup var connection: Connection
-    @OptionGroup var place: SiteOption
+    @Option(sitesOr: "all") var site: SiteSelection
     @OptionGroup var part: PartitionOption
     @OptionGroup var output: Output
     @Argument(help: "Show only this namespace.") var namespace: String?
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try part.client(connection)
@@ -31,7 +31,7 @@ struct Conflicts: AsyncParsableCommand {
             var after: String?
             var missing: [MissingRange]?
             repeat {
-                let page = try await client.conflicts(namespace, site: place.site, after: after)
+                let page = try await client.conflicts(namespace, site: site.name, after: after)
                 all += page.conflicts
                 (after, missing) = (page.next, page.missing)
             } while after != nil

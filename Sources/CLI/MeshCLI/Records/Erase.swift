@@ -22,19 +22,19 @@ struct Erase: AsyncParsableCommand {
 
             Examples:
               meshctl erase customers c-1042
-              meshctl erase orders --prefix c-1042/ --yes --wait 300
+              meshctl erase orders --prefix c-1042/ --confirm orders --wait 5m
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: ArgumentHelp("The keys to erase.", valueName: "key")) var targets: [String] = []
     @Option(help: "Erase all keys with this prefix instead.") var prefix: String?
-    @Option(help: "Only this site, even without a match. Default: every site that has a match.")
-    var site: String?
+    @Option(sitesOr: "all that have a match; a named site needs none") var site: SiteSelection
     @OptionGroup var keys: KeysOption
     @Flag(help: "Show what matches, and erase nothing.") var dryRun = false
-    @Flag(help: "Do not ask for confirmation.") var yes = false
+    @Option(repeating: "the namespace's name") var consent: Consent
+    @Flag(help: "Like --confirm, without the name.") var yes: Bool = false
     @OptionGroup var waiting: ErasureWait
+    @OptionGroup var connection: Connection
 
     /// One erasure to sign.
     private struct Draft {
@@ -56,7 +56,7 @@ struct Erase: AsyncParsableCommand {
         let client = try connection.client()
         let drafts = try await preview(client)
         if dryRun { return }
-        guard yes || Console.isInteractive else {
+        guard yes || consent.isGiven || Console.isInteractive else {
             throw Failure("no terminal to confirm on; give --yes. Nothing was erased", code: 64)
         }
         try Sodium.start()
@@ -64,7 +64,9 @@ struct Erase: AsyncParsableCommand {
         let root = try folder.root()
         let key = try folder.enrolKey(of: root)
         let erasures = try drafts.map { try sign($0, with: key, mesh: root.meshID) }
-        if !yes { try Console.confirm(namespace, given: nil, to: "erase these keys for good") }
+        if !yes || consent.isGiven {
+            try consent.require(namespace, to: "erase these keys for good")
+        }
         for erasure in erasures {
             _ = try await client.erase(erasure.encoded)
             Console.line("erasure \(erasure.id) accepted for \(erasure.scope)")
@@ -135,7 +137,7 @@ struct Erase: AsyncParsableCommand {
         var (drafts, unmatched) = ([Draft](), [String]())
         for batch in batches {
             let selection = ErasureSelection(
-                namespace: namespace, site: site, keys: batch, prefix: prefix)
+                namespace: namespace, site: site.name, keys: batch, prefix: prefix)
             let preview = try await client.previewErasure(of: selection)
             let before = try Self.time(checkedAgainst: preview.timeMs)
             drafts += preview.scopes.map {
@@ -193,7 +195,7 @@ struct Erase: AsyncParsableCommand {
     private func sign(_ draft: Draft, with key: SigningKey, mesh: MeshID) throws -> Erasure {
         // A server must not obtain a signature for something that was not selected.
         guard let scope = Scope(draft.matches.scope), scope.namespace == namespace,
-            site.map({ scope.audience == .site($0) }) ?? true
+            site.name.map({ scope.audience == .site($0) }) ?? true
         else { throw Failure("the server's preview names an unexpected scope") }
         // In the API, `places` are positions in logs, and `life` is a writer generation.
         let dots = try draft.matches.places.map { position in

@@ -19,11 +19,11 @@ struct Erasures: AsyncParsableCommand {
             exits with 2.
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The ID of one erasure.") var id: String?
     @OptionGroup var keys: KeysOption
     @OptionGroup var waiting: ErasureWait
     @OptionGroup var output: Output
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         var reports = try await ErasureReports(
@@ -35,10 +35,8 @@ struct Erasures: AsyncParsableCommand {
             if output.watch { try await reports.refresh() }
             guard let id else { return try show(try await reports.list()) }
             let view = try await reports.erasure(id)
-            switch output.output {
-            case .table, .wide: Self.show(view, noHeaders: output.noHeaders)
-            case .json, .ndjson: try Console.json(view)
-            case .name: for server in view.servers ?? [] { Console.line(server.name) }
+            try output.document(view, names: (view.servers ?? []).map(\.name)) {
+                Self.show(view, noHeaders: output.noHeaders)
             }
             return view.isComplete ? .success : ExitCode(2)
         }
@@ -118,9 +116,8 @@ extension ErasureView.Connector {
 /// The options for waiting until servers confirm an erasure.
 struct ErasureWait: ParsableArguments {
     @Option(
-        help: ArgumentHelp(
-            "Wait up to this long for all holders to confirm, or exit with 2.", valueName: "seconds"
-        ))
+        duration: .seconds, help: "Wait up to this long for all holders to confirm, or exit with 2."
+    )
     var wait: UInt32?
     @Flag(help: "Count only the servers that the centre knows, and no unused tickets.")
     var knownOnly: Bool = false

@@ -26,7 +26,6 @@ struct FileCommand: ParsableCommand {
                   meshctl file put receipts 1042 receipt.pdf
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var place: SiteOption
         @OptionGroup var durability: Durability
         @Argument(help: "The namespace.") var namespace: String
@@ -35,7 +34,8 @@ struct FileCommand: ParsableCommand {
         @Option(help: "The media type. Default: by the file's extension.") var type: String?
         @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
         @Flag(help: "Write only if the key has no value.") var ifAbsent = false
-        @Option(help: "Delete the file after this time, such as 12h.") var ttl: String?
+        @Option(lifetime: "Delete the file after this time, such as 12h.") var ttl: String?
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             var options: NodeClient.WriteOptions = durability.options(place)
@@ -76,13 +76,13 @@ struct FileCommand: ParsableCommand {
                   meshctl file get receipts 1042 receipt.pdf
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var place: SiteOption
         @Argument(help: "The namespace.") var namespace: String
         @Argument(help: "The key.") var key: String
         @Argument(help: "The file to write, or - for standard output.") var path: String = "-"
         @Option(help: "Read the concurrent version whose head has this upload ID.")
         var upload: String?
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             if path == "-" { return try await download { Console.write($0) } }

@@ -26,12 +26,12 @@ struct NamespaceCommand: AsyncParsableCommand {
                   meshctl namespace create orders --audience site --writers site --merge log --keys ./keys
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The name, made of a-z, 0-9, _ and -.") var name: String
         @OptionGroup var options: PolicyOptions
         @OptionGroup var keys: KeysOption
         @Flag(help: "Change the namespace if it exists.") var change = false
         @OptionGroup var confirmation: PolicyConfirmation
+        @OptionGroup var connection: Connection
 
         func validate() throws {
             guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
@@ -61,8 +61,8 @@ struct NamespaceCommand: AsyncParsableCommand {
             commandName: "list", abstract: "List the namespaces.",
             discussion: "With -o wide, it also lists the policies that were replaced.")
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = try connection.client()
@@ -77,9 +77,9 @@ struct NamespaceCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show the policy of one namespace.")
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
         @Argument(help: "The namespace.") var name: String
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             var view = try await connection.client().namespaces()

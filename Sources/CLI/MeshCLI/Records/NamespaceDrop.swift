@@ -16,11 +16,10 @@ struct NamespaceDrop: AsyncParsableCommand {
               meshctl namespace drop loyalty-2024 --keys ./keys
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The namespace.") var name: String
     @OptionGroup var keys: KeysOption
-    @Option(help: "Confirm without a prompt by repeating the namespace's name.")
-    var confirm: String?
+    @Option(repeating: "the namespace's name") var consent: Consent
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()
@@ -36,7 +35,7 @@ struct NamespaceDrop: AsyncParsableCommand {
         let document = try keys.folder(for: connection).signPolicy(
             name, policy, acknowledged: .local, retention: .dropped)
         Console.report(try await preview(client))
-        try Console.confirm(name, given: confirm, to: "remove all its records from every server")
+        try consent.require(name, to: "remove all its records from every server")
         _ = try await client.define(name, document.encoded)
         Console.report(
             "'\(name)' is dropped; 'meshctl namespace list' reports any delay in removing its records"

@@ -23,12 +23,11 @@ extension NamespaceCommand {
                 name cannot be reused for another namespace.
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var name: String
         @OptionGroup var keys: KeysOption
         @Flag(help: "Delete all its records first.") var delete = false
-        @Option(help: "Confirm without a prompt by repeating the namespace's name.")
-        var confirm: String?
+        @Option(repeating: "the namespace's name") var consent: Consent
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = try connection.client()
@@ -66,8 +65,7 @@ extension NamespaceCommand {
             // Sign both policies now, so that a missing key is noticed before anything is deleted.
             let reopening: [UInt8]? = isRetired ? try sign(writers: .central) : nil
             let retirement: [UInt8] = try sign(writers: .nobody)
-            try Console.confirm(
-                name, given: confirm, to: delete ? "delete all its records" : "retire it")
+            try consent.require(name, to: delete ? "delete all its records" : "retire it")
             // A retired namespace refuses deletions too, so make it writable for the moment.
             if let reopening { _ = try await client.define(name, reopening) }
             if delete { try await deleteAllRecords(client) }

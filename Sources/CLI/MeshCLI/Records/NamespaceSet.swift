@@ -20,11 +20,11 @@ struct NamespaceSet: AsyncParsableCommand {
               meshctl namespace set orders --retain 90d --dry-run
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The namespace.") var name: String
     @OptionGroup var options: PolicyOptions
     @OptionGroup var keys: KeysOption
     @OptionGroup var confirmation: PolicyConfirmation
+    @OptionGroup var connection: Connection
 
     func validate() throws {
         guard !options.isEmpty else {

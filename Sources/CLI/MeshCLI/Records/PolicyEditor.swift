@@ -10,8 +10,7 @@ import MeshTrust
 struct PolicyConfirmation: ParsableArguments {
     @Flag(help: "Show the new policy and the records at risk, and change nothing.")
     var dryRun: Bool = false
-    @Option(help: "Confirm without a prompt by repeating the namespace's name.")
-    var confirm: String?
+    @Option(repeating: "the namespace's name") var consent: Consent
 }
 
 /// Reads, previews and signs the policy of one namespace.
@@ -84,8 +83,8 @@ struct PolicyEditor {
             )
         }
         for warning in warnings { Console.report("! \(warning)") }
-        if confirmation.confirm != nil || (!warnings.isEmpty && Console.isInteractive) {
-            try Console.confirm(name, given: confirmation.confirm, to: "change its policy")
+        if confirmation.consent.isGiven || (!warnings.isEmpty && Console.isInteractive) {
+            try confirmation.consent.require(name, to: "change its policy")
         }
         guard try await current() == old else {
             throw Failure(

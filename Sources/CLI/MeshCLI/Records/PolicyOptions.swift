@@ -48,8 +48,9 @@ struct PolicyOptions: ParsableArguments {
     )
     var ack: String?
     @Option(
-        help:
+        help: .duration(
             "How long to keep log entries, or tombstones: a period such as 400d, 12h, 30m or 5s, or forever. A new namespace has forever."
+        )
     )
     var retain: String?
 

@@ -3,11 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import MeshClient
-
-struct SiteOption: ParsableArguments {
-    @Option(help: "The site, in a per-site namespace. Default: the server's own site.")
-    var site: String?
-}
+import MeshCore
 
 struct Get: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -20,11 +16,11 @@ struct Get: AsyncParsableCommand {
               meshctl get menu soup
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var place: SiteOption
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
     @Flag(help: "Print all concurrent versions as JSON.") var siblings = false
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()
@@ -53,29 +49,30 @@ struct List: AsyncParsableCommand {
               meshctl list menu --prefix s --limit 10
             """)
 
-    @OptionGroup var connection: Connection
-    @OptionGroup var place: SiteOption
+    @Option(sitesOr: "the server's own site") var site: SiteSelection
     @OptionGroup var output: Output
     @Argument(help: "The namespace.") var namespace: String
     @Option(help: "Show only keys with this prefix.") var prefix = ""
     @Option(help: "The maximum number of keys.") var limit: Int?
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try connection.client()
         try await output.show {
             var left = limit ?? .max
-            var after: String?
             var rows: [RecordView] = []
-            repeat {
-                let page = try await client.list(
-                    namespace, prefix: prefix, after: after, limit: min(500, left), site: place.site
-                )
-                rows += page.records
-                left -= page.records.count
-                after = page.next
-            } while after != nil && left > 0
+            for name in try await site.sites(of: namespace, client) where left > 0 || rows.isEmpty {
+                var after: String?
+                repeat {
+                    let page = try await client.list(
+                        namespace, prefix: prefix, after: after, limit: min(500, left), site: name)
+                    rows += page.records
+                    left -= page.records.count
+                    after = page.next
+                } while after != nil && left > 0
+            }
             try show(rows)
-            if rows.isEmpty, prefix.isEmpty { await place.suggestOtherSites(of: namespace, client) }
+            if rows.isEmpty, prefix.isEmpty { await site.suggestOtherSites(of: namespace, client) }
             return rows.isEmpty ? ExitCode(4) : .success
         }
     }
@@ -87,12 +84,14 @@ struct List: AsyncParsableCommand {
                 let value: String = (row.text ?? "(\(row.body.count) bytes)")
                     .replacing(/\n/.matchingSemantics(.unicodeScalar), with: " ")
                 let ellipsis: String = value.count > width && Console.isTerminal ? "…" : ""
-                return [
+                return (site.isAll ? [Scope(row.scope)?.siteName ?? "-"] : []) + [
                     row.key, row.twin == true ? "\(row.siblings) twin" : "\(row.siblings)",
                     row.contentType, value.prefix(width) + ellipsis,
                 ]
             }
-            output.table(["KEY", "SIBLINGS", "TYPE", "VALUE"], lines, optional: ["TYPE"])
+            let header: [String] =
+                (site.isAll ? ["SITE"] : []) + ["KEY", "SIBLINGS", "TYPE", "VALUE"]
+            output.table(header, lines, optional: ["TYPE"])
         }
     }
 }
@@ -108,10 +107,10 @@ struct Watch: AsyncParsableCommand {
               meshctl watch menu
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var part: PartitionOption
     @Argument(help: "Show only this namespace.") var namespace: String?
     @Option(help: "A checkpoint to resume from, or 'now' for new changes only.") var since = "now"
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let client = try part.client(connection)
@@ -121,19 +120,5 @@ struct Watch: AsyncParsableCommand {
             case .checkpoint(let cursor): try Console.json(["checkpoint": cursor])
             }
         }
-    }
-}
-
-extension SiteOption {
-    /// After an empty result for the server's own site, names the other sites that have records.
-    func suggestOtherSites(of namespace: String, _ client: NodeClient) async {
-        guard site == nil, let own = try? await client.status().site,
-            let found = try? await NamespaceScopes(reachableOf: namespace, client.quiet)
-        else { return }
-        let sites: [String] = found.sites.filter { $0 != own }
-        guard !sites.isEmpty else { return }
-        let names = sites.prefix(5).joined(separator: ", ") + (sites.count > 5 ? ", …" : "")
-        Console.report(
-            "no records for this server's own site; use --site to read those of \(names)")
     }
 }

@@ -25,10 +25,9 @@ struct RightsCommand: AsyncParsableCommand {
                   meshctl rights status --site shop1
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
-        @Option(help: "At the centre, the site to ask. Default: the server's own site.")
-        var site: String?
+        @Option(oneSite: "At the centre, the site to ask.") var site: String?
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = RightsClient(try connection.client())
@@ -84,11 +83,11 @@ struct RightsCommand: AsyncParsableCommand {
                   meshctl rights show stock soup
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var place: SiteOption
         @OptionGroup var output: Output
         @Argument(help: "The namespace.") var namespace: String
         @Argument(help: "The counter's key.") var key: String
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = RightsClient(try connection.client())
@@ -128,9 +127,8 @@ struct RightsCommand: AsyncParsableCommand {
                   meshctl rights resume --confirm=a
                 """)
 
+        @Option(repeating: "the server's name") var consent: Consent
         @OptionGroup var connection: Connection
-        @Option(help: "Confirm without a prompt by repeating the server's name.")
-        var confirm: String?
 
         func run() async throws {
             let client = RightsClient(try connection.client())
@@ -138,8 +136,8 @@ struct RightsCommand: AsyncParsableCommand {
                 return Console.line("this server is not catching up, so nothing was changed")
             }
             let name: String = server.split(separator: "/").last.map(String.init) ?? server
-            if confirm == nil { Console.report(Self.risk) }
-            try Console.confirm(name, given: confirm, to: "let \(server) sell without catching up")
+            if !consent.isGiven { Console.report(Self.risk) }
+            try consent.require(name, to: "let \(server) sell without catching up")
             _ = try await client.resume()
             Console.line("\(server) no longer waits for its peers")
         }
@@ -168,16 +166,15 @@ struct RightsCommand: AsyncParsableCommand {
                   meshctl rights release shop1/b --confirm=b
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The server: NAME, SITE/NAME or its ID.") var server: String
-        @Option(help: "Confirm without a prompt by repeating the server's name.")
-        var confirm: String?
+        @Option(repeating: "the server's name") var consent: Consent
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = RightsClient(try connection.client())
             let name: String = server.split(separator: "/").last.map(String.init) ?? server
-            if confirm == nil { Console.report(Self.condition) }
-            try Console.confirm(name, given: confirm, to: "hand over the rights of \(server)")
+            if !consent.isGiven { Console.report(Self.condition) }
+            try consent.require(name, to: "hand over the rights of \(server)")
             let view: SiteRightsView = try await client.release(server)
             Console.line("released the rights of \(server) to \(view.heir ?? "its site")")
             for heir in view.servers where heir.server == view.heir && !heir.reachable {

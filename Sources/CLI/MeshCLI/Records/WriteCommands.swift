@@ -19,8 +19,10 @@ struct Durability: ParsableArguments {
 
     @Option(help: "The acknowledgement level: local, site:K, central or delivered.") var ack:
         String?
-    @Option(help: "How long to wait for the acknowledgement, such as 2s. Default: 500ms.")
-    var wait: String?
+    @Option(
+        help: .duration("How long to wait for the acknowledgement. Default: 500ms."),
+        transform: { try TimeUnit.milliseconds.count($0, bare: .seconds, in: 0...99_999_000) })
+    var wait: Int?
     @Option(
         name: [.customLong("idempotency-key"), .long],
         help: "A unique ID for this write. A retry with the same ID is applied only once.")
@@ -33,7 +35,9 @@ struct Durability: ParsableArguments {
 
     func options(_ siteOption: SiteOption) -> NodeClient.WriteOptions {
         var options = NodeClient.WriteOptions()
-        (options.site, options.ack, options.wait) = (siteOption.site, ack, wait)
+        options.site = siteOption.site
+        options.ack = ack
+        options.wait = wait.map { $0.isMultiple(of: 1000) ? "\($0 / 1000)s" : "\($0)ms" }
         (options.idempotencyKey, options.isRetry) = (name, retry)
         return options
     }
@@ -78,7 +82,6 @@ struct Put: AsyncParsableCommand {
               meshctl put orders 1042 '{"cents":450}' --idempotency-key order-1042
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var place: SiteOption
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
@@ -92,13 +95,15 @@ struct Put: AsyncParsableCommand {
     var type: String?
     @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
     @Flag(help: "Write only if the key has no value.") var ifAbsent = false
-    @Option(help: "Delete the key after this time, such as 90s, 15m, 12h or 30d. Default: never.")
+    @Option(
+        lifetime: "Delete the key after this time, such as 90s, 15m, 12h or 30d. Default: never.")
     var ttl: String?
     @Option(
         help:
             "Give the log entry the next receipt number of this series, and print the series and number on a second line. It needs --idempotency-key."
     )
     var series: String?
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         var options = durability.options(place)
@@ -127,11 +132,11 @@ struct Delete: AsyncParsableCommand {
               meshctl delete menu soup
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var place: SiteOption
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         try Durability.check(
@@ -160,13 +165,13 @@ struct IncrementCommand: AsyncParsableCommand {
               meshctl increment stock soup -1 --floor --idempotency-key sale-1042
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var place: SiteOption
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
     @Argument(help: "The amount to add: a positive or negative integer.") var amount: Int64
     @Flag(help: "Reject a decrement that would take the counter below zero.") var floor = false
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         let response = try await connection.client().increment(
@@ -190,14 +195,14 @@ struct PatchCommand: AsyncParsableCommand {
               meshctl patch customers c17 '{"phone":"555-0100","fax":null}'
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var place: SiteOption
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
     @Argument(help: "The patch. Omit it or use - to read standard input.") var patch: String?
-    @Option(help: "Delete the key after this time, such as 90s. Default: keep its expiry.")
+    @Option(lifetime: "Delete the key after this time, such as 90s. Default: keep its expiry.")
     var ttl: String?
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         var options = durability.options(place)

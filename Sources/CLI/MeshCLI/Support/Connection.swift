@@ -18,13 +18,10 @@ struct Connection: ParsableArguments {
         help: "The CA certificate (PEM file) to trust for an https:// URL.")
     var authority: String?
     @Option(help: "A saved connection from 'meshctl context list'.") var context: String?
-    @Option(help: "Fail if the server sends nothing for this many seconds.")
-    var timeout = 60
+    @Option(duration: .seconds, in: 1...86_400, help: "Fail if the server is silent for this long.")
+    var timeout: Int = 60
 
     func validate() throws {
-        guard (1...86_400).contains(timeout) else {
-            throw ValidationError("--timeout must be 1 to 86400 seconds")
-        }
         guard [socket ?? data, url, context].count(where: { $0 != nil }) <= 1 else {
             throw ValidationError("give only one of --url, --context, and --socket or --data")
         }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ArgumentParser
 import FoundationEssentials
 import Glibc
 import MeshBasics
@@ -8,63 +7,6 @@ import MeshClient
 import MeshCore
 import MeshProcess
 import Synchronization
-
-struct Output: ParsableArguments {
-    enum Format: String, ExpressibleByArgument, CaseIterable {
-        case table, wide, json, ndjson, name
-    }
-
-    var isTable: Bool { output == .table || output == .wide }
-
-    @Option(name: [.short, .customLong("output")], help: "The output format.")
-    var output = Format.table
-    @Flag(help: "Omit the table header.") var noHeaders = false
-    @Flag(help: "Refresh every two seconds until interrupted.") var watch = false
-
-    /// Runs `body` once and exits with its code, or repeats it under `--watch`.
-    func show(_ body: () async throws -> ExitCode) async throws {
-        while true {
-            if watch { Console.beginFrame() }
-            let code = try await body()
-            guard watch else {
-                if code != .success { throw code }
-                return
-            }
-            Console.flushFrameStart()
-            try await Task.sleep(for: .seconds(2))
-        }
-    }
-
-    /// Prints items in the chosen format. `json` is the whole document for `-o json`.
-    func list<Item: Encodable>(
-        _ items: [Item], json: some Encodable, name: (Item) -> String, table: () -> Void
-    ) throws {
-        switch output {
-        case .json: try Console.json(json)
-        case .ndjson: for item in items { try Console.json(item) }
-        case .name: for item in items { Console.line(name(item)) }
-        case .table, .wide: table()
-        }
-    }
-
-    /// Prints a table, which is shortened to fit a terminal unless the format is `wide`.
-    ///
-    /// - Parameters:
-    ///   - optional: the columns to hide first, in that order.
-    ///   - health: the style of each row's cell in the column HEALTH.
-    func table(
-        _ header: [String], _ rows: [[String]], optional: [String] = [],
-        health: [Terminal.Style] = []
-    ) {
-        var table: TextTable = TextTable(header, rows, showsHeader: !noHeaders)
-        table.style("HEALTH", health)
-        guard let terminal = Terminal.current else { return Console.put(lines: table.plainLines) }
-        Console.put(
-            lines: output == .wide
-                ? table.completeLines(on: terminal)
-                : table.compactLines(on: terminal, optional: optional))
-    }
-}
 
 /// Formats and prints all output, for a terminal or a pipe.
 enum Console {
@@ -96,7 +38,7 @@ enum Console {
     }
 
     /// Prints lines that the caller has already escaped, and that may contain ANSI styles.
-    fileprivate static func put(lines: [String]) {
+    static func put(lines: [String]) {
         for line in lines { put((line + "\n").utf8) }
     }
 
@@ -137,12 +79,12 @@ enum Console {
     }
 
     /// Clears the screen at the next output, so that it is not blank while a slow server responds.
-    fileprivate static func beginFrame() {
+    static func beginFrame() {
         guard let terminal = Terminal.current else { return }
         frameStart.withLock { $0 = terminal.supportsEscapes ? "\u{1B}[H\u{1B}[J" : "\n" }
     }
 
-    fileprivate static func flushFrameStart() {
+    static func flushFrameStart() {
         if let start = frameStart.withLock({ $0.take() }) { put(start.utf8) }
     }
 

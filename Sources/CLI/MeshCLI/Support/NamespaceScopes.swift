@@ -70,3 +70,11 @@ struct NamespaceScopes {
         let isSet: Atomic<Bool> = Atomic(false)
     }
 }
+
+extension NodeClient {
+    /// The namespace's policy in force; nil if these credentials show none.
+    func policyView(of namespace: String) async throws -> NamespaceView? {
+        let policies = try await namespaces().namespaces.filter { $0.name == namespace }
+        return policies.first { $0.current == true } ?? policies.first
+    }
+}

@@ -27,8 +27,8 @@ struct KeysCommand: AsyncParsableCommand {
                   meshctl keys status
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var keys: KeysOption
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             try Sodium.start()
@@ -95,8 +95,8 @@ struct KeysCommand: AsyncParsableCommand {
                 mesh.secret and secrets.
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var keys: KeysOption
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             try Sodium.start()
@@ -232,7 +232,6 @@ extension KeysCommand {
             case enrol, revoke, root, secret
         }
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The key to rotate.") var role: Role
         @OptionGroup var keys: KeysOption
         @Option(
@@ -251,7 +250,8 @@ extension KeysCommand {
         @Option(help: "For the secret: accept this epoch from the server without proof.")
         var afterEpoch: UInt32?
         @Flag(help: "Show what would remain valid, and change nothing.") var dryRun = false
-        @Option(help: "Confirm without a prompt by repeating the mesh's name.") var confirm: String?
+        @Option(repeating: "the mesh's name") var consent: Consent
+        @OptionGroup var connection: Connection
 
         func validate() throws {
             guard afterEpoch == nil || role == .secret else {
@@ -270,15 +270,14 @@ extension KeysCommand {
             if dryRun { return }
             let signers = try folder.rootKeys(of: root, for: "a new root document")
             while true {
-                try Console.confirm(
-                    root.name, given: confirm, to: "retire the \(role.rawValue) key")
+                try consent.require(root.name, to: "retire the \(role.rawValue) key")
                 // Documents that arrived while the prompt was waiting need confirmation too.
                 let latest = try await makePlan(client, folder, root: root)
                 if latest.allowlist == plan.allowlist { break }
                 plan = latest
                 Console.line("The server's state changed while waiting for confirmation:")
                 try await review(plan, at: client)
-                if confirm != nil {
+                if consent.isGiven {
                     throw Failure("nothing was done; review the changes and run the command again")
                 }
             }
@@ -333,7 +332,7 @@ extension KeysCommand {
                 )
             }
             if dryRun { return Console.line("the mesh secret is at epoch \(max(own, served))") }
-            try Console.confirm(root.name, given: confirm, to: "rotate the mesh secret")
+            try consent.require(root.name, to: "rotate the mesh secret")
             let change: SecretDocument = try history.rotate(after: served)
             let epoch: UInt32 = change.secret.epoch
             try history.save()

@@ -30,13 +30,12 @@ struct KeysRefresh: AsyncParsableCommand {
               meshctl keys refresh
             """)
 
-    @OptionGroup var connection: Connection
     @OptionGroup var keys: KeysOption
     @Option(help: "Record the ticket of a server: SITE/NAME or a server ID. Repeatable.")
     var include: [String] = []
     @Flag(help: "Record the ticket of every server.") var all: Bool = false
-    @Option(help: "Confirm --all without a prompt by repeating the mesh's name.")
-    var confirm: String?
+    @Option(repeating: "the mesh's name, for --all") var consent: Consent
+    @OptionGroup var connection: Connection
 
     func run() async throws {
         try Sodium.start()
@@ -161,7 +160,7 @@ struct KeysRefresh: AsyncParsableCommand {
                 Console.line("  \(server.id.prefix(8))  \(server.name), issued \(date)")
             }
             if all {
-                try Console.confirm(root.name, given: confirm, to: "record their tickets as yours")
+                try consent.require(root.name, to: "record their tickets as yours")
                 unconfirmed = []
             }
         }

@@ -26,26 +26,24 @@ struct RenewCertificates: AsyncParsableCommand {
 
     private static let clockToleranceMs: UInt64 = 3_600_000
 
-    @OptionGroup var connection: Connection
     @OptionGroup var keys: KeysOption
     @Argument(help: "The sites. Default: all.") var sites: [String] = []
     @Option(
+        duration: .days, in: 1...7300,
         help:
             "Renew what expires within this many days. Default: a third of its validity period, and at least 45."
     )
     var within: Int?
-    @Option(help: "The new validity period in days. Default: that of the installed certificate.")
+    @Option(
+        duration: .days, in: 1...7300,
+        help: "The new validity period in days. Default: that of the installed certificate.")
     var days: Int?
     @Flag(help: "Renew the named sites although a revoked server may have their key.")
     var ignoreRevocations = false
     @Flag(help: "List the certificates, and renew none.") var dryRun = false
+    @OptionGroup var connection: Connection
 
     func validate() throws {
-        for (flag, value) in [("--within", within), ("--days", days)] {
-            if let value, !(1...7300).contains(value) {
-                throw ValidationError("\(flag) must be 1 to 7300")
-            }
-        }
         if ignoreRevocations, sites.isEmpty {
             throw ValidationError("--ignore-revocations needs the names of the sites")
         }

@@ -21,13 +21,14 @@ struct SessionCommand: AsyncParsableCommand {
                   meshctl session pair --name manager --days 90
                 """)
 
-        @OptionGroup var connection: Connection
         @Option(help: "The start of the session's name. Default: phone.") var name: String?
         @Option(help: "A read grant, such as orders:r. Repeatable. Default: all that you may read.")
         var allow: [String] = []
-        @Option(help: "End the session after this many days. Default: 30.") var days: Int?
+        @Option(duration: .days, help: "End the session after this many days. Default: 30.")
+        var days: Int?
         @Option(help: "Where the phone reaches the server, as https://HOST:PORT.")
         var address: String?
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             var request = PairingRequest()
@@ -68,9 +69,9 @@ struct SessionCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the sessions of paired phones.")
 
-        @OptionGroup var connection: Connection
         @OptionGroup var site: TokenCommand.Site
         @OptionGroup var output: Output
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = SessionClient(try connection.client())
@@ -102,9 +103,9 @@ struct SessionCommand: AsyncParsableCommand {
                   meshctl session revoke manager-3fa2c1
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var site: TokenCommand.Site
         @Argument(help: "The name of the session.") var name: String
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             try await SessionClient(connection.client()).revoke(name, site: site.site)

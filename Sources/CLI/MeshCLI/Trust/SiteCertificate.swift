@@ -40,15 +40,17 @@ struct SiteCommand: AsyncParsableCommand {
                   meshctl site certificate shop1 --host 10.1.2.50 --host shop1.example
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The site.") var site: String
         @OptionGroup var keys: KeysOption
         @Option(
             name: .customLong("host"), help: "A host name or IP address of a server. Repeatable.")
         var hosts: [String] = []
-        @Option(help: "The validity period in days. Some devices reject more than 825.")
-        var days = 820
+        @Option(
+            duration: .days, in: 1...7300,
+            help: "The validity period in days. Some devices reject more than 825.")
+        var days: Int = 820
         @Option(help: "The directory to write SITE.crt and SITE.key to.") var out = "."
+        @OptionGroup var connection: Connection
 
         func validate() throws {
             guard Name.isValid(site) else {
@@ -56,9 +58,6 @@ struct SiteCommand: AsyncParsableCommand {
                     "invalid site name '\(site)': use letters, digits, '.', '_' and '-'")
             }
             guard !hosts.isEmpty else { throw ValidationError("give at least one --host") }
-            guard (1...7300).contains(days) else {
-                throw ValidationError("--days must be 1 to 7300")
-            }
             for host in hosts where SubjectAltName(host) == nil {
                 throw ValidationError("--host: '\(host)' is not a valid host name or IP address")
             }

@@ -41,7 +41,6 @@ struct Revoke: AsyncParsableCommand {
               meshctl revoke shop1/server1 --reason stolen --dry-run
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The server: NAME, SITE/NAME, its ID or the name of its ticket.")
     var node: String
     @OptionGroup var keys: KeysOption
@@ -52,8 +51,8 @@ struct Revoke: AsyncParsableCommand {
     @Flag(help: "Keep other servers that joined with the same ticket.") var keepTicket = false
     @Flag(help: "Show which writes would be kept, and change nothing.") var dryRun = false
     @Flag(help: "Proceed even if all of the server's writes would be discarded.") var erase = false
-    @Option(help: "Confirm without a prompt by repeating the server's name.")
-    var confirm: String?
+    @Option(repeating: "the server's name") var consent: Consent
+    @OptionGroup var connection: Connection
 
     func validate() throws {
         guard reason.utf8.count <= Revocation.reasonBytesMax else {
@@ -97,8 +96,8 @@ struct Revoke: AsyncParsableCommand {
             if dryRun { return }
             _ = try folder.revokeKey()
             try signer.refuseEmpty(cutoffs, of: node)
-            try Console.confirm(target.ticket.node, given: confirm, to: "revoke it")
-            if confirm != nil { break }
+            try consent.require(target.ticket.node, to: "revoke it")
+            if consent.isGiven { break }
             // Writes that arrived while the prompt was waiting change the plan, so confirm again.
             let latest = try await client.revocationPlan(target.node.description, since: time)
             if try signer.cutoffs(of: latest) == cutoffs { break }
@@ -138,7 +137,7 @@ struct Revoke: AsyncParsableCommand {
             "! the centre has not seen this server, so its ticket will be cancelled: its unsent writes are lost, and those that other servers hold are kept"
         )
         if dryRun { return }
-        try Console.confirm(ticket.node, given: confirm, to: "revoke it")
+        try consent.require(ticket.node, to: "revoke it")
         for revocation in try folder.cancel([ticket], reason: reason) {
             _ = try await client.revoke(revocation.encoded)
         }
@@ -238,8 +237,8 @@ struct TrustCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List revoked servers.")
 
-        @OptionGroup var connection: Connection
         @OptionGroup var output: Output
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let view = try await connection.client().revocations()
@@ -267,8 +266,8 @@ struct TrustCommand: AsyncParsableCommand {
                   meshctl trust export trust.json
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "The file to write.") var file: String
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client = try connection.client()
@@ -294,8 +293,8 @@ struct TrustCommand: AsyncParsableCommand {
                   meshctl trust import trust.json
                 """)
 
-        @OptionGroup var connection: Connection
         @Argument(help: "A file written by 'meshctl trust export'.") var file: String
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let data: Data = try FileManager.default.readFile(file)

@@ -27,7 +27,6 @@ struct Unlock: AsyncParsableCommand {
               meshctl unlock --code -
             """)
 
-    @OptionGroup var connection: Connection
     @Argument(help: "The server: NAME, SITE/NAME or its ID. Required except with --code.")
     var server: String?
     @Option(
@@ -35,7 +34,7 @@ struct Unlock: AsyncParsableCommand {
             "The host that may receive the key. Required if requests come from several hosts, which means that one has a copy of the disk."
     )
     var from: String?
-    @Option(help: "Confirm without a prompt by repeating the server's name.") var confirm: String?
+    @Option(repeating: "the server's name") var consent: Consent
     @Option(help: "Print the one-time code for this challenge of the locked server.")
     var challenge: String?
     @Option(
@@ -43,10 +42,11 @@ struct Unlock: AsyncParsableCommand {
             "Unlock the connected server with this one-time code; '-' reads a line from standard input."
     )
     var code: String?
+    @OptionGroup var connection: Connection
 
     func validate() throws {
         if code != nil {
-            guard server == nil, challenge == nil, from == nil, confirm == nil else {
+            guard server == nil, challenge == nil, from == nil, !consent.isGiven else {
                 throw ValidationError(
                     "--code unlocks the connected server, so it takes no server name, --challenge, --from or --confirm"
                 )
@@ -112,7 +112,7 @@ struct Unlock: AsyncParsableCommand {
     private func authoriseUnlock(_ server: String, at client: NodeClient) async throws {
         let name = server.split(separator: "/").last.map(String.init) ?? server
         if challenge != nil { await warnIfRunning(server, at: client) }
-        try Console.confirm(name, given: confirm, to: "send the key of \(server)")
+        try consent.require(name, to: "send the key of \(server)")
         if let challenge {
             Console.line(try await issue(for: server, challenge: challenge, at: client))
             return Console.report(
