@@ -93,15 +93,12 @@ public struct APIConfiguration: Sendable {
 
     /// Why the configuration is invalid; nil if it is valid.
     public var refusal: String? {
-        for origin in origins where !Self.isOrigin(origin) {
-            return "http.origins: expected https://HOST or http://HOST:PORT, not '\(origin)'"
-        }
-        for url in urls where AppAddresses([url]).urls.isEmpty {
-            return "http.urls: expected http://HOST:PORT, not '\(url)'"
-        }
-        if let rate = requestsPerSecond, !RequestRate.validSettings.contains(rate) {
-            return "http.rate must be 1 to 1000000 requests per second, or 0 for unlimited"
-        }
+        let flaws: [String?] = [
+            SettingFormat.origins.flaw(of: .list(origins), for: "http.origins"),
+            SettingFormat.urls.flaw(of: .list(urls), for: "http.urls"),
+            SettingFormat.requestRate.flaw(of: .number(requestsPerSecond ?? 0), for: "http.rate"),
+        ]
+        if let flaw: String = flaws.compactMap(\.self).first { return flaw }
         let isSafe = allowPlaintext || tls != nil
         return Self.refusal(of: listen, "http.listen", isOpen: isSafe)
             ?? Self.refusal(of: contentListen, "content.listen", isOpen: isSafe || contentOpen)
@@ -118,15 +115,6 @@ public struct APIConfiguration: Sendable {
             \(name): \(host) is not loopback, so tokens would cross the network unencrypted (set \
             http.tls.certificate and http.tls.key, or accept the risk with http.plaintext: true)
             """
-    }
-
-    /// Whether the text is an origin as browsers send it: in lower case and without a path.
-    private static func isOrigin(_ text: String) -> Bool {
-        for scheme in ["http://", "https://"] where text.hasPrefix(scheme) {
-            let host = text.dropFirst(scheme.count)
-            return !host.isEmpty && !host.contains("/") && host == host.lowercased()
-        }
-        return false
     }
 }
 

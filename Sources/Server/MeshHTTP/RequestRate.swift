@@ -13,7 +13,6 @@ struct RequestRate: Sendable {
         let account: String
     }
 
-    static let validSettings = 0...1_000_000
     private static let defaultPerSecond = 10_000
 
     private let limiter: RateLimiter<Client>?

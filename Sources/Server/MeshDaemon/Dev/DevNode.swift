@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import MeshClient
 import MeshHTTP
 import MeshSetup

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import FoundationEssentials
 
 /// The settings that flags, variables and the file give, in that order of precedence.

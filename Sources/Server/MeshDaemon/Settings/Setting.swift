@@ -1,22 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
+
 /// The declaration of one setting. Its flag, its environment variable and its place in the
 /// configuration file follow from the key: `mesh.listen`, `--mesh-listen`, `MESH_MESH_LISTEN`.
 struct Setting: Sendable {
-    enum Kind: String {
-        case text
-        case number = "a whole number"
-        case boolean = "true or false"
-        case list = "a list"
-    }
-
-    enum Value {
-        case text(String)
-        case number(Int)
-        case boolean(Bool)
-        case list([String])
-    }
-
     enum Trait: Equatable {
         /// A second flag, without its dashes.
         case alias(String)
@@ -28,56 +16,59 @@ struct Setting: Sendable {
         case perNode
     }
 
-    /// Validates a value and stores it.
+    /// Stores a value that has the setting's format.
     typealias Apply<Input> = @Sendable (inout Settings, Input) throws -> Void
 
     let key: String
-    let kind: Kind
+    let kind: SettingValue.Kind
+    /// The default as a flag would give it; nil if it depends on the server.
+    let defaultText: String?
     let help: String
     let traits: [Trait]
     /// Takes the given value, which has this setting's kind, or nil for the default.
-    let apply: Apply<Value?>
+    let apply: Apply<SettingValue?>
 
     /// Appends the default to the help. Without a default, `apply` runs only for a given value.
+    ///
+    /// - Parameter own: replaces the format that `RemoteSettings` has for the key.
     private init<Input: Sendable>(
-        _ key: String, kind: Kind, default fallback: Input?, traits: [Trait], help: String,
-        unwrap: @escaping @Sendable (Value) -> Input?, apply: @escaping Apply<Input>
+        _ key: String, kind: SettingValue.Kind, format own: SettingFormat? = nil,
+        default fallback: Input?, traits: [Trait], help: String,
+        unwrap: @escaping @Sendable (SettingValue) -> Input?, apply: @escaping Apply<Input>
     ) {
+        let format: SettingFormat = own ?? RemoteSettings.formats[key] ?? .any(kind)
+        precondition(format.kind == kind, "\(key) is declared with two kinds")
         self.key = key
         self.kind = kind
-        self.help = help + (fallback.map { " Default: \($0)." } ?? "")
+        self.defaultText = fallback.map { "\($0)" }
+        self.help =
+            help.replacing("{range}", with: format.bounds)
+            + (fallback.map { " Default: \($0)." } ?? "")
         self.traits = traits
         self.apply = { settings, given in
+            if let given, let flaw = format.flaw(of: given, for: key) { throw SettingsError(flaw) }
             if let input = given.flatMap(unwrap) ?? fallback { try apply(&settings, input) }
         }
     }
 
     static func text(
-        _ key: String, default fallback: String? = nil, traits: [Trait] = [], help: String,
+        _ key: String, default fallback: String? = nil, format: SettingFormat? = nil,
+        traits: [Trait] = [], help: String,
         apply: @escaping Apply<String>
     ) -> Setting {
         Setting(
-            key, kind: .text, default: fallback, traits: traits, help: help,
+            key, kind: .text, format: format, default: fallback, traits: traits, help: help,
             unwrap: { if case .text(let text) = $0 { text } else { nil } }, apply: apply)
     }
 
     /// - Parameter help: `{range}` in it stands for the range, such as "1 to 255".
     static func number(
-        _ key: String, default fallback: Int? = nil, in range: ClosedRange<Int> = .min ... .max,
-        unit: String? = nil, traits: [Trait] = [], help: String, apply: @escaping Apply<Int>
+        _ key: String, default fallback: Int? = nil, format: SettingFormat? = nil,
+        traits: [Trait] = [], help: String, apply: @escaping Apply<Int>
     ) -> Setting {
-        let bounds: String = "\(range.lowerBound) to \(range.upperBound)"
-        let expected: String = unit.map { "\(bounds) \($0)" } ?? bounds
-        return Setting(
-            key, kind: .number, default: fallback, traits: traits,
-            help: help.replacing("{range}", with: bounds),
-            unwrap: { if case .number(let number) = $0 { number } else { nil } },
-            apply: { settings, number in
-                guard range.contains(number) else {
-                    throw SettingsError("\(key) must be \(expected), not \(number)")
-                }
-                try apply(&settings, number)
-            })
+        Setting(
+            key, kind: .number, format: format, default: fallback, traits: traits, help: help,
+            unwrap: { if case .number(let number) = $0 { number } else { nil } }, apply: apply)
     }
 
     static func boolean(

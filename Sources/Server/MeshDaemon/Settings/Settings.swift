@@ -1,16 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import Logging
 import Mesh
 import MeshCore
 import MeshHTTP
-
-/// An invalid configuration. The message names the file and line, if there is one.
-struct SettingsError: Error, CustomStringConvertible {
-    let description: String
-
-    init(_ description: String) { self.description = description }
-}
 
 /// The validated configuration of a node. Each `Setting` writes its value here.
 struct Settings {

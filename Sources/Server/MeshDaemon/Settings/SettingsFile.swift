@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import FoundationEssentials
 import MeshBasics
 import MeshYAML
@@ -68,7 +69,7 @@ struct SettingsFile {
         _ key: String, _ node: YAMLNode, origin: String
     ) throws(SettingsError) -> GivenSetting? {
         let setting: Setting = try GivenSetting.setting(named: key, origin: origin)
-        let kind: Setting.Kind = setting.kind
+        let kind: SettingValue.Kind = setting.kind
         func text(_ node: YAMLNode) throws(SettingsError) -> String {
             guard let scalar = node.scalar, !node.isNull else {
                 let found = node.isNull ? "empty" : node.mapping == nil ? "a list" : "a map"

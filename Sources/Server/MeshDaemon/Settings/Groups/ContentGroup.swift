@@ -13,13 +13,12 @@ enum ContentGroup: SettingGroup {
             help: "The directory for content releases. Default: content in the data directory."
         ) { $0.mesh.content.directory = $1 },
         .number(
-            "content.keep", default: defaults.keep, in: 2...100, unit: "releases",
+            "content.keep", default: defaults.keep,
             help: "The number of releases to keep per channel ({range})."
         ) { $0.mesh.content.keep = $1 },
         .number(
             "content.patience", default: Int(defaults.peerTimeout.components.seconds),
-            in: 0...86_400,
-            unit: "seconds", traits: [.alias("content-activation-timeout")],
+            traits: [.alias("content-activation-timeout")],
             help: "Seconds to wait for the site's other servers before activating a release."
         ) { $0.mesh.content.peerTimeout = .seconds($1) },
         .text(
@@ -31,9 +30,6 @@ enum ContentGroup: SettingGroup {
             help:
                 "The limit for content downloads from other sites, in KiB/s. Default: 0 (unlimited)."
         ) { settings, rate in
-            guard (0...10_000_000).contains(rate) else {
-                throw SettingsError("content.rate must be 1 to 10000000 KiB/s, or 0 for unlimited")
-            }
             settings.mesh.content.bytesPerSecond = rate == 0 ? nil : rate << 10
         },
         .text(
@@ -41,14 +37,10 @@ enum ContentGroup: SettingGroup {
             help: "The daily window for content downloads from other sites, such as 22:00-06:00."
         ) { settings, window in
             let ends: [String] = window.split(separator: "-").map(String.init)
-            guard ends.count == 2, ends.allSatisfy(isTimeOfDay), ends[0] != ends[1] else {
-                throw SettingsError(
-                    "content.hours: '\(window)' is not a time window, such as 22:00-06:00")
-            }
             settings.mesh.content.hours = (ends[0], ends[1])
         },
         .number(
-            "content.reserve", default: Int(defaults.reserve >> 20), in: 0...1_000_000, unit: "MiB",
+            "content.reserve", default: Int(defaults.reserve >> 20),
             help: "The disk space in MiB that content must leave free for records."
         ) { $0.mesh.content.reserve = UInt64($1) << 20 },
         .boolean(
@@ -66,9 +58,4 @@ enum ContentGroup: SettingGroup {
             settings.api.contentListen = settings.api.usesPagePort == nil ? text : nil
         },
     ]
-
-    private static func isTimeOfDay(_ text: String) -> Bool {
-        let parts: [UInt8] = text.split(separator: ":").compactMap { UInt8($0) }
-        return text.utf8.count == 5 && parts.count == 2 && parts[0] < 24 && parts[1] < 60
-    }
 }

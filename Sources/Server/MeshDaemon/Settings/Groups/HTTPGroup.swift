@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import MeshHTTP
 
-/// The HTTP API. `APIConfiguration.refusal` checks its addresses, origins, URLs and rate.
+/// The HTTP API. `APIConfiguration.refusal` checks that its addresses are safe.
 enum HTTPGroup: SettingGroup {
     private static let defaults: APIConfiguration = APIConfiguration(adminSocket: "")
 
@@ -18,13 +19,7 @@ enum HTTPGroup: SettingGroup {
         .list(
             "http.hosts",
             help: "Additional host names that clients may use for this server, comma-separated."
-        ) { settings, names in
-            settings.api.hosts = names.map { $0.lowercased() }
-            for host in settings.api.hosts where host.contains(/^[^\[:]*:[^:]*$|[\/*]/) {
-                throw SettingsError(
-                    "http.hosts: '\(host)' must be a name without scheme, port or wildcard")
-            }
-        },
+        ) { $0.api.hosts = $1.map { $0.lowercased() } },
         .list(
             "http.origins",
             help: "The allowed CORS origins, comma-separated, such as http://menu.example:8080."
@@ -48,13 +43,7 @@ enum HTTPGroup: SettingGroup {
         .text(
             "http.loopback", default: "open",
             help: "Whether clients on this host need a token: 'open' (no) or 'token' (yes)."
-        ) { settings, text in
-            let mode: String = text.lowercased()
-            guard ["open", "token"].contains(mode) else {
-                throw SettingsError("http.loopback must be open or token, not '\(mode)'")
-            }
-            settings.api.loopbackNeedsToken = mode == "token"
-        },
+        ) { $0.api.loopbackNeedsToken = $1.lowercased() == "token" },
         .text("http.tls.certificate", help: "The TLS certificate for the HTTP API (PEM file).") {
             $0.api.tls = (certificate: $1, key: "")
         },

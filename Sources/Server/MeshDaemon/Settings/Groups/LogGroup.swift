@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import Logging
 import Mesh
 
@@ -9,11 +10,7 @@ enum LogGroup: SettingGroup {
 
     static let settings: [Setting] = [
         .text("log.level", default: "info", help: "The log level: \(levelNames).") {
-            settings, text in
-            guard let level = Logger.Level(rawValue: text.lowercased()) else {
-                throw SettingsError("log.level must be \(levelNames), not '\(text)'")
-            }
-            settings.logLevels.general = level
+            $0.logLevels.general = try member(named: $1)
         },
         .list(
             "log.parts",
@@ -23,26 +20,22 @@ enum LogGroup: SettingGroup {
                 """
         ) { settings, items in
             for item in items {
-                let sides: [String] = item.lowercased().split(separator: "=").map(String.init)
-                guard sides.count == 2, let part = LogCode.Subsystem(rawValue: sides[0]),
-                    let level = Logger.Level(rawValue: sides[1])
-                else {
-                    let parts: String = LogCode.Subsystem.allCases.map(\.rawValue).joined(
-                        separator: ", ")
-                    throw SettingsError(
-                        "log.parts: '\(item)' is not PART=LEVEL, such as links=debug (the parts are \(parts))"
-                    )
-                }
-                settings.logLevels.bySubsystem[part] = level
+                let sides: [String] = item.split(separator: "=").map(String.init)
+                let level: Logger.Level = try member(named: sides[1])
+                settings.logLevels.bySubsystem[try member(named: sides[0])] = level
             }
         },
         .text("log.format", default: "text", help: "The log format: text or json.") {
-            settings, text in
-            let format: String = text.lowercased()
-            guard ["text", "json"].contains(format) else {
-                throw SettingsError("log.format must be text or json, not '\(format)'")
-            }
-            settings.isJSONLog = format == "json"
+            $0.isJSONLog = $1.lowercased() == "json"
         },
     ]
+
+    private static func member<Member: RawRepresentable<String>>(named name: String) throws
+        -> Member
+    {
+        guard let member = Member(rawValue: name.lowercased()) else {
+            throw SettingsError("the log has no level or part '\(name)'")
+        }
+        return member
+    }
 }

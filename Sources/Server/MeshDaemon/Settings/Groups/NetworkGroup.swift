@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import FoundationEssentials
 import Mesh
 import MeshBasics
@@ -16,27 +17,20 @@ enum NetworkGroup: SettingGroup {
             "mesh.listen", default: "\(defaults.listenHost):\(defaults.listenPort)",
             help: "The HOST:PORT to accept peer links on."
         ) { settings, text in
-            guard let colon = text.lastIndex(of: ":"),
-                let port = Int(text[text.index(after: colon)...]), (0...65_535).contains(port)
-            else { throw SettingsError("mesh.listen: '\(text)' is not HOST:PORT") }
-            settings.mesh.listenHost = text[..<colon].unbracketed
-            settings.mesh.listenPort = port
+            let parts: [Substring] = text.split(separator: ":", omittingEmptySubsequences: false)
+            settings.mesh.listenHost = parts.dropLast().joined(separator: ":").unbracketed
+            settings.mesh.listenPort = parts.last.flatMap { Int($0) } ?? defaults.listenPort
         },
         .list(
             "mesh.seeds", traits: [.perNode],
             help: "Peer addresses to connect to (HOST:PORT, comma-separated)."
-        ) { settings, seeds in
-            for seed in seeds where Address(seed) == nil {
-                throw SettingsError("mesh.seeds: '\(seed)' is not HOST:PORT")
-            }
-            settings.mesh.seeds = seeds
-        },
+        ) { $0.mesh.seeds = $1 },
         .boolean(
             "mesh.compression", default: defaults.compressesMessages,
             help: "Compress records and content on links to other sites (true or false)."
         ) { $0.mesh.compressesMessages = $1 },
         .text(
-            "mesh.proxy", traits: [.hasCredentials],
+            "mesh.proxy", format: .any(.text), traits: [.hasCredentials],
             help: "An HTTP CONNECT proxy for outgoing links, http://HOST:PORT."
         ) { settings, url in
             if url.isEmpty { return }
@@ -50,8 +44,8 @@ enum NetworkGroup: SettingGroup {
             help: "Minimise idle traffic to other sites (true or false)."
         ) { $0.mesh.isMetered = $1 },
         .number(
-            "mesh.keepalive", default: Int(defaults.keepAlive.components.seconds), in: 5...90,
-            unit: "seconds", help: "The most seconds between pings with mesh.metered, {range}."
+            "mesh.keepalive", default: Int(defaults.keepAlive.components.seconds),
+            help: "The most seconds between pings with mesh.metered, {range}."
         ) { $0.mesh.keepAlive = .seconds($1) },
     ]
 
@@ -72,61 +66,34 @@ enum NetworkGroup: SettingGroup {
                 allowed. Default: all private networks.
                 """
         ) { settings, networks in
-            for network in networks where IPNetwork(network) == nil {
-                throw SettingsError(
-                    "discovery.networks: '\(network)' is not a network in CIDR notation, such as 10.0.0.0/8"
-                )
-            }
             if !networks.isEmpty { settings.mesh.networks = networks.compactMap { IPNetwork($0) } }
         },
-        multicastGroup(
-            "discovery.group", default: defaults.beaconGroup, in: "224.0.0.0/4",
+        .text(
+            "discovery.group", default: defaults.beaconGroup,
             help: "The IPv4 multicast group for discovery beacons."
         ) { $0.mesh.beaconGroup = $1 },
-        multicastGroup(
-            "discovery.group6", default: defaults.beaconGroup6, in: "ff00::/8",
+        .text(
+            "discovery.group6", default: defaults.beaconGroup6,
             help: "The IPv6 multicast group for discovery beacons."
         ) { $0.mesh.beaconGroup6 = $1 },
         .number(
-            "discovery.port", default: defaults.beaconPort, in: 1...65_535,
+            "discovery.port", default: defaults.beaconPort,
             help: "The UDP port for discovery beacons."
         ) { $0.mesh.beaconPort = $1 },
         .number(
-            "discovery.ttl", default: defaults.beaconTTL, in: 1...255,
+            "discovery.ttl", default: defaults.beaconTTL,
             help: "The multicast TTL of discovery beacons ({range})."
         ) { $0.mesh.beaconTTL = $1 },
     ]
 
     private static let site: [Setting] = [
         .number(
-            "gateway.priority", default: defaults.gatewayPriority, in: 0...255,
+            "gateway.priority", default: defaults.gatewayPriority,
             help: "Priority in the site's gateway election ({range}; higher wins)."
         ) { $0.mesh.gatewayPriority = $1 },
         .text(
             "site.address", traits: [.perNode],
             help: "A virtual IPv4 address that fails over between the servers of the site."
-        ) { settings, text in
-            // A prefix length is ignored, because the address takes that of its interface.
-            let address = String(text.split(separator: "/").first ?? "")
-            guard IPAddress(address)?.bytes.count == 4 else {
-                throw SettingsError(
-                    "site.address: '\(text)' is not an IPv4 address, such as 10.1.2.50")
-            }
-            settings.mesh.siteAddress = address
-        },
+        ) { $0.mesh.siteAddress = $1.split(separator: "/").first.map(String.init) },
     ]
-
-    /// An empty value is allowed: it leaves an address family without a group.
-    private static func multicastGroup(
-        _ key: String, default fallback: String, in network: String, help: String,
-        apply: @escaping Setting.Apply<String>
-    ) -> Setting {
-        .text(key, default: fallback, help: help) { settings, text in
-            let isMulticast: Bool? = IPAddress(text).flatMap { IPNetwork(network)?.contains($0) }
-            guard text.isEmpty || isMulticast == true else {
-                throw SettingsError("\(key): '\(text)' is not a multicast address in \(network)")
-            }
-            try apply(&settings, text)
-        }
-    }
 }

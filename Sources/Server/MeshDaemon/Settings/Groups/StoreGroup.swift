@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import Mesh
 
 /// Where the records are stored.
@@ -19,25 +20,25 @@ enum StoreGroup: SettingGroup {
             $0.database.passwordFile = $1
         },
         .number(
-            "store.number", default: defaults.number, in: 1...1_000_000,
+            "store.number", default: defaults.number, format: .number(1...1_000_000),
             help: "This server's number among those that share a PostgreSQL database."
         ) { $0.database.number = $1 },
         .number(
-            "store.lease", default: defaults.leaseSeconds, in: 2...300, unit: "seconds",
+            "store.lease", default: defaults.leaseSeconds, format: .number(2...300, "seconds"),
             help: "Seconds after which a standby takes over a PostgreSQL store ({range})."
         ) { $0.database.leaseSeconds = $1 },
         .number(
-            "store.standbys", in: 0...100,
+            "store.standbys",
             help:
                 "Report a health issue if fewer standbys are running. Default: 1, once a standby has run."
         ) { $0.database.standbys = $1 },
         .number(
-            "backup.max.age", in: 0...8784, unit: "hours",
+            "backup.max.age",
             help:
                 "Report a health issue after this many hours without a backup; 0 for never. Default: 50 on a central server that has had a backup, otherwise 0."
         ) { $0.mesh.backupMaxAge = UInt64($1) * 3600 },
         .number(
-            "files.grace", default: 600, in: 1...86_400, unit: "seconds",
+            "files.grace", default: 600,
             help: "Keep a replaced or deleted file for this many seconds, so that downloads finish."
         ) { $0.mesh.fileGrace = .seconds($1) },
     ]
