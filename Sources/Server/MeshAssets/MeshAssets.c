@@ -36,6 +36,8 @@ NEXT("diagnosis.js")
 #embed "Console/diagnosis.js"
 NEXT("dom.js")
 #embed "Console/dom.js"
+NEXT("download.js")
+#embed "Console/download.js"
 NEXT("draft.js")
 #embed "Console/draft.js"
 NEXT("editor.css")
@@ -104,6 +106,8 @@ NEXT("summary.js")
 #embed "Console/summary.js"
 NEXT("table-address.js")
 #embed "Console/table-address.js"
+NEXT("table-csv.js")
+#embed "Console/table-csv.js"
 NEXT("table-notices.js")
 #embed "Console/table-notices.js"
 NEXT("table-source.js")

@@ -245,6 +245,7 @@ class Health(ConsoleTest):
             self.browser.switch_to.new_window("window")
             self.open(office, self.manager)
             self.see("kitchen is not responding.", "The site keeps working on 2 servers.", "Check that it has power")
+            self.assertEqual(self.text().count("and that its network cable is plugged in"), 1)
             self.look("site-dead-server")
             self.open(self.centre, self.operator)
             self.click("Fleet")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Finding records in the table of a namespace."""
 
+import csv
 import gzip
 import re
 from datetime import UTC, datetime
@@ -218,6 +219,47 @@ class Table(ConsoleTest):
         self.look("table-no-match")
         self.browser.back()
         self.expect("a")
+
+    def test_search_needs_no_enter_and_survives_sorting(self):
+        self.visit("/data/products")
+        self.expect("abcd")
+        self.type("words", "soup ")
+        self.click("price")
+        self.expect("da")
+        self.control("words").send_keys("leek")
+        self.expect("a")
+
+    def download(self, name):
+        eventually(lambda: self.find("//button[.='Download CSV']").is_enabled(), "the records")
+        self.click("Download CSV")
+        file = self.sandbox.path / "downloads" / name
+        eventually(lambda: file.exists() and file.stat().st_size, "the download")
+        with file.open(encoding="utf-8-sig", newline="") as lines:
+            return list(csv.DictReader(lines))
+
+    def test_csv_has_every_match_with_exact_values_and_no_formula(self):
+        self.mesh.namespace(self.centre, "long", "register")
+        for start in (0, 600):
+            write(self.centre, "long", {f"k{n}": {"n": n} for n in range(start, start + 600)})
+        odd = {"n": 100, "id": BIG, "debt": -2, "note": 'Crème, "x"\ny', "=sum": " =1+1", "tags": ["a"]}
+        write(self.centre, "long", {"k100": odd})
+        self.visit("/data/long?where=n&is=gte&value=100&as=number&sort=n&desc=1")
+        rows = self.download("long.csv")
+        self.see("Saved 1,100 records")
+        self.look("table-csv")
+        self.assertEqual([row["Key"] for row in rows], [f"k{n}" for n in range(1199, 99, -1)])
+        cells = [rows[-1][name] for name in ("id", "debt", "note", "'=sum", "tags")]
+        self.assertEqual(cells, [str(BIG), "-2", odd["note"], "' =1+1", '["a"]'])
+        self.visit("/data/orders?written=yesterday")
+        self.see("leeds")
+        self.assertEqual({row["Site"] for row in self.download("orders.csv")}, {"leeds", "york"})
+
+    def test_csv_says_where_it_stops(self):
+        self.mesh.namespace(self.centre, "sparse", "register")
+        write(self.centre, "sparse", {f"k{n}": {f"f{n}_{m}": 1 for m in range(6)} for n in range(1000)})
+        self.visit("/data/sparse")
+        self.assertEqual(len(self.download("sparse-incomplete.csv")), 833)
+        self.see("Saved only the first 833 records")
 
     def test_a_day_is_local_even_when_the_clocks_change(self):
         times = {"a": "28T22:59:59", "b": "28T23:00:00", "c": "29T21:59:59.999", "d": "29T22:00:00"}

@@ -3,7 +3,7 @@
 import { get, post } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, duration, number, sentence } from "./format.js";
-import { issueProblem, problemCard, ranked } from "./issues.js";
+import { issueProblems, problemCard, ranked } from "./issues.js";
 import { link } from "./page.js";
 import { me } from "./session.js";
 import { badge, button, card, command, empty, facts, heading, known, loaded, muted } from "./widgets.js";
@@ -47,7 +47,7 @@ export function diagnosisView(page) {
         : [["Site", link(["site"])]],
       button("Ask again", () => [why, status, log].forEach((polled) => polled?.refresh())),
     ),
-    problemCard(ranked(status?.data?.issues ?? []).map(issueProblem)),
+    problemCard(issueProblems(ranked(status?.data?.issues ?? []))),
     card(
       `As ${me().node} sees it`,
       loaded(why, ({ code, detail, next }) =>

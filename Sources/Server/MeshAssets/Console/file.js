@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The download of a stored file.
-/* global AbortController, Blob, URL, document, setTimeout */
+/* global AbortController */
 import { ApiError, request } from "./api.js";
 import { h } from "./dom.js";
+import { saveFile } from "./download.js";
 import { Attempt } from "./record-form.js";
 import { button } from "./widgets.js";
 
@@ -15,12 +16,7 @@ async function download({ namespace, key, site }, head) {
   const content = await response.blob().catch(() => {
     throw new ApiError(0, "unreachable", "the download was interrupted");
   });
-  const anchor = document.createElement("a");
-  // A blob has the console's origin, so it must never have a type that a browser would display.
-  anchor.href = URL.createObjectURL(new Blob([content], { type: "application/octet-stream" }));
-  anchor.download = key.slice(key.lastIndexOf("/") + 1);
-  anchor.click();
-  setTimeout(() => URL.revokeObjectURL(anchor.href), 60_000);
+  saveFile(key.slice(key.lastIndexOf("/") + 1), [content]);
 }
 
 /**

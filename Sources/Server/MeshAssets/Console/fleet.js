@@ -5,7 +5,7 @@ import { connectorCard, connectorLag, needsAttention, pollConnectors } from "./c
 import { rolloutProblems, troubledChannels } from "./content.js";
 import { h } from "./dom.js";
 import { count, duration, number, since } from "./format.js";
-import { explain, issueProblem, problem, problemCard, ranked } from "./issues.js";
+import { explain, issueProblems, problem, problemCard, ranked } from "./issues.js";
 import { link } from "./page.js";
 import { me } from "./session.js";
 import { rightsCard } from "./site.js";
@@ -228,14 +228,14 @@ export function fleetView(page) {
 /** @param {Site} site */
 function problems({ state, state_seconds: seconds, trouble }) {
   const issues = ranked(trouble.map(({ issue }) => issue));
-  if (state !== "dark" || trouble[0]?.issue.code !== "away") return issues.map(issueProblem);
+  if (state !== "dark" || trouble[0]?.issue.code !== "away") return issueProblems(issues);
   const offline = problem({
     tone: "bad",
     title: seconds === undefined ? "The site is offline" : `The site has been offline since ${since(seconds)}`,
     cause: "No server of the site is reachable. From here, a broken internet link and a power cut look the same.",
     next: "Call the site. If its servers are on, they keep working and send their records when the link returns. Do not wipe or revoke them.",
   });
-  return [offline, ...issues.filter(({ code }) => code !== "away").map(issueProblem)];
+  return [offline, ...issueProblems(issues.filter(({ code }) => code !== "away"))];
 }
 
 /** @type {View} */

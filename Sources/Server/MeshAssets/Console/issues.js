@@ -114,16 +114,23 @@ export const problem = ({ tone, title, cause, next, technical }) =>
         null,
         h("dt", null, "Cause"),
         h("dd", null, cause),
-        h("dt", null, "Next step"),
-        h("dd", null, next),
+        next && [h("dt", null, "Next step"), h("dd", null, next)],
         technical && [h("dt", null, "For support"), h("dd.muted", null, technical)],
       ),
     ),
   );
 
-/** @param {Issue} issue */
-export const issueProblem = (issue) =>
-  problem({ ...explain(issue), cause: sentence(issue.message), technical: issue.advice && sentence(issue.advice) });
+/**
+ * Leaves out a next step that the reader has just seen.
+ * @param {Issue[]} issues @param {string} [headline] the text above the first issue
+ */
+export const issueProblems = (issues, headline = "") =>
+  issues.map((issue, index) => {
+    const { tone, title, next } = explain(issue);
+    const isRepeat = (index > 0 ? explain(issues[index - 1]).next : headline).includes(next);
+    const technical = issue.advice && sentence(issue.advice);
+    return problem({ tone, title, cause: sentence(issue.message), next: !isRepeat && next, technical });
+  });
 
 /** @param {VNode[]} problems */
 export const problemCard = (problems) => problems.length > 0 && card("Needs attention", h("ul.rows", null, problems));

@@ -8,6 +8,7 @@ export const PAGE_SIZE = 50;
 /** Counting reads every record, so it goes beyond this many slices only on request. */
 const COUNT_SLICES = 8;
 const CURSORS_MAX = 1000;
+const PAGE_SIZE_MAX = 1000;
 /** A slice occupies the server for up to a quarter of this time. */
 const REST_MS_PER_SLICE = 1000;
 
@@ -40,6 +41,25 @@ export async function readSample(namespace, scope, isWanted) {
     slice = await readSlice(namespace, { ...scope, scan: slice.scan.resume });
   }
   return slice.records;
+}
+
+/**
+ * Yields every page of a query, without the provisional slices.
+ * @param {string} namespace @param {import("./api.js").Query} query @param {() => boolean} isWanted
+ */
+export async function* readPages(namespace, query, isWanted) {
+  /** @type {import("./api.js").Query} */
+  let position = {};
+  while (isWanted()) {
+    const slice = await readSlice(namespace, { ...query, limit: PAGE_SIZE_MAX, ...position });
+    if (slice.scan?.resume) {
+      position.scan = slice.scan.resume;
+      continue;
+    }
+    yield slice;
+    if (!slice.page) return;
+    position = { page: slice.page };
+  }
 }
 
 /**

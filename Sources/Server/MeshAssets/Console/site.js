@@ -7,7 +7,7 @@ import { rolloutProblems, troubledChannels } from "./content.js";
 import { h } from "./dom.js";
 import { eventList } from "./events.js";
 import { count, duration, number, time } from "./format.js";
-import { issueProblem, problemCard, ranked } from "./issues.js";
+import { issueProblems, problemCard, ranked } from "./issues.js";
 import { link } from "./page.js";
 import { me } from "./session.js";
 import { summarise } from "./summary.js";
@@ -154,7 +154,10 @@ export function siteView(page) {
             }
           : summary,
       ),
-      problemCard([...issues.map(issueProblem), ...channels.flatMap(rolloutProblems)]),
+      problemCard([
+        ...issueProblems(issues, page.isUnreachable ? "" : summary.detail),
+        ...channels.flatMap(rolloutProblems),
+      ]),
       rights.data && rightsCard(rights.data),
       h(
         "div.columns",

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Read-only SQL over the indexed fields, with a CSV download.
-/* global document, URL, setTimeout */
 import { ApiError, get, request, text } from "./api.js";
 import { dataHeading } from "./data.js";
 import { h, submit } from "./dom.js";
+import { saveFile } from "./download.js";
 import { count } from "./format.js";
 import { grantsOn } from "./session.js";
 import { cellText, parseExact } from "./values.js";
@@ -22,11 +22,7 @@ const run = (sql, type, partition) =>
 
 /** @param {string} sql @param {string | undefined} partition */
 async function download(sql, partition) {
-  const anchor = document.createElement("a");
-  anchor.href = URL.createObjectURL(await (await run(sql, "text/csv", partition)).blob());
-  anchor.download = "result.csv";
-  anchor.click();
-  setTimeout(() => URL.revokeObjectURL(anchor.href), 60_000);
+  saveFile("result.csv", [await (await run(sql, "text/csv", partition)).blob()]);
 }
 
 /** @type {View} */

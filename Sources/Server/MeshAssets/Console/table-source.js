@@ -53,7 +53,7 @@ function queryOf({ filters, written, after, words, sort, isDescending }, fields)
   if (after) all.push({ where: KEY.path, is: "gt", value: quote(after) });
   const order = isDescending ? `${sort ?? KEY.path}.desc` : sort;
   try {
-    return { ...urlFilters(all, new Date(now())), text: words, order };
+    return { ...urlFilters(all, new Date(now())), text: words?.trim(), order };
   } catch (error) {
     throw error instanceof InputError ? new ApiError(400, "bad_filter", error.message) : error;
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The view that shows the records of a namespace as a table.
-/* global scrollTo */
+/* global clearTimeout, scrollTo, setTimeout */
 import { shownColumns } from "./columns.js";
 import { rememberTable } from "./data.js";
 import { h } from "./dom.js";
@@ -9,6 +9,7 @@ import { liveChanges } from "./live.js";
 import { go, link } from "./page.js";
 import { mayWrite, me } from "./session.js";
 import { FIRST_PAGE, UNFILTERED, readAddress, writeAddress } from "./table-address.js";
+import { csvDownload } from "./table-csv.js";
 import { caveats, elsewhere, forbidden, whyEmpty } from "./table-notices.js";
 import { Source, readFleet } from "./table-source.js";
 import { toolbar } from "./toolbar.js";
@@ -21,16 +22,20 @@ import { button, failure, heading, loaded } from "./widgets.js";
  * @property {TableState} state
  * @property {(changes: Partial<TableState>) => void} change
  * @property {(changes: Partial<TableState>) => void} select also returns to the first page
+ * @property {(words: string) => void} type searches when the user pauses or changes anything else
  */
 
 const FLEET_AGE_MS = 60_000;
+const TYPING_PAUSE_MS = 400;
 
 /** @type {View} */
 export function recordsView(page) {
   const name = page.path[1];
   const source = new Source(name, page.update);
   const tools = toolbar(page.update);
+  const csv = csvDownload(source, page);
   let state = readAddress(page.query);
+  let searchTimer = 0;
   /** @type {Polled<import("./table-source.js").Fleet> | undefined} */
   let fleet;
   let fleetReadAt = 0;
@@ -68,6 +73,7 @@ export function recordsView(page) {
     state.live && liveChanges(page, followed, { isBusy: () => !!source.listing?.isBusy, refresh: loading.refresh });
 
   function reload() {
+    clearTimeout(searchTimer);
     if (source.listing) source.listing.result = undefined;
     Object.assign(loading, { data: undefined, error: undefined });
     loading.refresh();
@@ -82,6 +88,21 @@ export function recordsView(page) {
     page.pushQuery(writeAddress(state));
     rememberTable(page);
     if (!("columns" in changes)) reload();
+  }
+
+  /** @param {string} words */
+  function type(words) {
+    state = { ...state, ...FIRST_PAGE, words };
+    page.update();
+    clearTimeout(searchTimer);
+    searchTimer = setTimeout(() => {
+      if (page.hasEnded) return;
+      // One search gets one entry in the history, however slowly it is typed.
+      if (page.query.words) page.setQuery(writeAddress(state));
+      else page.pushQuery(writeAddress(state));
+      rememberTable(page);
+      reload();
+    }, TYPING_PAUSE_MS);
   }
 
   /** @param {import("./columns.js").Column[]} columns @param {Controls} controls @returns {Child} */
@@ -115,13 +136,14 @@ export function recordsView(page) {
 
   return () => {
     /** @type {Controls} */
-    const controls = { state, change, select: (changes) => change({ ...FIRST_PAGE, ...changes }) };
+    const controls = { state, change, type, select: (changes) => change({ ...FIRST_PAGE, ...changes }) };
     const { columns, fields } = source.shape(state);
     const watch = link(page.path, writeAddress({ ...state, live: live ? "" : "1" }));
     return [
       heading(
         name,
         [["Data", link(["data"])]],
+        csv.button(state.columns),
         h("a.button", { href: watch }, live ? "Stop watching" : "Watch live"),
         mayWrite(name) && h("a.button.primary", { href: link(["record", name], { site: state.site }) }, "New record"),
       ),
@@ -130,6 +152,7 @@ export function recordsView(page) {
         "section.card.table-card",
         { "aria-label": "Records" },
         tools({ columns, fields, prefixes: source.prefixes, granted: source.grantFor(state), fleet }, controls),
+        csv.status(),
         body(columns, controls),
       ),
     ];

@@ -194,12 +194,11 @@ export function toolbar(update) {
   return (choices, controls) => {
     const [{ columns, fields, prefixes, fleet }, { state, select }] = [choices, controls];
     const shown = shownColumns(columns, state.columns).length;
-    const oninput = withValue((text) => !text && state.words && select({ words: undefined }));
     const search = input("words", state.words, {
       type: "search",
       placeholder: "Search",
       "aria-label": "Search",
-      oninput,
+      oninput: withValue(controls.type),
     });
     const keys = prefixes.map((prefix) => [prefix, `Keys in ${prefix}`]);
     const period = { name: "written", value: state.written ?? "", "aria-label": "Written" };
