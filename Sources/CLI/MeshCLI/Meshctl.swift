@@ -23,15 +23,20 @@ package func runMeshctl() async { await Meshctl.main() }
 struct Meshctl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "meshctl", abstract: "Manage a Holdfast mesh and its data.",
+        usage: "meshctl [--context <name>] <subcommand>",
         discussion: """
-            Connects to the server on this host through its admin socket, or to another server \
-            with --url or --context. Run 'meshctl help COMMAND' for options and examples.
-
+            Uses this host's server, or the one given with --url or --context.
             Exit codes: 0 success, 1 error, 2 degraded, behind or partial, 3 blocked, 4 not found, 64 usage \
             error, 69 server unreachable or locked.
             """,
         version: "0.4.0",
         groupedSubcommands: [
+            CommandGroup(
+                name: "Everyday",
+                subcommands: [
+                    FleetCommand.self, Sites.self, Status.self, Ask.self, UICommand.self,
+                    ContentCommand.self, Import.self, List.self, Get.self, Put.self,
+                ]),
             CommandGroup(
                 name: "Setup",
                 subcommands: [
@@ -40,12 +45,10 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(
                 name: "Data",
                 subcommands: [
-                    NamespaceCommand.self, Put.self, Get.self, Delete.self, FileCommand.self,
+                    NamespaceCommand.self, Delete.self, FileCommand.self,
                     IncrementCommand.self,
-                    PatchCommand.self, List.self, Watch.self, Conflicts.self, RightsCommand.self,
-                    Import.self,
-                    Export.self, ContentCommand.self,
-                    Erase.self, Erasures.self,
+                    PatchCommand.self, Watch.self, Conflicts.self, RightsCommand.self,
+                    Export.self, Erase.self, Erasures.self,
                 ]),
             CommandGroup(
                 name: "Query",
@@ -55,8 +58,8 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(
                 name: "Monitoring",
                 subcommands: [
-                    Status.self, Peers.self, Sites.self, Check.self, Why.self, Discovery.self,
-                    Ask.self, DigestCommand.self, UICommand.self, BridgeCommand.self,
+                    Peers.self, Check.self, Why.self, Discovery.self,
+                    DigestCommand.self, BridgeCommand.self,
                     IncidentsCommand.self,
                 ]),
             CommandGroup(
@@ -68,7 +71,7 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
             CommandGroup(
                 name: "Fleet",
-                subcommands: [FleetCommand.self, GroupCommand.self, SeedsCommand.self]),
+                subcommands: [GroupCommand.self, SeedsCommand.self]),
             CommandGroup(name: "Scaling", subcommands: [PartitionCommand.self]),
             CommandGroup(
                 name: "Security",
@@ -80,22 +83,13 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(name: "Shell", subcommands: [ContextCommand.self, Completion.self]),
         ])
 
-    /// The arguments, with a negative amount for `increment` moved behind `--` so that it is not
-    /// parsed as an option.
-    private static var arguments: [String] {
-        let arguments = Array(CommandLine.arguments.dropFirst())
-        guard arguments.first == "increment", !arguments.contains("--"),
-            let index = arguments.lastIndex(where: { $0.hasPrefix("-") && Int64($0) != nil })
-        else { return arguments }
-        var rest = arguments[(index + 1)...]
-        while let option = rest.popFirst() {
-            // If a positional argument follows, the number may be the key, so it is not moved.
-            guard option.hasPrefix("--") else { return arguments }
-            if !["--floor", "--retry"].contains(option), !option.contains("=") {
-                _ = rest.popFirst()
-            }
-        }
-        return arguments[..<index] + arguments[(index + 1)...] + ["--", arguments[index]]
+    /// Shows a terminal only the first screen of the help, which would otherwise scroll away.
+    func run() throws {
+        guard Console.isTerminal else { throw CleanExit.helpRequest() }
+        let lines: [String] = Self.helpMessage().components(separatedBy: "\n")
+        for line in lines.prefix(while: { !$0.hasPrefix("SETUP") }) { Console.line(line) }
+        Console.line(
+            "See 'meshctl help' for all commands, and 'meshctl help COMMAND' for examples.")
     }
 
     static func main() async {
@@ -108,7 +102,7 @@ struct Meshctl: AsyncParsableCommand {
     /// - Returns: the exit code that the command chose.
     private static func runCommand() async -> Int32 {
         do {
-            var command = try parseAsRoot(arguments)
+            var command = try Invocation(CommandLine.arguments.dropFirst()).parse()
             let check: KeyCheck? = try (command as? any KeyedCommand).flatMap(KeyCheck.init)
             try await check?.run()
             if var asynchronous = command as? any AsyncParsableCommand {

@@ -10,7 +10,7 @@ import MeshCrypto
 struct ContentCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "content",
-        abstract: "Publish directories of files to servers and follow their rollout.",
+        abstract: "Publish directories and follow their rollout.",
         discussion: """
             A channel is a named directory, and a release is one signed version of it. Every \
             server serves the active release at /content/CHANNEL/.

@@ -23,10 +23,13 @@ struct Prune: AsyncParsableCommand {
 
     @Argument(help: "The channel. Default: all.") var channel: String?
     @Flag(help: "Show what would be removed without removing it.") var dryRun = false
-    @Flag(help: "Print the result as JSON.") var json = false
+    @Flag(help: "The same as -o json.") var json = false
+    @OptionGroup var output: Output
     @OptionGroup var connection: Connection
 
-    func run() async throws {
+    func run() async throws { try await output.repeating(prune) }
+
+    private func prune() async throws {
         let client = try connection.client()
         let content: ContentView = try await client.acceptingPartial.content()
         let chosen: [ChannelView] = content.channels.filter { $0.channel == channel ?? $0.channel }
@@ -56,6 +59,10 @@ struct Prune: AsyncParsableCommand {
 
     private func show(_ views: [PruneView]) throws {
         if json { return try Console.json(Summary(channels: views)) }
+        try output.list(views, json: Summary(channels: views), name: \.channel) { describe(views) }
+    }
+
+    private func describe(_ views: [PruneView]) {
         for view in views {
             for removal in view.removed {
                 Console.line(

@@ -117,7 +117,8 @@ extension SiteCommand {
 
     struct Rename: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "rename", abstract: "Explain how to move a site to a new name.")
+            commandName: "rename", abstract: "Explain how to move a site to a new name.",
+            shouldDisplay: false)
 
         @Argument(help: "The site.") var site: String
         @Argument(help: "The new name.") var name: String

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 
+/// The options that choose how a command prints its result.
 struct Output: ParsableArguments {
     enum Format: String, ExpressibleByArgument, CaseIterable {
         case table, wide, json, ndjson, name
@@ -25,6 +26,14 @@ struct Output: ParsableArguments {
             }
             Console.flushFrameStart()
             try await Task.sleep(for: .seconds(2))
+        }
+    }
+
+    /// Like `show`, for a command that has no exit code of its own.
+    func repeating(_ body: () async throws -> Void) async throws {
+        try await show {
+            try await body()
+            return .success
         }
     }
 

@@ -55,7 +55,9 @@ struct IndexCommand: AsyncParsableCommand {
         @OptionGroup var output: Output
         @OptionGroup var connection: Connection
 
-        func run() async throws {
+        func run() async throws { try await output.repeating(show) }
+
+        private func show() async throws {
             let view = try await connection.client().indexes()
             let rows = view.indexes.map { index in
                 [
@@ -141,9 +143,7 @@ struct QueryCommand: AsyncParsableCommand {
                 return try await client.find(namespace, parameters)
             }
             defer { QueryOutput.report(notesIn: response) }
-            let code: ExitCode = try show(response)
-            if code != .success, body == nil { await site.suggestOtherSites(of: namespace, client) }
-            return code
+            return try show(response)
         }
     }
 
@@ -245,13 +245,17 @@ struct SQLCommand: AsyncParsableCommand {
 
     static func show(_ response: [UInt8], _ output: Output) throws -> ExitCode {
         defer { QueryOutput.report(notesIn: response) }
-        guard output.isTable else {
+        guard output.isTable || output.output == .name else {
             Console.write(response)
             return .success
         }
         let object = try JSONDecoder().decode(JSONValue.self, from: Data(response))
         guard let columns = object["columns"]?.array, let rows = object["rows"]?.array
         else { throw Failure("unexpected response; check that the address is a Holdfast server") }
+        if output.output == .name {
+            for row in rows { Console.line(try row.array?.first?.line() ?? "") }
+            return .success
+        }
         output.table(
             try columns.map { try $0.line().uppercased() },
             try rows.map { try ($0.array ?? []).map { $0 == .null ? "-" : try $0.line() } })

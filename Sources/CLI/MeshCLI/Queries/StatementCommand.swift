@@ -88,7 +88,9 @@ struct StatementCommand: AsyncParsableCommand {
         @OptionGroup var output: Output
         @OptionGroup var connection: Connection
 
-        func run() async throws {
+        func run() async throws { try await output.repeating(show) }
+
+        private func show() async throws {
             let view = try await connection.client().statements()
             let rows = view.statements.map {
                 [

@@ -81,7 +81,9 @@ struct NamespaceCommand: AsyncParsableCommand {
         @Argument(help: "The namespace.") var name: String
         @OptionGroup var connection: Connection
 
-        func run() async throws {
+        func run() async throws { try await output.repeating(show) }
+
+        private func show() async throws {
             var view = try await connection.client().namespaces()
             view.namespaces.removeAll { $0.name != name }
             guard !view.namespaces.isEmpty else {

@@ -64,10 +64,17 @@ enum Input {
     /// The default media type. JSON is detected, because only JSON values are shown by field.
     static func mediaType(of bytes: [UInt8]) -> String {
         let first = bytes.first { !" \t\r\n".utf8.contains($0) }
-        guard first == UInt8(ascii: "{") || first == UInt8(ascii: "["),
-            (try? StrictJSON.check(bytes)) != nil
-        else { return "application/octet-stream" }
-        return "application/json"
+        if first == UInt8(ascii: "{") || first == UInt8(ascii: "[") {
+            do {
+                try StrictJSON.check(bytes)
+                return "application/json"
+            } catch {
+                Console.report(
+                    "warning: the value is not valid JSON (\(error.reason), at byte \(error.offset)), so it is sent as plain bytes; correct it, or give --type"
+                )
+            }
+        }
+        return "application/octet-stream"
     }
 }
 

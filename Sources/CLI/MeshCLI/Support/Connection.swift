@@ -9,6 +9,12 @@ import MeshSetup
 
 /// The flags that select a server. `Target` applies their order of precedence.
 struct Connection: ParsableArguments {
+    /// These may also come before the command.
+    static let flags: [Substring] = [
+        "--socket", "--data", "--url", "--token-file", "--ca-file", "--authority", "--context",
+        "--timeout",
+    ]
+
     @Option(help: "The admin socket of a server on this host.") var socket: String?
     @Option(help: "The data directory of a server on this host.") var data: String?
     @Option(help: "The URL of a server: http://HOST:PORT or https://HOST:PORT.") var url: String?

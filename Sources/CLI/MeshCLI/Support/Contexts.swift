@@ -131,20 +131,33 @@ struct ContextCommand: ParsableCommand {
         }
     }
 
-    struct ListAll: ParsableCommand {
+    struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List contexts; * marks the default.")
 
-        func run() throws {
+        private struct Row: Encodable {
+            let name: String
+            let server: String
+            let isDefault: Bool
+        }
+
+        @OptionGroup var output: Output
+
+        func run() async throws { try await output.repeating(show) }
+
+        private func show() async throws {
             let contexts = try Contexts.read()
-            let used = contexts.used ?? Contexts.local
-            let others = contexts.all.sorted { $0.key < $1.key }.map { name, context in
-                [name == used ? "*" : "", name, context.url ?? "ssh \(context.ssh ?? "")"]
+            let servers: [(String, String)] =
+                [(Contexts.local, "this host's own server")]
+                + contexts.all.map { ($0, $1.url ?? "ssh \($1.ssh ?? "")") }.sorted(by: <)
+            let rows: [Row] = servers.map {
+                Row(name: $0, server: $1, isDefault: $0 == contexts.used ?? Contexts.local)
             }
-            let local = [
-                used == Contexts.local ? "*" : "", Contexts.local, "this host's own server",
-            ]
-            Console.table(["", "NAME", "SERVER"], [local] + others, noHeaders: false)
+            try output.list(rows, json: ["contexts": rows], name: \.name) {
+                output.table(
+                    ["", "NAME", "SERVER"],
+                    rows.map { [$0.isDefault ? "*" : "", $0.name, $0.server] })
+            }
         }
     }
 

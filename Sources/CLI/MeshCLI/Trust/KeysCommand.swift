@@ -28,58 +28,16 @@ struct KeysCommand: AsyncParsableCommand {
                 """)
 
         @OptionGroup var keys: KeysOption
+        @OptionGroup var output: Output
         @OptionGroup var connection: Connection
 
-        func run() async throws {
+        func run() async throws { try await output.repeating(show) }
+
+        private func show() async throws {
             try Sodium.start()
             let folder = try keys.folder(for: connection)
-            let root = try folder.root()
-            let current = root.current
-            Console.line("mesh:     \(root.name) (\(root.meshID))")
-            Console.line("version:  \(root.version), created \(Console.date(current.created))")
-            let retiredSummary =
-                root.versions.count == 1
-                ? "none"
-                : "their signatures remain valid on \(Console.count(root.allowlist.count, "document"))"
-            Console.line("retired:  \(retiredSummary)")
-            let secret = Result { try folder.secrets(of: root).newest.epoch }
-            Console.line("secret:   " + Self.text { "epoch \(try secret.get())" })
-            let held = try folder.signingKeys("root-").filter {
-                current.rootKeys.contains($0.publicKey.id)
-            }
-            Console.line(
-                "root:     \(current.threshold) of \(current.rootKeys.count) must sign; \(held.count) found in \(folder.path)"
-            )
-            for (role, publicKeys) in [
-                ("enrol", current.enrolKeys), ("revoke", current.revokeKeys),
-            ] {
-                let text = Self.text {
-                    "\(folder.path)/\(try folder.key(role, among: publicKeys).file)"
-                }
-                Console.line("\(role):".padded(to: 10) + text)
-            }
-            do {
-                let view = try await connection.client().minimalRoot()
-                let isOther = view.meshId != root.meshID.description
-                Console.line(
-                    isOther
-                        ? "server:   belongs to another mesh, '\(view.name)'"
-                        : "server:   version \(view.version), secret epoch \(view.secretEpoch)")
-                if isOther { return }
-                if let problem = RootComparison(root, view).problem(of: root, in: folder.path) {
-                    Console.line("! \(problem)")
-                }
-                if case .success(let epoch) = secret, epoch < view.secretEpoch {
-                    let problem: String = SecretHistory.problem(
-                        in: folder.path, epoch: epoch, served: view.secretEpoch)
-                    Console.line("! \(problem)")
-                }
-            } catch { Console.line("server:   unknown: \(Failure.message(of: error))") }
-        }
-
-        /// Returns the result of `body`, or the message of its error.
-        private static func text(_ body: () throws -> String) -> String {
-            do { return try body() } catch { return Failure.message(of: error) }
+            let report: KeysReport = try await KeysReport(folder, connection)
+            try output.document(report, names: [report.mesh]) { report.show() }
         }
     }
 

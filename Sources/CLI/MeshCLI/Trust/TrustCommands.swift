@@ -240,7 +240,9 @@ struct TrustCommand: AsyncParsableCommand {
         @OptionGroup var output: Output
         @OptionGroup var connection: Connection
 
-        func run() async throws {
+        func run() async throws { try await output.repeating(show) }
+
+        private func show() async throws {
             let view = try await connection.client().revocations()
             try output.list(view.revocations, json: view, name: \.node) {
                 let rows = view.revocations.map { revocation in

@@ -153,7 +153,9 @@ struct HealthText {
         case .unsent: "check the WAN link, and run 'meshctl check' at the centre"
         case .behind: "if the number does not fall, run 'meshctl peers' on \(subject)"
         case .centreUnreachable: "check the WAN link, then run: meshctl why\(text(.servers, " "))"
-        case .noPeers, .noReplica: "run: meshctl discovery"
+        case .noPeers:
+            "check that its ticket or mesh.seeds names a central server, then run: meshctl discovery"
+        case .noReplica: "run: meshctl discovery"
         case .seedSilent:
             issue.text(.address).map { "run: meshctl why \($0)" }
                 ?? "run: meshctl ask \(subject) discovery"
