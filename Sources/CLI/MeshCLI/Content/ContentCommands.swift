@@ -130,6 +130,7 @@ struct Publish: AsyncParsableCommand {
             schedule: schedule)
         let signed = try signer.sign(release, after: try await signer.predecessor(of: release))
         let reissues = try await signer.reissue(plan.kept, after: release)
+        keyDirectory.unlock()
         try await Publication.send(client, signed, manifest: bytes, source: source)
         Console.line("\(channel) \(release.number)")
         for note in plan.notes { Console.report(note) }

@@ -38,7 +38,7 @@ struct TicketBatch: ParsableCommand {
         if dryRun {
             FleetTable.show(orders)
             // A dry run needs no key directory.
-            return try SimilarNames.warn(of: orders, folder: try? keys.folder())
+            return try SimilarNames.warn(of: orders, folder: try? keys.unlockedFolder())
         }
         let missing = orders.filter { !FileManager.default.fileExists(atPath: path(of: $0)) }
         guard !missing.isEmpty else {

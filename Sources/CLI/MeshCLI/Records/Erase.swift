@@ -71,6 +71,7 @@ struct Erase: AsyncParsableCommand {
             _ = try await client.erase(erasure.encoded)
             Console.line("erasure \(erasure.id) accepted for \(erasure.scope)")
         }
+        folder.unlock()
         guard waiting.wait != nil else {
             return Console.report("to see which servers have erased, run: meshctl erasures")
         }

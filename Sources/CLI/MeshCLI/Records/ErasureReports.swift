@@ -33,7 +33,7 @@ struct ErasureReports {
         if skipsTicketCheck { return }
         try Sodium.start()
         do {
-            let folder: KeyDirectory = try keys.folder(for: connection)
+            let folder: KeyDirectory = try keys.unlockedFolder(for: connection)
             issued = Issued(
                 root: try folder.root(), tickets: try folder.issuedTickets(),
                 ticketsBySerial: try TicketBodies(folder: folder).bySerial())

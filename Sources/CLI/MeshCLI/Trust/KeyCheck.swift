@@ -17,9 +17,11 @@ struct KeyCheck: Sendable {
         try Sodium.start()
         // A command that turns out to need a missing or unreadable directory reports that itself.
         guard let use = command.keyUse,
-            let folder = try? command.keys.folder(for: command.connection),
-            let root = try? folder.root()
+            let folder = try? command.keys.unlockedFolder(for: command.connection)
         else { return nil }
+        if use != .verification { folder.lock() }
+        // The command also reports an unreadable root document.
+        guard let root = try? folder.root() else { return nil }
         (self.use, self.folder, self.root) = (use, folder, root)
         client = try command.connection.client()
     }

@@ -24,9 +24,16 @@ struct KeyDirectory {
         get throws { try FileManager.default.names(in: path).isEmpty }
     }
 
+    func lock() { DirectoryLocks.acquire(path) }
+
+    /// Lets other commands run. Call it after the last signature, before a long wait or upload.
+    func unlock() { DirectoryLocks.release(path) }
+
     func create(mesh name: String, roots: Int, threshold: UInt8) throws -> RootDocument {
         try Sodium.start()
         try FileManager.default.createPrivateDirectory(path)
+        lock()
+        guard try isEmpty else { throw Failure("another command has just created keys in \(path)") }
         let keys = try InitialKeys(
             name: name, roots: roots, threshold: threshold,
             created: SigningClock.now)

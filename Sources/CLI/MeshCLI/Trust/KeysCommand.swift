@@ -35,7 +35,7 @@ struct KeysCommand: AsyncParsableCommand {
 
         private func show() async throws {
             try Sodium.start()
-            let folder = try keys.folder(for: connection)
+            let folder = try keys.unlockedFolder(for: connection)
             let report: KeysReport = try await KeysReport(folder, connection)
             try output.document(report, names: [report.mesh]) { report.show() }
         }

@@ -12,10 +12,17 @@ struct KeysOption: ParsableArguments {
         completion: .directory)
     var keys: String?
 
-    /// Finds the directory.
+    /// Finds the directory, and locks it until the command ends or calls `unlock`.
     ///
     /// - Parameter connection: the server that receives what is signed; nil for an offline command.
     func folder(for connection: Connection? = nil) throws -> KeyDirectory {
+        let folder: KeyDirectory = try unlockedFolder(for: connection)
+        folder.lock()
+        return folder
+    }
+
+    /// Finds the directory for a command that neither signs nor writes there.
+    func unlockedFolder(for connection: Connection? = nil) throws -> KeyDirectory {
         let environment: [String: String] = ProcessInfo.processInfo.environment
         if let keys { return KeyDirectory(keys) }
         if let path = environment["MESH_KEYS"], !path.isEmpty { return KeyDirectory(path) }
