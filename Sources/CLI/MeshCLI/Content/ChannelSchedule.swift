@@ -47,10 +47,18 @@ struct ChannelSchedule {
         pending.filter { time <= $0.time && $0.mayOverlap(audience) }
     }
 
-    /// The release that the audience is to serve just before a new one activates.
-    func predecessor(ofTime time: String, for audience: Audience) -> ReleaseView? {
+    /// The newest release that is due for some of the audience at an activation time.
+    func release(atTime time: String, for audience: Audience) -> ReleaseView? {
+        releases.last { $0.mayOverlap(audience) && $0.time <= max(time, now) }
+    }
+
+    /// The release that the audience is to serve just before a new one activates. If the new one is
+    /// due, releases with the same files are skipped, because a return to them would undo nothing.
+    func predecessor(of new: Release) -> ReleaseView? {
         releases.last {
-            !$0.isHalted && $0.mayOverlap(audience) && (!isFuture($0) || $0.time < time)
+            !$0.isHalted && $0.mayOverlap(new.audience)
+                && (!isFuture($0) || $0.time < new.activateAt)
+                && (new.activateAt > now || $0.manifest != "\(new.manifest)")
         }
     }
 

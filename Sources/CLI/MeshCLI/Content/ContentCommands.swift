@@ -31,7 +31,8 @@ struct Publish: AsyncParsableCommand {
         discussion: """
             Uploads only the data that the server lacks, and prints the release number. The first \
             release of a channel needs the mesh's root keys and creates the channel's publish \
-            keys. Later releases need only the publish keys.
+            keys. Later releases need only the publish keys. Publishing the same files with the \
+            same options again changes nothing.
 
             Version control data and system files, such as .git and .DS_Store, are left out and \
             listed on standard error. Nothing is published if a file is still being written, or \
@@ -109,7 +110,21 @@ struct Publish: AsyncParsableCommand {
         let manifest = Manifest.id(ofManifest: bytes)
         let audience = try Publication.audience(to)
         let schedule = ChannelSchedule(channel, in: try await client.acceptingPartial.content())
-        let plan = try scheduled.plan(for: schedule.displaced(byTime: activateAt, for: audience)) {
+        let displaced: [ReleaseView] = schedule.displaced(byTime: activateAt, for: audience)
+        if let view = schedule.release(atTime: activateAt, for: audience),
+            view.manifest == "\(manifest)", 
+!scheduled.cancelScheduled || displaced.allSatisfy({ $0.release == view.release })
+        {
+            let current: SignedRelease = try await Publication.signedRelease(
+                view.release, of: channel, client, root: root)
+            if try repeats(current.release, manifest: manifest),
+                try current.delegation.epoch == self.delegation(keyDirectory, latest).epoch
+            {
+                keyDirectory.unlock()
+                return try await keep(current, isHalted: view.isHalted, source, client)
+            }
+        }
+        let plan = try scheduled.plan(for: displaced) {
             $0.time == activateAt || ($0.audience == "\(audience)" && $0.manifest == "\(manifest)")
         }
         let delegation = try delegation(keyDirectory, latest)
@@ -135,6 +150,27 @@ struct Publish: AsyncParsableCommand {
         Console.line("\(channel) \(release.number)")
         for note in plan.notes { Console.report(note) }
         try await signer.publish(reissues)
+    }
+
+    private func repeats(_ release: Release, manifest: Digest) throws -> Bool {
+        try release.manifest == manifest && release.audience == Publication.audience(to)
+            && release.activateAt == activateAt && release.stages == stages()
+            && (release.stages.isEmpty || release.holdSeconds == hold)
+            && (message.isEmpty || release.message == message)
+    }
+
+    /// Reports an existing release as the result, and uploads any chunks that the server has lost.
+    private func keep(
+        _ signed: SignedRelease, isHalted: Bool, _ source: ContentFolder, _ client: NodeClient
+    ) async throws {
+        let name: String = "\(channel) \(signed.release.number)"
+        if dryRun { return Console.line("would publish nothing: \(name) has these files") }
+        try await Publication.send(
+            client, signed, manifest: source.manifest.encoded, source: source)
+        Console.line(name)
+        Console.report(
+            "unchanged: \(name) already has these files\(isHalted ? ", and its rollout is halted" : ""); a new --message publishes them again"
+        )
     }
 
     /// Prompts before publishing an empty release. Scripts get only a warning, for compatibility.

@@ -55,16 +55,23 @@ enum Publication {
     static func release(
         _ number: String, of channel: String, _ client: NodeClient, root: RootDocument
     ) async throws -> Release {
+        try await signedRelease(number, of: channel, client, root: root).release
+    }
+
+    static func signedRelease(
+        _ number: String, of channel: String, _ client: NodeClient, root: RootDocument
+    ) async throws -> SignedRelease {
         guard let bytes = try await client.release(number, of: channel) else {
             throw Failure("the server has no release \(number) of '\(channel)'", code: 4)
         }
-        let release = try verified(bytes, of: channel, root).release
+        let signed: SignedRelease = try verified(bytes, of: channel, root)
+        let release: Release = signed.release
         guard "\(release.number)" == number else {
             throw Failure(
                 "requested release \(number), but the server returned \(release.number); nothing was published"
             )
         }
-        return release
+        return signed
     }
 
     /// Starts an upload, and returns the ranges of chunks that the server lacks.

@@ -38,8 +38,7 @@ struct ReleaseSigner {
 
     /// The release that a rollback of the new one restores.
     func predecessor(of release: Release) async throws -> Release? {
-        guard let view = schedule.predecessor(ofTime: release.activateAt, for: release.audience)
-        else { return nil }
+        guard let view = schedule.predecessor(of: release) else { return nil }
         return try await Publication.release(
             view.release, of: delegation.channel, client, root: root)
     }
