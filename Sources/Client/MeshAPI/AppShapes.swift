@@ -13,6 +13,12 @@ public struct TokenView: Codable, Sendable {
     public var madeAt: String?
     /// The secret. Only the response that creates the token contains it.
     public var secret: String?
+    /// BLAKE2b-256 of the secret, in hexadecimal. A creator that has chosen the secret passes this.
+    public var hash: String?
+    /// Its site. Only a list contains it.
+    public var site: String?
+    /// When it was created or got its present expiry, in milliseconds since 1970.
+    public var issuedMs: UInt64?
 
     /// Creates a view.
     public init(
@@ -27,12 +33,26 @@ public struct TokenView: Codable, Sendable {
     }
 }
 
+/// A change to a token. A member that is nil stays as it is.
+package struct TokenChange: Codable, Equatable, Sendable {
+    package var allow: [String]?
+    /// 0 removes the expiry.
+    package var expiresMs: UInt64?
+
+    package init(allow: [String]? = nil, expiresMs: UInt64? = nil) {
+        self.allow = allow
+        self.expiresMs = expiresMs
+    }
+}
+
 /// The tokens of a site.
 public struct TokensView: Codable, Sendable {
     /// The API version.
     public var v = meshAPIVersion
     /// Sorted by name.
     public var tokens: [TokenView]
+    /// In a list of all sites, the site after which the next page starts; nil on the last page.
+    public var next: String?
 
     /// Creates a list.
     public init(tokens: [TokenView]) { self.tokens = tokens }

@@ -12,8 +12,7 @@ extension KeyDirectory {
     /// - Parameter warns: whether to warn if the name already has a ticket.
     func makeTicket(_ order: TicketOrder, to out: String, warns: Bool = false) throws {
         let earlier = try issuedTickets().last { $0.site == order.site && $0.node == order.node }
-        let file = try makeTickets([order])[0]
-        try DataDirectory.write(Array(file.text.utf8), to: out, mode: 0o600)
+        _ = try makeTickets([order], to: [SecretFile(out)])
         Console.report(
             "wrote the ticket for \(order.node) at \(order.site) to \(out) (on that host, run: meshctl join \(out))"
         )
@@ -24,7 +23,9 @@ extension KeyDirectory {
     }
 
     /// Issues one ticket for each order. They are recorded in the directory before being returned.
-    func makeTickets(_ orders: [TicketOrder]) throws -> [TicketFile] {
+    ///
+    /// - Parameter outputs: a file for each order, or none if the caller uses the tickets itself.
+    func makeTickets(_ orders: [TicketOrder], to outputs: [SecretFile] = []) throws -> [TicketFile] {
         try Sodium.start()
         let root = try root()
         let (enrol, secrets) = (try enrolKey(of: root), try secrets(of: root))
@@ -33,9 +34,12 @@ extension KeyDirectory {
         let files = try zip(orders, times).map { order, time in
             try order.issue(at: time, root: root, enrol: enrol, secrets: secrets)
         }
-        try recordIssued(files.map { IssuedTicket($0.ticket) })
+        for (file, output) in zip(files, outputs) { try output.stage(file.text) }
         try TicketSeeds(folder: self).record(files)
         try TicketBodies(folder: self).record(files.map(\.ticket))
+        // A repeated command skips the tickets in this list, so it is written after their details.
+        try recordIssued(files.map { IssuedTicket($0.ticket) })
+        for output in outputs { try output.commit() }
         return files
     }
 

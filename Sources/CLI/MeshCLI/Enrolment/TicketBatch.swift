@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import FoundationEssentials
-import MeshIdentity
 import MeshSetup
 import MeshTrust
 
@@ -19,7 +18,7 @@ struct TicketBatch: ParsableCommand {
               s12,server2,hq.example:7374
 
             The ticket for s12/server1 is written to s12/server1.ticket in the output directory. \
-            Rows whose ticket file exists are skipped, so you can add rows and run the command \
+            Servers that have had a ticket are skipped, so you can add rows and run the command \
             again. Tickets do not expire, because servers do not trust each other's clocks. Cancel \
             unused ones with 'meshctl ticket cancel --older-than DAYS'.
 
@@ -32,6 +31,12 @@ struct TicketBatch: ParsableCommand {
     @Option(help: "The directory to write the tickets to.") var outDir: String
     @OptionGroup var table: TableFlags
     @Flag(help: "List the rows as they were understood, and create no tickets.") var dryRun = false
+    @Flag(
+        help: """
+            Issue a new ticket for every row whose file is missing. A host that joins with it \
+            replaces any server of that name.
+            """)
+    var reissue: Bool = false
 
     func run() throws {
         let orders = try FleetTable.orders(in: file, options: table.options())
@@ -40,23 +45,28 @@ struct TicketBatch: ParsableCommand {
             // A dry run needs no key directory.
             return try SimilarNames.warn(of: orders, folder: try? keys.unlockedFolder())
         }
-        let missing = orders.filter { !FileManager.default.fileExists(atPath: path(of: $0)) }
-        guard !missing.isEmpty else {
+        let folder: KeyDirectory = try keys.folder()
+        let out: TicketFolder = TicketFolder(path: outDir)
+        let issued: [String: IssuedTicket] = try folder.issuedTickets().newestByServer
+        for ticket in orders.compactMap({ issued[$0.server] }) where try out.hasStaged(ticket) {
+            try out.file(of: ticket.server).commit()
+        }
+        let absent: [TicketOrder] = orders.filter { !out.file(of: $0.server).exists }
+        guard !absent.isEmpty else {
             return Console.report("all \(orders.count) tickets already exist in \(outDir)")
         }
-        for site in Set(missing.map(\.site)) {
-            try FileManager.default.createPrivateDirectory("\(outDir)/\(site)")
+        let new: [TicketOrder] = absent.filter { reissue || issued[$0.server] == nil }
+        if !new.isEmpty {
+            if try FileManager.default.names(in: outDir).isEmpty {
+                try SecretFile.createFolder(outDir)
+            }
+            _ = try folder.makeTickets(new, to: out.files(for: new))
         }
-        for (order, ticket) in zip(missing, try keys.folder().makeTickets(missing)) {
-            try DataDirectory.write(Array(ticket.text.utf8), to: path(of: order), mode: 0o600)
-        }
-        let others = orders.count - missing.count
+        let present: Int = orders.count - absent.count
+        let earlier: Int = absent.count - new.count
         Console.report(
-            "tickets written to \(outDir): \(missing.count)"
-                + (others > 0 ? "; already present: \(others)" : ""))
-    }
-
-    private func path(of order: TicketOrder) -> String {
-        "\(outDir)/\(order.site)/\(order.node).ticket"
+            "tickets written to \(outDir): \(new.count)"
+                + (present > 0 ? "; already present: \(present)" : "")
+                + (earlier > 0 ? "; issued earlier: \(earlier) (see --reissue)" : ""))
     }
 }

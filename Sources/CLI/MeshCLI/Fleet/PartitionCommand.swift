@@ -122,9 +122,8 @@ struct PartitionCommand: AsyncParsableCommand {
                 throw Failure("\(taken) already exists; use that ticket, or cancel and remove it")
             }
             try FileManager.default.createPrivateDirectory(outDir)
-            let tickets = try folder.makeTickets(orders)
+            let tickets = try folder.makeTickets(orders, to: paths.map(SecretFile.init))
             for (index, ticket) in tickets.enumerated() {
-                try DataDirectory.write(Array(ticket.text.utf8), to: paths[index], mode: 0o600)
                 Console.line("\(ticket.ticket.site)  \(ranges[index])  \(paths[index])")
             }
             Console.report(

@@ -34,6 +34,7 @@ struct KeyDirectory {
         try FileManager.default.createPrivateDirectory(path)
         lock()
         guard try isEmpty else { throw Failure("another command has just created keys in \(path)") }
+        try SecretFile.createFolder(path)
         let keys = try InitialKeys(
             name: name, roots: roots, threshold: threshold,
             created: SigningClock.now)

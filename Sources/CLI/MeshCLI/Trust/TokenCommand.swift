@@ -2,13 +2,14 @@
 
 import ArgumentParser
 import FoundationEssentials
+import MeshAPI
 import MeshClient
 
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Create, list and revoke API tokens.",
+        commandName: "token", abstract: "Create, list, extend and revoke API tokens.",
         discussion: "A token is valid on every server of its site once it has replicated there.",
-        subcommands: [Create.self, ListAll.self, Revoke.self])
+        subcommands: [Create.self, ListAll.self, Extend.self, Revoke.self])
 
     struct Site: ParsableArguments {
         @Option(
@@ -16,6 +17,22 @@ struct TokenCommand: AsyncParsableCommand {
                 "The token's site. Default: the server's own site. Only a central server can manage other sites' tokens."
         )
         var site: String?
+    }
+
+    struct Sites: ParsableArguments {
+        @Option(help: "The site, or * for all. Default: the server's own site.") var site: String?
+
+        var isAll: Bool { site == "*" }
+
+        func tokens(at client: NodeClient) async throws -> [TokenView] {
+            try await isAll ? TokenIssuer(client: client).all() : client.tokens(site: site).tokens
+        }
+    }
+
+    private static func check(days: Int) throws {
+        guard TokenTerms.days.contains(days) else {
+            throw ValidationError("--days must be 1 to \(TokenTerms.days.upperBound)")
+        }
     }
 
     struct Create: AsyncParsableCommand {
@@ -40,34 +57,27 @@ struct TokenCommand: AsyncParsableCommand {
         @Option(help: "Expire the token after this many days. Default: never.") var days: Int?
         @Option(help: "The name of the token. Default: the name of the output file.")
         var name: String?
-        @Option(help: "The file to write the secret to.") var out: String
+        @Option(help: "The file to write the secret to. An existing one is renamed.") var out: String
 
-        func validate() throws {
-            if let days, !(1...36_500).contains(days) {
-                throw ValidationError("--days must be 1 to 36500")
-            }
-        }
+        func validate() throws { if let days { try TokenCommand.check(days: days) } }
 
         func run() async throws {
-            try SecretFile.check(out)
-            let file = String(out.split(separator: "/").last ?? "token")
-            let expires = days.map {
-                UInt64(Date().addingTimeInterval(Double($0) * 86_400).timeIntervalSince1970 * 1000)
-            }
-            let client = try connection.client()
-            let token = try await client.makeToken(
-                TokenView(name: name ?? file, allow: allow, expiresMs: expires), site: site.site)
-            guard let secret = token.secret else {
-                throw Failure("the server's response contains no token secret")
-            }
-            do { try SecretFile.write(secret, to: out) } catch {
-                // The secret is lost, so revoke the token to free its name.
-                do { try await client.revokeToken(name ?? file, site: site.site) } catch {
-                    Console.report(
-                        "cannot revoke the unused token '\(name ?? file)'; revoke it yourself")
+            let client: NodeClient = try connection.client()
+            let token: TokenView = TokenView(
+                name: name ?? String(out.split(separator: "/").last ?? "token"), allow: allow,
+                expiresMs: days.map { TokenTerms.expiry(days: $0, from: SigningClock.now) })
+            let file: SecretFile = SecretFile(out)
+            DirectoryLocks.acquire(file.folder)
+            if try file.staged() != nil {
+                let listed: [TokenView] = try await client.tokens(site: site.site).tokens
+                if try TokenIssuer.isStaged(oneOf: listed.filter { $0.name == token.name }, in: file) {
+                    try TokenIssuer.finish(file)
+                    return Console.report("recovered the secret of an interrupted command")
                 }
-                throw error
+                // The secret may belong to a token of another name or site.
+                try SecretFile(file.stagedPath).moveAside()
             }
+            try await TokenIssuer(client: client).create(token, site: site.site, to: file)
             // Only warn: the namespace may be created later, or be known only at the token's site.
             guard let known = try? await client.namespaces().namespaces.map(\.name) else { return }
             for namespace in Set(allow.map { String($0.prefix { $0 != ":" }) }).sorted()
@@ -77,20 +87,67 @@ struct TokenCommand: AsyncParsableCommand {
         }
     }
 
+    struct Extend: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "extend", abstract: "Postpone a token's expiry, and keep its secret.",
+            discussion: """
+                An expired token works again, but a revoked one cannot be extended. A token that \
+                already lasts longer is left as it is. Exits with 2 if a site has a server that is \
+                too old to follow the change.
+
+                Example:
+                  meshctl token extend pos.token --site '*' --days 365
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var sites: Sites
+        @Argument(help: "The name of the token.") var name: String
+        @Option(help: "Expire the token this many days from now.") var days: Int
+
+        func validate() throws { try TokenCommand.check(days: days) }
+
+        func run() async throws {
+            let client: NodeClient = try connection.client()
+            let tokens: [TokenView] = try await sites.tokens(at: client).currentByName.sortedByKey
+                .map(\.value).filter { $0.name == name }
+            guard let first = tokens.first else {
+                throw Failure(
+                    "no token is named '\(name)' (run: meshctl token list --site '*')", code: 4)
+            }
+            guard first.site != nil else {
+                throw Failure("the connected server is too old to extend tokens; upgrade it")
+            }
+            let expiry: UInt64 = TokenTerms.expiry(days: days, from: SigningClock.now)
+            for token in tokens {
+                // The margin lets a repeated command skip the tokens that it has extended.
+                guard token.end < expiry - TokenTerms.day / 24 else {
+                    Console.line("\(token.fullName) already lasts that long")
+                    continue
+                }
+                try await client.amendToken(name, TokenChange(expiresMs: expiry), site: token.site)
+                Console.line("\(token.fullName) now expires \(Console.date(expiry))")
+            }
+            let warning: String? = try await TokenIssuer(client: client).warning(
+                aboutOldServersAt: Set(tokens.map(\.siteName)))
+            if let warning { throw Failure(warning, code: 2) }
+        }
+    }
+
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List tokens, without their secrets.")
 
         @OptionGroup var connection: Connection
-        @OptionGroup var site: Site
+        @OptionGroup var sites: Sites
         @OptionGroup var output: Output
 
         func run() async throws {
-            let view = try await connection.client().tokens(site: site.site)
-            try output.list(view.tokens, json: view, name: \.name) {
-                let rows = view.tokens.map { token in
+            let tokens: [TokenView] = try await sites.tokens(at: connection.client())
+            let name: (TokenView) -> String = { sites.isAll ? $0.fullName : $0.name }
+            try output.list(tokens, json: TokensView(tokens: tokens), name: name) {
+                let rows = tokens.map { token in
                     [
-                        token.name, token.expiresMs.map { Console.date($0) } ?? "never",
+                        name(token), token.expiresMs.map { Console.date($0) } ?? "never",
                         token.madeAt ?? "-", token.allow.joined(separator: " "),
                     ]
                 }

@@ -174,7 +174,7 @@ struct HealthText {
         case .requestsSlow: "check the load on its host, and its disk with 'iostat -x' and smartctl"
         case .restarting:
             "check its memory limit and power supply, and run 'journalctl -u holdfast' on it"
-        case .tokenExpiring: tokenAdvice
+        case .tokenExpiring: extensionAdvice
         case .settingsInvalid: "run 'meshd --check' on it, and correct that before it restarts"
         case .siteVacant: "join a new server there; otherwise this notice ends after 30 days"
         case .contentBehind, .contentFailed:
@@ -259,13 +259,18 @@ struct HealthText {
             + text(.namespace, ", such as in ")
     }
 
+    private var extensionAdvice: String {
+        "run: meshctl token extend \(issue.text(.token) ?? "NAME") \(siteOption) --days 365"
+    }
+
     private var tokenAdvice: String {
         "give the clients a new token from 'meshctl token create \(siteOption)', and revoke the old one"
     }
 
     private var refusalAdvice: String {
         switch text(.cause, "") {
-        case "token_expired", "token_revoked", "unauthorised": tokenAdvice
+        case "token_expired": extensionAdvice
+        case "token_revoked", "unauthorised": tokenAdvice
         case "forbidden":
             "compare the grants in 'meshctl token list \(siteOption)' with the application's needs"
         case "needs_index": "create the index that the response names, with 'meshctl index create'"

@@ -37,14 +37,21 @@ struct SiteTokens {
     /// A site's tokens with the servers that created them, ordered by name.
     func all(of site: String) throws -> [Entry] { try records(of: site).tokens }
 
-    private func records(of site: String) throws -> TokenRecords {
+    /// The sorted names of the sites whose token records this server holds.
+    func sites() throws -> [String] {
+        try store.scopes().filter { $0.namespace == AppToken.namespace }.compactMap {
+            if case .site(let site) = $0.audience { site } else { nil }
+        }.sorted()
+    }
+
+    func records(of site: String) throws -> TokenRecords {
         try site == store.defaultSite
-            ? cached().records : TokenRecords(of: Self.scope(of: site), in: store)
+            ? cached().records : TokenRecords(of: Self.scope(of: site), in: store) { _ in true }
     }
 
     private func cached() throws -> Cached {
         let scope: Scope = Self.scope(of: store.defaultSite)
-        func load() throws -> Cached { Cached(try TokenRecords(of: scope, in: store)) }
+        func load() throws -> Cached { Cached(try TokenRecords(of: scope, in: store, mayAmend: isTrusted(_:))) }
         let cached: Cached = try store.cached(from: scope, load)
         if cached.records.horizon <= store.nowMs { return cached }
         // The clock has stepped back, so sessions that were skipped may be valid again.
@@ -100,7 +107,7 @@ struct SiteTokens {
     func appTokens() throws -> [(token: AppToken, issued: UInt64)] {
         let cached: Cached = try cached()
         return cached.records.tokens.filter(\.token.isForApp).map {
-            ($0.token, cached.records.issued[$0.token.key] ?? 0)
+            ($0.token, cached.records.issued($0.token) ?? 0)
         }
     }
 
@@ -127,27 +134,35 @@ struct SiteTokens {
         return (token.isForApp ? .expired(token.name) : .unauthenticated, expired)
     }
 
+    private func isTrusted(_ author: NodeID, in cached: Cached) throws -> Bool {
+        if cached.trustedAuthors.withLock({ $0.contains(author) }) { return true }
+        guard try isTrusted(author) else { return false }
+        cached.trustedAuthors.withLock { _ = $0.insert(author) }
+        return true
+    }
+
     /// A token grants no more than the server that created it has. Otherwise an ordinary server at
     /// the centre's site could make central servers write on its behalf.
-    private func isTrusted(_ author: NodeID, in cached: Cached) throws -> Bool {
+    private func isTrusted(_ author: NodeID) throws -> Bool {
         let own = store.identity.certificate
         if author == own.node { return true }
-        if cached.trustedAuthors.withLock({ $0.contains(author) }) { return true }
-        let certificates = try store.certificates.all(of: author)
-        let hasEnoughGrants = certificates.contains {
+        return try store.certificates.all(of: author).contains {
             // Any shard of the centre is trusted, because shards serve each other's requests.
             $0.ticket.hasGrants(of: own.ticket)
                 || (own.ticket.isCentral && $0.ticket.shard != nil)
         }
-        if hasEnoughGrants { cached.trustedAuthors.withLock { _ = $0.insert(author) } }
-        return hasEnoughGrants
     }
 
-    /// Whether a token that was accepted earlier has neither expired nor been revoked.
+    /// Whether a token that was accepted earlier is still valid, and has lost none of its grants.
     func isValid(_ token: AppToken) throws -> Bool {
-        guard token.isValid(at: store.nowMs) else { return false }
-        if let descent = token.descent { return try parent(of: descent.delegation) != nil }
-        return try all(of: store.defaultSite).contains { $0.token == token }
+        if let delegation = token.descent?.delegation {
+            return try token.isValid(at: store.nowMs)
+                && parent(of: delegation).map(delegation.terms.isAllowed) == true
+        }
+        return try all(of: store.defaultSite).contains { current, _ in
+            current.hash == token.hash && current.isValid(at: store.nowMs)
+                && token.grants.allSatisfy(current.grants.contains)
+        }
     }
 
     /// Limits the dated records that a read cannot skip yet.
@@ -166,26 +181,61 @@ struct SiteTokens {
         _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String,
         using writer: StoreWriter
     ) async throws -> String {
+        let secret: String = Base32.encode(Sodium.random(32))
+        let token: AppToken = AppToken(
+            name: name, hash: Blake2b.hash(Array(secret.utf8)), expires: expires, grants: grants)
+        try await add(token, to: site, using: writer)
+        return secret
+    }
+
+    func add(_ token: AppToken, to site: String, using writer: StoreWriter) async throws {
         let records: TokenRecords = try records(of: site)
         let valid = records.tokens.filter { $0.token.isValid(at: store.nowMs) }
-        guard !valid.contains(where: { $0.token.name == name }) else {
+        guard !valid.contains(where: { $0.token.name == token.name }) else {
             throw StoreError.limit(
-                "a token named '\(name)' already exists; revoke it or choose another name")
+                "a token named '\(token.name)' already exists; revoke it or choose another name")
         }
         guard valid.count < Self.validMax else {
             throw StoreError.limit(
                 "the site already has \(valid.count) tokens, which is the limit; revoke unused ones"
             )
         }
-        let secret = Base32.encode(Sodium.random(32))
-        let token = AppToken(
-            name: name, hash: Blake2b.hash(Array(secret.utf8)), expires: expires, grants: grants)
         let isDated: Bool =
-            records.undatedCount >= Self.sessionRecordsMax && expires != 0
+            records.undatedCount >= Self.sessionRecordsMax && token.expires != 0
             && SessionMark(of: token) != nil
         let key: String = isDated ? token.datedKey : token.key
         try await write([(key, token.encoded)], of: site, using: writer)
-        return secret
+    }
+
+    /// Changes the current tokens of a name. A token that loses a grant also loses its sessions.
+    ///
+    /// - Returns: whether there was any.
+    func amend(
+        named name: String, _ changes: [TokenAmendment.Change], of site: String,
+        using writer: StoreWriter
+    ) async throws -> Bool {
+        let records: TokenRecords = try records(of: site)
+        let now: UInt64 = store.nowMs
+        let found: [AppToken] = records.current(named: name, at: now)
+        var entries: [(key: String, body: [UInt8])] = []
+        for token in found {
+            let last: UInt64 = records.amendments[token.hash]?.max()?.revision ?? 0
+            guard last < .max, records.amendmentCount + changes.count < TokenRecords.countMax else {
+                throw StoreError.limit("'\(name)' cannot be changed again; create a new token")
+            }
+            let amendments: [TokenAmendment] =
+                changes
+                .map { TokenAmendment(of: token.hash, revision: max(now, last + 1), $0) }
+                .filter { token.amended(by: [$0]) != token }
+            entries += amendments.map { ($0.key, $0.encoded) }
+            if !Set(token.grants).isSubset(of: token.amended(by: amendments).grants) {
+                entries += records.sessions(of: [token], at: now).map {
+                    (records.revocationKey(of: $0), [])
+                }
+            }
+        }
+        if !entries.isEmpty { try await write(entries, of: site, using: writer) }
+        return !found.isEmpty
     }
 
     /// Revokes the tokens of a name and their sessions at all servers of their site.
@@ -198,10 +248,7 @@ struct SiteTokens {
         let found: [AppToken] = tokens.filter { $0.name == name }
         if found.isEmpty { return false }
         // Revoke the sessions explicitly, because older servers do not end them with their parent.
-        let parentKeys: [String?] = found.map { $0.key }
-        let sessions: [AppToken] = tokens.filter {
-            $0.isValid(at: store.nowMs) && parentKeys.contains(SessionMark(of: $0)?.parentKey)
-        }
+        let sessions: [AppToken] = records.sessions(of: found, at: store.nowMs)
         try await write(
             (found + sessions).map { (records.revocationKey(of: $0), []) }, of: site, using: writer)
         return true

@@ -16,22 +16,59 @@ struct TokenRecords: Sendable {
     /// Dated records are read for this long after their expiry, in case the clock steps back.
     private static let graceMilliseconds: UInt64 = 3_600_000
 
-    /// The unrevoked tokens, ordered by name.
+    /// The unrevoked tokens with their amendments applied, ordered by name.
     private(set) var tokens: [SiteTokens.Entry] = []
     /// The names of revoked tokens with which applications wrote, by their hashes.
     private(set) var revoked: [Digest: String] = [:]
     /// When each record was written, by its key, in milliseconds since 1970.
-    private(set) var issued: [String: UInt64] = [:]
+    private var written: [String: UInt64] = [:]
+    /// The accepted amendments, by the hash of their token.
+    private(set) var amendments: [Digest: [TokenAmendment]] = [:]
+    private(set) var amendmentCount: Int = 0
     private(set) var undatedCount: Int = 0
     /// The expiry of each dated session that was read, whether it is revoked or not.
     private(set) var datedExpiries: [UInt64] = []
     /// The dated sessions that expire before this time were not read.
     let horizon: UInt64
 
-    init(of scope: Scope, in store: StoreReader) throws {
+    /// - Parameter mayAmend: whether the amendments that a server has written count.
+    init(of scope: Scope, in store: StoreReader, mayAmend: (NodeID) throws -> Bool) throws {
         let now: UInt64 = store.nowMs
         horizon = now - min(now, Self.graceMilliseconds)
-        try store.read { try load(scope, from: $0, of: store) }
+        let prefix: [UInt8] = Array(TokenAmendment.prefix.utf8)
+        let records: [AppTokens.Entry] = try store.read { snapshot in
+            try load(scope, from: snapshot, of: store)
+            return try entries(under: prefix, after: prefix, in: scope, snapshot)
+        }
+        amendmentCount = records.count
+        if records.count >= Self.countMax {
+            store.reportTruncation(of: "amendments of API tokens", at: Self.countMax)
+        }
+        let authors: Set<NodeID> = try Set(records.map(\.author)).filter(mayAmend)
+        amend(by: records.filter { authors.contains($0.author) })
+    }
+
+    /// When a token got its present expiry, in milliseconds since 1970.
+    func issued(_ token: AppToken) -> UInt64? {
+        written[amendments[token.hash]?.filter(\.changesExpiry).max()?.key ?? token.key]
+    }
+
+    /// The tokens that a name stands for: the valid ones, or else the last one to expire. An
+    /// expired token whose name was reused thus stays expired.
+    func current(named name: String, at now: UInt64) -> [AppToken] {
+        let named: [AppToken] = tokens.map(\.token).filter {
+            $0.name == name && SessionMark(of: $0) == nil
+        }
+        let valid: [AppToken] = named.filter { $0.isValid(at: now) }
+        return valid.isEmpty ? Array(named.sorted { $0.expires < $1.expires }.suffix(1)) : valid
+    }
+
+    /// The valid sessions that some tokens have paired.
+    func sessions(of parents: [AppToken], at now: UInt64) -> [AppToken] {
+        let parentKeys: [String?] = parents.map { $0.key }
+        return tokens.map(\.token).filter {
+            $0.isValid(at: now) && parentKeys.contains(SessionMark(of: $0)?.parentKey)
+        }
     }
 
     /// The key of the record that revokes a token.
@@ -39,7 +76,21 @@ struct TokenRecords: Sendable {
         isDated(token) ? token.datedRevocationKey : token.revocationKey
     }
 
-    private func isDated(_ token: AppToken) -> Bool { issued[token.key] == nil }
+    private func isDated(_ token: AppToken) -> Bool { written[token.key] == nil }
+
+    private mutating func amend(by records: [AppTokens.Entry]) {
+        for record in records {
+            guard let amendment = try? TokenAmendment(decoding: record.body),
+                amendment.key == record.key.description
+            else { continue }
+            amendments[amendment.hash, default: []].append(amendment)
+        }
+        for (index, entry) in tokens.enumerated() {
+            guard let own = amendments[entry.token.hash], SessionMark(of: entry.token) == nil
+            else { continue }
+            tokens[index].token = entry.token.amended(by: own)
+        }
+    }
 
     private mutating func load(
         _ scope: Scope, from snapshot: any RecordSnapshot, of store: StoreReader
@@ -79,7 +130,7 @@ struct TokenRecords: Sendable {
                 in: scope, from: after, including: false, limit: Self.pageSize
             ).prefix { $0.key.starts(with: prefix) }
             for (key, versions) in page {
-                issued[String(decoding: key, as: UTF8.self)] =
+                written[String(decoding: key, as: UTF8.self)] =
                     versions.first?.version.record.stamp.milliseconds
                 entries += versions.compactMap { version, _ in
                     version.record.key.utf8 == key

@@ -11,6 +11,8 @@ internal import MeshTrust
 ///
 /// A `site` of nil means this node's site.
 package struct TokenRegistry: Sendable {
+    private static let pageSize: Int = 4096
+
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     let clock: NodeClock
@@ -44,37 +46,100 @@ package struct TokenRegistry: Sendable {
     }
 
     package func all(of site: String?) throws -> [TokenView] {
-        let names = Dictionary(
+        try views(of: try resolve(site), authors: try serverNames())
+    }
+
+    /// One page of the tokens of all sites that this server holds. No site spans two pages.
+    package func page(after previous: String?) throws -> TokensView {
+        guard store.accessScopes.hasAllTokens else { throw MeshError.catchingUp("tokens") }
+        let authors: [NodeID: String] = try serverNames()
+        var page: TokensView = TokensView(tokens: [])
+        for site in try SiteTokens(store: store).sites() where site > previous ?? "" {
+            page.tokens += try views(of: site, authors: authors)
+            if page.tokens.count >= Self.pageSize {
+                page.next = site
+                break
+            }
+        }
+        return page
+    }
+
+    private func serverNames() throws -> [NodeID: String] {
+        Dictionary(
             try store.certificates.latest().map { ($0.node, $0.ticket.fullName) },
             uniquingKeysWith: { first, _ in first })
-        let listed: [SiteTokens.Entry] = try SiteTokens(store: store).all(of: try resolve(site))
+    }
+
+    private func views(of site: String, authors: [NodeID: String]) throws -> [TokenView] {
+        let records: TokenRecords = try SiteTokens(store: store).records(of: site)
+        let listed: [SiteTokens.Entry] = records.tokens
             .filter { SessionMark(of: $0.token) == nil || $0.token.isValid(at: store.nowMs) }
         return listed.map { token, author in
-            TokenView(
+            var view: TokenView = TokenView(
                 name: token.name, allow: token.grants.map(\.text),
                 expiresMs: token.expires == 0 ? nil : token.expires,
-                madeAt: names[author] ?? "\(author)")
+                madeAt: authors[author] ?? "\(author)")
+            view.site = site
+            view.hash = "\(token.hash)"
+            view.issuedMs = records.issued(token)
+            return view
         }
     }
 
-    /// - Returns: the token with its secret, which is not stored.
+    /// - Returns: the token with its secret, unless the caller has chosen one and given its hash.
     package func create(_ wanted: TokenView, for site: String?) async throws -> TokenView {
         guard Name.isValid(wanted.name) else {
             throw MeshError(.badToken, "'\(wanted.name)' is not a valid token name")
         }
-        let grants = wanted.allow.compactMap { AppGrant($0) }
-        guard grants.count == wanted.allow.count, (1...AppToken.grantsMax).contains(grants.count)
-        else {
+        let grants: [AppGrant] = try Self.grants(wanted.allow)
+        let tokens: SiteTokens = SiteTokens(store: store)
+        let expires: UInt64 = wanted.expiresMs ?? 0
+        var created: TokenView = wanted
+        created.allow = grants.map(\.text)
+        if let text = wanted.hash {
+            guard let hash = Hex.decode(text).flatMap({ Digest($0) }) else {
+                throw MeshError(.badToken, "a hash has 64 hexadecimal digits")
+            }
+            try await tokens.add(
+                AppToken(name: wanted.name, hash: hash, expires: expires, grants: grants),
+                to: try resolve(site), using: writer)
+        } else {
+            created.secret = try await tokens.create(
+                wanted.name, grants, expires: expires, of: try resolve(site), using: writer)
+        }
+        return created
+    }
+
+    /// Changes a token's expiry or grants, and keeps its secret.
+    package func amend(named name: String, _ change: TokenChange, of site: String?) async throws {
+        var changes: [TokenAmendment.Change] = []
+        if let allow = change.allow { changes.append(.grants(try Self.grants(allow))) }
+        if let expiry = change.expiresMs {
+            // Otherwise an administrator's slow clock could end the tokens of the whole fleet.
+            guard expiry == 0 || expiry > store.nowMs else {
+                throw MeshError(.badToken, "the new expiry is in the past; check your clock")
+            }
+            changes.append(.expiry(expiry))
+        }
+        guard store.accessScopes.hasAllTokens else { throw MeshError.catchingUp("tokens") }
+        guard
+            try await SiteTokens(store: store).amend(
+                named: name, changes, of: try resolve(site), using: writer)
+        else { throw Self.unknown(name) }
+    }
+
+    private static func grants(_ texts: [String]) throws -> [AppGrant] {
+        let grants: [AppGrant] = texts.compactMap { AppGrant($0) }
+        guard grants.count == texts.count, (1...AppToken.grantsMax).contains(grants.count) else {
             throw MeshError(
                 .badToken, "a token needs 1 to \(AppToken.grantsMax) valid grants, such as orders:w"
             )
         }
-        let secret = try await SiteTokens(store: store).create(
-            wanted.name, grants, expires: wanted.expiresMs ?? 0, of: try resolve(site),
-            using: writer)
-        return TokenView(
-            name: wanted.name, allow: grants.map(\.text), expiresMs: wanted.expiresMs,
-            secret: secret)
+        return grants
+    }
+
+    private static func unknown(_ name: String) -> MeshError {
+        MeshError(.notFound, "no token is named '\(name)' (run: meshctl token list)")
     }
 
     /// Issues a token that is at most as strong as the client's own. Does no I/O.
@@ -108,7 +173,7 @@ package struct TokenRegistry: Sendable {
                 named: name, of: try resolve(site), using: writer)
         else {
             guard isComplete else { throw MeshError.catchingUp("tokens") }
-            throw MeshError(.notFound, "no token is named '\(name)' (run: meshctl token list)")
+            throw Self.unknown(name)
         }
     }
 

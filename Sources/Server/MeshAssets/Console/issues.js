@@ -34,7 +34,7 @@ const WORDS = {
   requests_refused: ["bad", "% refuses requests from tills", SUPPORT],
   requests_slow: ["warn", "% responds slowly", SUPPORT],
   restarting: ["bad", "% keeps restarting", "Check its power cable, then call support."],
-  token_expiring: ["warn", "Tills will soon lose access to %", "Ask support for a new token."],
+  token_expiring: ["warn", "Tills will soon lose access to %", "Ask support to extend the token."],
   settings_invalid: ["warn", "% would not start again", "Keep it on, and call support."],
   content_behind: ["warn", "% shows outdated content", "Check its connection. If this stays, call support."],
   content_failed: ["bad", "New content failed on %", SUPPORT],

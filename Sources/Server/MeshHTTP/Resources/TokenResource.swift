@@ -14,13 +14,23 @@ struct TokenResource: Sendable {
     let tokens: TokenRegistry
 
     func list(_ call: Call) throws -> Response {
-        try .json(TokensView(tokens: try tokens.all(of: call.site)))
+        if call.site == "*" {
+            return try .json(try tokens.page(after: call.request.parameter("after")))
+        }
+        return try .json(TokensView(tokens: try tokens.all(of: call.site)))
     }
 
     func post(_ call: Call) async throws -> Response {
         let wanted = try call.request.json(
-            TokenView.self, members: ["name", "allow", "expires_ms"])
+            TokenView.self, members: ["name", "allow", "expires_ms", "hash"])
         return try .json(try await tokens.create(wanted, for: call.site), status: .created)
+    }
+
+    func patch(_ call: Call) async throws -> Response {
+        let change: TokenChange = try call.request.json(
+            TokenChange.self, members: ["allow", "expires_ms"])
+        try await tokens.amend(named: call.name, change, of: call.site)
+        return Response(status: .noContent)
     }
 
     func delegate(_ call: Call) throws -> Response {
@@ -76,7 +86,14 @@ extension TokenResource {
             .GET, "/v1/tokens",
             summary: "List the tokens of a site, without their secrets.",
             permission: .adminSocket, placement: .site,
-            parameters: [.site],
+            parameters: [
+                .query(
+                    "site", "The site, or `*` for all. Default: the server's own site.",
+                    schema: .string(matching: "(\\*|\(Syntax.name))")),
+                .query(
+                    "after", "With `site=*`: the `next` of the previous page.",
+                    schema: .string(matching: Syntax.name)),
+            ],
             responses: [.ok()],
             handler: .task { try $0.tokens.list($1) }),
         Route(
@@ -98,6 +115,14 @@ extension TokenResource {
             body: .json(DelegationSchemas.request, limit: BodyLimit(bytes: 16 << 10)),
             responses: [.json(201, "The token with its secret.", schema: DelegationSchemas.token)],
             handler: .inline { .now(try $0.tokens.delegate($1)) }),
+        Route(
+            .PATCH, "/v1/tokens/\(.name)",
+            summary: "Change a token's expiry or permissions, and keep its secret.",
+            permission: .adminSocket, placement: .site,
+            parameters: [.site],
+            body: .json(AppSchemas.tokenChange),
+            responses: [.done],
+            handler: .task { try await $0.tokens.patch($1) }),
         Route(
             .DELETE, "/v1/tokens/\(.name)",
             summary: "Revoke a token on all servers of its site.",

@@ -11,7 +11,16 @@ enum AppSchemas {
                 "expires_ms": .count("The expiry time, in milliseconds since 1970."),
                 "made_at": .text("The server that created the token."),
                 "secret": .text("The bearer token. It is returned only once."),
+                "hash": .text("BLAKE2b-256 of a secret that the caller chose, in hexadecimal."),
             ], required: ["name", "allow"]))
+
+    static let tokenChange: Schema = .named(
+        "TokenChange",
+        .object(
+            [
+                "allow": .texts("The permissions that replace the present ones."),
+                "expires_ms": .count("The new expiry in milliseconds since 1970, or 0 for never."),
+            ], required: []))
 
     static let servers: Schema = {
         let server: Schema = .object(

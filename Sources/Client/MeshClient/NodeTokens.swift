@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+extension NodeClient {
+    /// One page of the tokens of all sites that the node holds.
+    package func tokensOfAllSites(after site: String?) async throws -> TokensView {
+        try await get("/v1/tokens?site=*" + (site.map { "&after=\(Path.escape($0))" } ?? ""))
+    }
+
+    package func amendToken(_ name: String, _ change: TokenChange, site: String?) async throws {
+        let path: String = "/v1/tokens/\(Path.escape(name))" + Path.site(site)
+        let body: [UInt8] = Array(try MeshJSON.encode(change))
+        _ = try await connection.perform(APICall("PATCH", path, json: body))
+    }
+}
