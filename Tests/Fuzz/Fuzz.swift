@@ -32,6 +32,11 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         }
     },
     "secret": { _ = try? SecretDocument(decoding: $0, root: FuzzFixture.root) },
+    "amendment": { bytes in
+        if let change = try? TokenAmendment(decoding: bytes) {
+            checkRoundTrip(change.encoded, bytes)
+        }
+    },
     "delegation": { bytes in
         if let terms = try? Delegation(decoding: bytes) {
             checkRoundTrip(terms.encoded, bytes)

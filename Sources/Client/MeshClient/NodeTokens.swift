@@ -2,6 +2,12 @@
 
 package import MeshAPI
 
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
 extension NodeClient {
     /// One page of the tokens of all sites that the node holds.
     package func tokensOfAllSites(after site: String?) async throws -> TokensView {

@@ -86,6 +86,7 @@ extension Vector {
         case "counter": return try CounterCell(decoding: bytes).encoded
         case "checkpoint": return try CheckpointVectors.reencode(bytes)
         case "token": return try AppToken(decoding: bytes).encoded
+        case "amendment": return try TokenAmendment(decoding: bytes).encoded
         case "delegation": return try Delegation(decoding: bytes).encoded
         case "inquiry": return try Inquiry(decoding: bytes).encoded
         case "inquiry-answer": return try Inquiry.Response(decoding: bytes).encoded

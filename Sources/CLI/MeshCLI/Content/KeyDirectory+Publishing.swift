@@ -8,9 +8,13 @@ import MeshCrypto
 
 /// The keys and counters with which an operator signs the releases of content channels.
 extension KeyDirectory {
+    func keyFiles(startingWith prefix: String) throws -> [String] {
+        let names: [String] = try FileManager.default.names(in: path)
+        return names.filter { $0.hasPrefix(prefix) && $0.hasSuffix(".key") }.sorted()
+    }
+
     func signingKeys(_ prefix: String) throws -> [SigningKey] {
-        let names = try FileManager.default.names(in: path)
-        return try names.filter { $0.hasPrefix(prefix) && $0.hasSuffix(".key") }.sorted().map {
+        try keyFiles(startingWith: prefix).map {
             guard let seed = Bytes32(try readSecret($0)) else {
                 throw Failure("\(path)/\($0) is not a valid key file")
             }

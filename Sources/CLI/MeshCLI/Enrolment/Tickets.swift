@@ -90,6 +90,8 @@ struct TicketCommand: AsyncParsableCommand {
     }
 
     struct Cancel: AsyncParsableCommand {
+        static let warning: String =
+            "any server that joined with one of these tickets but has not yet connected will be removed"
         static let configuration = CommandConfiguration(
             commandName: "cancel", abstract: "Cancel tickets so that they can no longer be used.",
             discussion: """
@@ -130,15 +132,11 @@ struct TicketCommand: AsyncParsableCommand {
                     "\(ticket.name)  \(ticket.server), created \(Console.date(ticket.created))")
             }
             guard !chosen.isEmpty else { return Console.report("no tickets to cancel") }
-            Console.line(
-                "! any server that joined with one of these tickets but has not yet connected will be removed"
-            )
+            Console.line("! \(Self.warning)")
             if !yes || consent.isGiven {
                 try consent.require("cancel", to: "cancel the listed tickets (\(chosen.count))")
             }
-            for revocation in try folder.cancel(chosen, reason: "unused tickets cancelled") {
-                _ = try await client.revoke(revocation.encoded)
-            }
+            try await folder.cancelUnused(chosen, at: client)
             Console.report("tickets cancelled: \(chosen.count)")
         }
 
@@ -254,6 +252,12 @@ extension KeyDirectory {
                 )
             }
             return ticket
+        }
+    }
+
+    func cancelUnused(_ tickets: [IssuedTicket], at client: NodeClient) async throws {
+        for revocation in try cancel(tickets, reason: "unused tickets cancelled") {
+            _ = try await client.revoke(revocation.encoded)
         }
     }
 

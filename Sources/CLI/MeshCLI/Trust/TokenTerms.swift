@@ -28,6 +28,13 @@ struct TokenTerms: Hashable {
 
     static func expiry(days: Int, from now: UInt64) -> UInt64 { now + UInt64(days) * day }
 
+    /// The grants of a token that these terms do not include.
+    func withdrawn(from token: TokenView) -> [String] {
+        let own: [AppGrant] = allow.compactMap { AppGrant($0) }
+        return token.allow.compactMap { AppGrant($0) }
+            .filter { old in !own.contains { $0.includes(old) } }.map(\.text)
+    }
+
     /// The change that gives a token these terms. An extension is due in the last third of the
     /// lifetime, which is never later than the health check's warning.
     func change(to token: TokenView, at now: UInt64) -> TokenChange {

@@ -36,6 +36,11 @@ extension AppToken {
         return own.contains { $0.includes(grant) }
     }
 
+    /// Whether this token allows all that an earlier version of it did.
+    package func keepsGrants(of earlier: AppToken) -> Bool {
+        earlier.grants.allSatisfy { old in grants.contains { $0.includes(old) } }
+    }
+
     /// Returns the expiry of a child, which never outlives its parent.
     package func limiting(expiry: UInt64) -> UInt64 { expires == 0 ? expiry : min(expiry, expires) }
 }
@@ -56,7 +61,7 @@ extension AppGrant {
         withPrefix(prefix.replacing(Self.placeholder, with: name.utf8))
     }
 
-    fileprivate func includes(_ other: AppGrant) -> Bool {
+    package func includes(_ other: AppGrant) -> Bool {
         guard right >= other.right, covers(other.namespace, other.prefix) else { return false }
         // A grant for a saved SQL statement holds a whole name: `sales` does not cover `sales2`.
         return namespace != NamespacePolicy.statementNamespace || prefix.isEmpty

@@ -161,7 +161,7 @@ struct SiteTokens {
         }
         return try all(of: store.defaultSite).contains { current, _ in
             current.hash == token.hash && current.isValid(at: store.nowMs)
-                && token.grants.allSatisfy(current.grants.contains)
+                && current.keepsGrants(of: token)
         }
     }
 
@@ -228,7 +228,7 @@ struct SiteTokens {
                 .map { TokenAmendment(of: token.hash, revision: max(now, last + 1), $0) }
                 .filter { token.amended(by: [$0]) != token }
             entries += amendments.map { ($0.key, $0.encoded) }
-            if !Set(token.grants).isSubset(of: token.amended(by: amendments).grants) {
+            if !token.amended(by: amendments).keepsGrants(of: token) {
                 entries += records.sessions(of: [token], at: now).map {
                     (records.revocationKey(of: $0), [])
                 }

@@ -41,8 +41,9 @@ package struct TokenRegistry: Sendable {
         try SiteTokens(store: store).refusal(of: secret)
     }
 
-    package func remainingSeconds(of token: AppToken) -> UInt64? {
-        token.expires == 0 ? nil : (token.expires - min(token.expires, store.nowMs)) / 1000
+    /// Returns nil for a stored token, because that may be extended.
+    package func remainingSecondsMax(of token: AppToken) -> UInt64? {
+        token.descent == nil ? nil : (token.expires - min(token.expires, store.nowMs)) / 1000
     }
 
     package func all(of site: String?) throws -> [TokenView] {

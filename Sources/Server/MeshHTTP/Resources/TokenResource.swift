@@ -57,7 +57,7 @@ struct TokenResource: Sendable {
         // Programs on the server's own host need no token.
         guard case .token(let token) = call.access, let secret = Gatekeeper.secret(of: call.request)
         else { return Response(status: .noContent) }
-        let seconds = min(tokens.remainingSeconds(of: token) ?? .max, Self.sessionSeconds)
+        let seconds = min(tokens.remainingSecondsMax(of: token) ?? .max, Self.sessionSeconds)
         return Self.setCookie(secret, seconds: seconds)
     }
 

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshClient
+import MeshCore
+import MeshSetup
+import MeshTrust
+
+/// The servers of a fleet file. Each name gets one ticket, because a second could replace a running
+/// server. No step removes a member, because that could discard its unsent records.
+struct ServerSection: FleetSection {
+    /// A member, or the holder of an unused ticket.
+    private struct Server {
+        let site: String
+        let node: String
+        /// Nil if the key directory has not kept the details of the ticket.
+        let isCentral: Bool?
+        let ticket: Ticket?
+    }
+
+    private let mesh: ManagedMesh
+    private let folder: TicketFolder
+    /// By `SITE/NAME`, as is `servers`.
+    private let newestTickets: [String: IssuedTicket]
+    private var servers: [String: Server] = [:]
+    /// Without a centre, every ticket counts as unused.
+    private let unused: [IssuedTicket]
+    private var isSharded: Bool = false
+
+    init(observing mesh: ManagedMesh) async throws {
+        self.mesh = mesh
+        folder = TicketFolder(path: mesh.out + "/tickets")
+        let issued: [IssuedTicket] = try mesh.keys.issuedTickets()
+        newestTickets = issued.newestByServer
+        if let client = mesh.client {
+            let states: IssuedTickets = try await IssuedTickets(mesh.keys, client)
+            unused = issued.filter { states.state(of: $0) == .unused }
+            isSharded = try await client.status().centre != nil
+        } else {
+            unused = issued
+        }
+        let bodies: [[UInt8]: Ticket] = try TicketBodies(folder: mesh.keys).bySerial()
+        for entry in unused where newestTickets[entry.server]?.serial == entry.serial {
+            let ticket: Ticket? = bodies[entry.serial]
+            servers[entry.server] = Server(
+                site: entry.site, node: entry.node, isCentral: ticket?.isCentral, ticket: ticket)
+        }
+        for member in mesh.servers {
+            servers[member.name] = Server(
+                site: member.site, node: member.node, isCentral: member.isCentral,
+                ticket: newestTickets[member.name].flatMap { bodies[$0.serial] })
+        }
+    }
+
+    func export(into file: inout FleetFile) {
+        for server in servers.values {
+            var site: FleetFile.Site = file.sites[server.site] ?? FleetFile.Site()
+            site.servers[server.node] = site.servers[server.node] ?? FleetFile.Level()
+            if server.isCentral == true { site.isCentral = true }
+            if server.ticket?.needsApproval == true { site.needsApproval = true }
+            file.sites[server.site] = site
+        }
+        for (name, server) in servers.sortedByKey
+        where server.isCentral == false && file.sites[server.site]?.isCentral == true {
+            Console.report("! \(name) is not central, but would be in a mesh made from this file")
+        }
+    }
+
+    func steps(toward file: FleetFile) throws -> [FleetStep] {
+        try checkRoles(in: file)
+        var orders: [TicketOrder] = []
+        var staged: [String] = []
+        for order in self.orders(in: file) {
+            switch (servers[order.server], newestTickets[order.server]) {
+            case (nil, nil): orders.append(order)
+            case (nil, _?):
+                Console.notice(
+                    "! \(order.server) has left or was revoked; remove it from the file, or run: meshctl replace \(order.server)"
+                )
+            case (_?, let ticket?) where try folder.hasStaged(ticket): staged.append(order.server)
+            default: break
+            }
+        }
+        for order in orders { try check(order, in: file) }
+        let addition: FleetStep = FleetStep(
+            .add, (staged + orders.map(\.server)).map { "server \($0)" }
+        ) {
+            for server in staged { try folder.file(of: server).commit() }
+            guard !orders.isEmpty else { return }
+            try SecretFile.createFolder(folder.path)
+            _ = try mesh.keys.makeTickets(orders, to: folder.files(for: orders))
+            Console.report("tickets written to \(folder.path): \(orders.count)")
+        }
+        return ([addition] + removals(toward: file)).filter { !$0.subjects.isEmpty }
+    }
+
+    private func orders(in file: FleetFile) -> [TicketOrder] {
+        let seeds: [String] = file.seeds.map(\.description)
+        let centralCount: Int = file.sites.values.filter(\.isCentral).map(\.servers.count).reduce(0, +)
+        return file.sites.sortedByKey.flatMap { name, site in
+            site.servers.keys.sorted().map { node in
+                TicketOrder(
+                    site: name, node: node, isCentral: site.isCentral, groups: site.groups,
+                    seeds: site.isCentral && centralCount == 1 ? [] : seeds,
+                    needsApproval: site.needsApproval)
+            }
+        }
+    }
+
+    private func check(_ order: TicketOrder, in file: FleetFile) throws {
+        let line: Int = file.sites[order.site]?.servers[order.node]?.line ?? 0
+        if let problem = order.problem { throw FleetFileError(problem, line: line) }
+        guard order.isCentral, isSharded else { return }
+        throw FleetFileError(
+            "the centre is partitioned; add \(order.server) with 'meshctl partition add'",
+            line: line)
+    }
+
+    private func checkRoles(in file: FleetFile) throws {
+        for (name, known) in Dictionary(grouping: servers.values, by: \.site).sortedByKey {
+            let roles: [Bool] = known.compactMap(\.isCentral)
+            guard let site = file.sites[name], !roles.isEmpty,
+                roles.contains(true) != site.isCentral
+            else { continue }
+            throw FleetFileError(
+                "the tickets of '\(name)' say 'central: \(!site.isCentral)', which cannot be changed",
+                line: site.level.line)
+        }
+    }
+
+    /// Cancels the unused tickets of servers that the file does not declare.
+    private func removals(toward file: FleetFile) -> [FleetStep] {
+        guard let client = mesh.client else { return [] }
+        let members: [FleetOverview.Server] = mesh.servers.filter {
+            file.sites[$0.site]?.servers[$0.node] == nil
+        }
+        if !members.isEmpty {
+            Console.notice(
+                "! members that are not in the file: \(members.names); add them, or remove them with 'meshctl leave', 'revoke' or 'site close'"
+            )
+        }
+        let tickets: [IssuedTicket] = unused.filter { file.sites[$0.site]?.servers[$0.node] == nil }
+        let step: FleetStep = FleetStep(
+            .remove, tickets.map { "ticket \($0.name) of \($0.server)" },
+            warnings: [TicketCommand.Cancel.warning]
+        ) {
+            try await mesh.keys.cancelUnused(tickets, at: client)
+        }
+        return [step]
+    }
+}

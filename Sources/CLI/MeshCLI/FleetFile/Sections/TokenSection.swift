@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshAPI
+import MeshClient
+
+/// The API tokens of the sites in a fleet file. A change keeps the secret that the clients have.
+struct TokenSection: FleetSection {
+    private let issuer: TokenIssuer
+    private let folder: String
+    /// By `SITE/NAME`.
+    private let tokens: [String: TokenView]
+    private let now: UInt64 = SigningClock.now
+
+    init?(observing mesh: ManagedMesh) async throws {
+        guard let client = mesh.client else { return nil }
+        issuer = TokenIssuer(client: client)
+        folder = mesh.out + "/tokens"
+        tokens = try await issuer.all().currentByName
+    }
+
+    /// An expired token is left out, because applying the file would make it valid again.
+    func export(into file: inout FleetFile) {
+        var sites: [String: [TokenTerms: [String]]] = [:]
+        for (name, token) in tokens.sortedByKey where token.end > now {
+            guard file.sites[token.siteName] != nil else {
+                Console.report("! left out the token \(name), because its site has no server")
+                continue
+            }
+            sites[token.name, default: [:]][TokenTerms(of: token), default: []].append(token.siteName)
+        }
+        let shops: [String] = file.sites.filter { !$0.value.isCentral }.keys.sorted()
+        file.tokens = sites.mapValues { byTerms in
+            byTerms.sorted { $0.value.lexicographicallyPrecedes($1.value) }.map { terms, names in
+                FleetFile.TokenGrant(
+                    sites: names.count > 1 && names.sorted() == shops ? ["*"] : names,
+                    allow: terms.allow, days: terms.days)
+            }
+        }
+    }
+
+    func steps(toward file: FleetFile) async throws -> [FleetStep] {
+        var steps: [FleetStep] = []
+        var undeclared: [String: TokenView] = tokens
+        var changedSites: Set<String> = []
+        for (name, grants) in file.tokens.sortedByKey {
+            for grant in grants {
+                let terms: TokenTerms = TokenTerms(allow: grant.allow, days: grant.days)
+                for site in file.sites(of: grant) {
+                    guard let token = undeclared.removeValue(forKey: "\(site)/\(name)") else {
+                        steps.append(creation(of: name, at: site, terms))
+                        continue
+                    }
+                    if let step = try recovery(of: token) { steps.append(step) }
+                    guard let step = change(of: token, to: terms) else { continue }
+                    steps.append(step)
+                    changedSites.insert(site)
+                }
+            }
+        }
+        if let warning = try await issuer.warning(aboutOldServersAt: changedSites) {
+            Console.notice("! \(warning)")
+        }
+        let removed: [TokenView] = undeclared.sortedByKey.map(\.value).filter {
+            $0.end > now && file.sites[$0.siteName] != nil
+        }
+        return steps + removed.map(revocation)
+    }
+
+    private func file(of name: String, at site: String) -> SecretFile {
+        SecretFile("\(folder)/\(site)/\(name).token")
+    }
+
+    private func creation(of name: String, at site: String, _ terms: TokenTerms) -> FleetStep {
+        FleetStep(.add, ["token \(site)/\(name)"]) {
+            let file: SecretFile = file(of: name, at: site)
+            try SecretFile.createFolder(folder)
+            try FileManager.default.createPrivateDirectory(file.folder)
+            let expiry: UInt64? = terms.days.map { TokenTerms.expiry(days: $0, from: now) }
+            try await issuer.create(
+                TokenView(name: name, allow: terms.allow, expiresMs: expiry), site: site, to: file)
+            Console.notice("the secrets of new tokens are in \(folder)")
+        }
+    }
+
+    private func recovery(of token: TokenView) throws -> FleetStep? {
+        let file: SecretFile = file(of: token.name, at: token.siteName)
+        guard try TokenIssuer.isStaged(oneOf: [token], in: file) else { return nil }
+        return FleetStep(.add, ["token \(token.fullName)"]) { try TokenIssuer.finish(file) }
+    }
+
+    private func change(of token: TokenView, to terms: TokenTerms) -> FleetStep? {
+        let change: TokenChange = terms.change(to: token, at: now)
+        let details: [String] = [
+            change.allow.map { "allows \($0.joined(separator: " "))" },
+            change.expiresMs.map { "expires \($0 == 0 ? "never" : Console.date($0))" },
+        ].compactMap(\.self)
+        guard !details.isEmpty else { return nil }
+        let lost: [String] = terms.withdrawn(from: token)
+        return FleetStep(
+            .change, ["token \(token.fullName): \(details.joined(separator: ", "))"],
+            warnings: lost.isEmpty
+                ? [] : ["the token \(token.fullName) loses \(lost.joined(separator: " "))"]
+        ) {
+            try await issuer.client.amendToken(token.name, change, site: token.site)
+        }
+    }
+
+    private func revocation(of token: TokenView) -> FleetStep {
+        FleetStep(.remove, ["token \(token.fullName)"]) {
+            try await issuer.client.revokeToken(token.name, site: token.site)
+        }
+    }
+}
