@@ -274,6 +274,16 @@ def write_delegations() -> None:
     write("delegation", "trailing", "A byte follows the grants.", terms() + b"\0", "trailing(1)")
 
 
+def write_amendments() -> None:
+    head = b"\1" + digest(b"secret") + u64(TIME)
+    expiry = head + b"\1" + u64(TIME + 86_400_000)
+    grants = head + b"\2" + varint(1) + bytes8(b"orders") + b"\2" + bytes16(b"")
+    write("amendment", "expiry-ok", "The token expires a day later.", expiry)
+    write("amendment", "grants-ok", "The token may only add orders.", grants)
+    write("amendment", "kind", "Unknown kind 3.", head + b"\3", 'invalid("amendment kind")')
+    write("amendment", "trailing", "A byte follows the expiry.", expiry + b"\0", "trailing(1)")
+
+
 def base36(number: int) -> str:
     return (base36(number // 36) if number >= 36 else "") + "0123456789abcdefghijklmnopqrstuvwxyz"[number % 36]
 
@@ -370,6 +380,7 @@ if __name__ == "__main__":
     write_purge_lists()
     write_permanent_records()
     write_delegations()
+    write_amendments()
     write_feed_progress()
     write_event_ids()
     write_file_records()

@@ -8,7 +8,9 @@ import Testing
     private let token: AppToken = AppToken(
         name: "till", hash: .zero, expires: 10, grants: grants("menu:r"))
 
-    private static func grants(_ texts: String...) -> [AppGrant] { texts.compactMap { AppGrant($0) } }
+    private static func grants(_ texts: String...) -> [AppGrant] {
+        texts.compactMap { AppGrant($0) }
+    }
 
     @Test func `keep the latest expiry and the latest grants in any order`() {
         let all: [TokenAmendment] = [
@@ -26,7 +28,8 @@ import Testing
 
     @Test(arguments: [("menu:w", true), ("*:r", true), ("menu:r:a/", false), ("orders:w", false)])
     func `withdraw a grant only if no new one includes it`(grant: String, isKept: Bool) {
-        let change: TokenAmendment = TokenAmendment(of: .zero, revision: 1, .grants(Self.grants(grant)))
+        let change: TokenAmendment = TokenAmendment(
+            of: .zero, revision: 1, .grants(Self.grants(grant)))
         #expect(token.amended(by: [change]).keepsGrants(of: token) == isKept)
     }
 }

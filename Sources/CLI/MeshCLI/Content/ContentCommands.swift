@@ -112,8 +112,8 @@ struct Publish: AsyncParsableCommand {
         let schedule = ChannelSchedule(channel, in: try await client.acceptingPartial.content())
         let displaced: [ReleaseView] = schedule.displaced(byTime: activateAt, for: audience)
         if let view = schedule.release(atTime: activateAt, for: audience),
-            view.manifest == "\(manifest)", 
-!scheduled.cancelScheduled || displaced.allSatisfy({ $0.release == view.release })
+            view.manifest == "\(manifest)",
+            !scheduled.cancelScheduled || displaced.allSatisfy({ $0.release == view.release })
         {
             let current: SignedRelease = try await Publication.signedRelease(
                 view.release, of: channel, client, root: root)
@@ -121,7 +121,7 @@ struct Publish: AsyncParsableCommand {
                 try current.delegation.epoch == self.delegation(keyDirectory, latest).epoch
             {
                 keyDirectory.unlock()
-                return try await keep(current, isHalted: view.isHalted, source, client)
+                return try await keep(current, isHalted: view.isHalted, source: source, at: client)
             }
         }
         let plan = try scheduled.plan(for: displaced) {
@@ -161,7 +161,7 @@ struct Publish: AsyncParsableCommand {
 
     /// Reports an existing release as the result, and uploads any chunks that the server has lost.
     private func keep(
-        _ signed: SignedRelease, isHalted: Bool, _ source: ContentFolder, _ client: NodeClient
+        _ signed: SignedRelease, isHalted: Bool, source: ContentFolder, at client: NodeClient
     ) async throws {
         let name: String = "\(channel) \(signed.release.number)"
         if dryRun { return Console.line("would publish nothing: \(name) has these files") }

@@ -25,7 +25,8 @@ extension KeyDirectory {
     /// Issues one ticket for each order. They are recorded in the directory before being returned.
     ///
     /// - Parameter outputs: a file for each order, or none if the caller uses the tickets itself.
-    func makeTickets(_ orders: [TicketOrder], to outputs: [SecretFile] = []) throws -> [TicketFile] {
+    func makeTickets(_ orders: [TicketOrder], to outputs: [SecretFile] = []) throws -> [TicketFile]
+    {
         try Sodium.start()
         let root = try root()
         let (enrol, secrets) = (try enrolKey(of: root), try secrets(of: root))

@@ -74,7 +74,8 @@ struct TicketCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            let tickets = try await IssuedTickets(keys.unlockedFolder(for: connection), connection.client())
+            let tickets = try await IssuedTickets(
+                keys.unlockedFolder(for: connection), connection.client())
             let shown = tickets.all.filter { !unused || tickets.state(of: $0) == .unused }
             let items = shown.map(tickets.jsonRow)
             try output.list(items, json: items, names: shown.map(\.name)) {

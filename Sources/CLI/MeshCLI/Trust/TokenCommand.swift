@@ -12,26 +12,16 @@ struct TokenCommand: AsyncParsableCommand {
         subcommands: [Create.self, ListAll.self, Extend.self, Revoke.self])
 
     struct Site: ParsableArguments {
-        @Option(
-            help:
-                "The token's site. Default: the server's own site. Only a central server can manage other sites' tokens."
-        )
+        @Option(oneSite: "The token's site. Only a central server can manage other sites' tokens.")
         var site: String?
     }
 
     struct Sites: ParsableArguments {
-        @Option(help: "The site, or * for all. Default: the server's own site.") var site: String?
-
-        var isAll: Bool { site == "*" }
+        @Option(sitesOr: "the server's own site") var site: SiteSelection
 
         func tokens(at client: NodeClient) async throws -> [TokenView] {
-            try await isAll ? TokenIssuer(client: client).all() : client.tokens(site: site).tokens
-        }
-    }
-
-    private static func check(days: Int) throws {
-        guard TokenTerms.days.contains(days) else {
-            throw ValidationError("--days must be 1 to \(TokenTerms.days.upperBound)")
+            try await site.isAll
+                ? TokenIssuer(client: client).all() : client.tokens(site: site.name).tokens
         }
     }
 
@@ -50,27 +40,36 @@ struct TokenCommand: AsyncParsableCommand {
                   meshctl token create --allow orders:a --allow menu:r --out pos.token
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var site: Site
         @Option(help: "A permission, such as orders:a. Repeatable.")
         var allow: [String]
-        @Option(help: "Expire the token after this many days. Default: never.") var days: Int?
+        @Option(
+            duration: .days, in: TokenTerms.days,
+            help: "Expire the token after this time. Default: never.")
+        var days: Int?
         @Option(help: "The name of the token. Default: the name of the output file.")
         var name: String?
-        @Option(help: "The file to write the secret to. An existing one is renamed.") var out: String
-
-        func validate() throws { if let days { try TokenCommand.check(days: days) } }
+        @Option(help: "The file to write the secret to. An existing one is renamed.") var out:
+            String
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client: NodeClient = try connection.client()
             let token: TokenView = TokenView(
                 name: name ?? String(out.split(separator: "/").last ?? "token"), allow: allow,
                 expiresMs: days.map { TokenTerms.expiry(days: $0, from: SigningClock.now) })
+            // This request comes first, so that an unreachable server leaves no file behind.
+            var known: [String]?
+            do { known = try await client.namespaces().namespaces.map(\.name) } catch is Problem {
+                known = nil
+            }
             let file: SecretFile = SecretFile(out)
             DirectoryLocks.acquire(file.folder)
             if try file.staged() != nil {
                 let listed: [TokenView] = try await client.tokens(site: site.site).tokens
-                if try TokenIssuer.isStaged(oneOf: listed.filter { $0.name == token.name }, in: file) {
+                if try TokenIssuer.isStaged(
+                    oneOf: listed.filter { $0.name == token.name }, in: file)
+                {
                     try TokenIssuer.finish(file)
                     return Console.report("recovered the secret of an interrupted command")
                 }
@@ -79,7 +78,7 @@ struct TokenCommand: AsyncParsableCommand {
             }
             try await TokenIssuer(client: client).create(token, site: site.site, to: file)
             // Only warn: the namespace may be created later, or be known only at the token's site.
-            guard let known = try? await client.namespaces().namespaces.map(\.name) else { return }
+            guard let known else { return }
             for namespace in Set(allow.map { String($0.prefix { $0 != ":" }) }).sorted()
             where namespace != "*" && !namespace.hasPrefix("_") && !known.contains(namespace) {
                 Console.report("! namespace '\(namespace)' does not exist on this server yet")
@@ -99,12 +98,11 @@ struct TokenCommand: AsyncParsableCommand {
                   meshctl token extend pos.token --site '*' --days 365
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var sites: Sites
         @Argument(help: "The name of the token.") var name: String
-        @Option(help: "Expire the token this many days from now.") var days: Int
-
-        func validate() throws { try TokenCommand.check(days: days) }
+        @Option(duration: .days, in: TokenTerms.days, help: "Expire the token this long from now.")
+        var days: Int = 365
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             let client: NodeClient = try connection.client()
@@ -124,7 +122,7 @@ struct TokenCommand: AsyncParsableCommand {
                     Console.line("\(token.fullName) already lasts that long")
                     continue
                 }
-                try await client.amendToken(name, TokenChange(expiresMs: expiry), site: token.site)
+                try await TokenClient(client).amend(name, TokenChange(expiresMs: expiry), site: token.site)
                 Console.line("\(token.fullName) now expires \(Console.date(expiry))")
             }
             let warning: String? = try await TokenIssuer(client: client).warning(
@@ -137,13 +135,20 @@ struct TokenCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List tokens, without their secrets.")
 
-        @OptionGroup var connection: Connection
         @OptionGroup var sites: Sites
         @OptionGroup var output: Output
+        @OptionGroup var connection: Connection
 
         func run() async throws {
-            let tokens: [TokenView] = try await sites.tokens(at: connection.client())
-            let name: (TokenView) -> String = { sites.isAll ? $0.fullName : $0.name }
+            let client: NodeClient = try connection.client()
+            try await output.show {
+                try show(try await sites.tokens(at: client))
+                return .success
+            }
+        }
+
+        private func show(_ tokens: [TokenView]) throws {
+            let name: (TokenView) -> String = { sites.site.isAll ? $0.fullName : $0.name }
             try output.list(tokens, json: TokensView(tokens: tokens), name: name) {
                 let rows = tokens.map { token in
                     [
@@ -165,9 +170,9 @@ struct TokenCommand: AsyncParsableCommand {
                   meshctl token revoke pos.token
                 """)
 
-        @OptionGroup var connection: Connection
         @OptionGroup var site: Site
         @Argument(help: "The name of the token.") var name: String
+        @OptionGroup var connection: Connection
 
         func run() async throws {
             try await connection.client().revokeToken(name, site: site.site)

@@ -17,9 +17,10 @@ struct TokenIssuer {
         for shard in try await PartitionClients(client).all {
             var after: String?
             repeat {
-                let page: TokensView = try await shard.tokensOfAllSites(after: after)
+                let page: TokensView = try await TokenClient(shard).page(after: after)
                 // Of the shards that hold a site, its owner comes first.
-                bySite.merge(Dictionary(grouping: page.tokens, by: \.siteName)) { first, _ in first }
+                bySite.merge(Dictionary(grouping: page.tokens, by: \.siteName)) { first, _ in first
+                }
                 if let next = page.next, next <= after ?? "" {
                     throw Failure("the server repeats a page of tokens")
                 }
@@ -69,7 +70,9 @@ struct TokenIssuer {
         let old: [String] = try await client.quiet.sites().sites.filter { site in
             sites.contains(site.site)
                 && site.versions.contains {
-                    $0.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([0, 4])
+                    $0.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([
+                        0, 4,
+                    ])
                 }
         }.map(\.site)
         guard !old.isEmpty else { return nil }

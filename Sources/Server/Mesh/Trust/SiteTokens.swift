@@ -51,7 +51,9 @@ struct SiteTokens {
 
     private func cached() throws -> Cached {
         let scope: Scope = Self.scope(of: store.defaultSite)
-        func load() throws -> Cached { Cached(try TokenRecords(of: scope, in: store, mayAmend: isTrusted(_:))) }
+        func load() throws -> Cached {
+            Cached(try TokenRecords(of: scope, in: store, mayAmend: isTrusted(_:)))
+        }
         let cached: Cached = try store.cached(from: scope, load)
         if cached.records.horizon <= store.nowMs { return cached }
         // The clock has stepped back, so sessions that were skipped may be valid again.

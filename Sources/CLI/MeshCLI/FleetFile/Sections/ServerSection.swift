@@ -95,7 +95,8 @@ struct ServerSection: FleetSection {
 
     private func orders(in file: FleetFile) -> [TicketOrder] {
         let seeds: [String] = file.seeds.map(\.description)
-        let centralCount: Int = file.sites.values.filter(\.isCentral).map(\.servers.count).reduce(0, +)
+        let centralCount: Int = file.sites.values.filter(\.isCentral).map(\.servers.count).reduce(
+            0, +)
         return file.sites.sortedByKey.flatMap { name, site in
             site.servers.keys.sorted().map { node in
                 TicketOrder(

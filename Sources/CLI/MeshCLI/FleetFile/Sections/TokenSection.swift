@@ -27,7 +27,8 @@ struct TokenSection: FleetSection {
                 Console.report("! left out the token \(name), because its site has no server")
                 continue
             }
-            sites[token.name, default: [:]][TokenTerms(of: token), default: []].append(token.siteName)
+            sites[token.name, default: [:]][TokenTerms(of: token), default: []].append(
+                token.siteName)
         }
         let shops: [String] = file.sites.filter { !$0.value.isCentral }.keys.sorted()
         file.tokens = sites.mapValues { byTerms in
@@ -102,7 +103,7 @@ struct TokenSection: FleetSection {
             warnings: lost.isEmpty
                 ? [] : ["the token \(token.fullName) loses \(lost.joined(separator: " "))"]
         ) {
-            try await issuer.client.amendToken(token.name, change, site: token.site)
+            try await TokenClient(issuer.client).amend(token.name, change, site: token.site)
         }
     }
 
