@@ -32,7 +32,7 @@ struct Publish: AsyncParsableCommand {
             Uploads only the data that the server lacks, and prints the release number. The first \
             release of a channel needs the mesh's root keys and creates the channel's publish \
             keys. Later releases need only the publish keys. Publishing the same files with the \
-            same options again changes nothing.
+            same options again changes nothing, unless their rollout was halted.
 
             Version control data and system files, such as .git and .DS_Store, are left out and \
             listed on standard error. Nothing is published if a file is still being written, or \
@@ -112,7 +112,7 @@ struct Publish: AsyncParsableCommand {
         let schedule = ChannelSchedule(channel, in: try await client.acceptingPartial.content())
         let displaced: [ReleaseView] = schedule.displaced(byTime: activateAt, for: audience)
         if let view = schedule.release(atTime: activateAt, for: audience),
-            view.manifest == "\(manifest)",
+            !view.isHalted, view.manifest == "\(manifest)",
             !scheduled.cancelScheduled || displaced.allSatisfy({ $0.release == view.release })
         {
             let current: SignedRelease = try await Publication.signedRelease(
@@ -121,7 +121,7 @@ struct Publish: AsyncParsableCommand {
                 try current.delegation.epoch == self.delegation(keyDirectory, latest).epoch
             {
                 keyDirectory.unlock()
-                return try await keep(current, isHalted: view.isHalted, source: source, at: client)
+                return try await keep(current, source: source, at: client)
             }
         }
         let plan = try scheduled.plan(for: displaced) {
@@ -161,7 +161,7 @@ struct Publish: AsyncParsableCommand {
 
     /// Reports an existing release as the result, and uploads any chunks that the server has lost.
     private func keep(
-        _ signed: SignedRelease, isHalted: Bool, source: ContentFolder, at client: NodeClient
+        _ signed: SignedRelease, source: ContentFolder, at client: NodeClient
     ) async throws {
         let name: String = "\(channel) \(signed.release.number)"
         if dryRun { return Console.line("would publish nothing: \(name) has these files") }
@@ -169,7 +169,7 @@ struct Publish: AsyncParsableCommand {
             client, signed, manifest: source.manifest.encoded, source: source)
         Console.line(name)
         Console.report(
-            "unchanged: \(name) already has these files\(isHalted ? ", and its rollout is halted" : ""); a new --message publishes them again"
+            "unchanged: \(name) already has these files; a new --message publishes them again"
         )
     }
 

@@ -122,7 +122,8 @@ struct TokenCommand: AsyncParsableCommand {
                     Console.line("\(token.fullName) already lasts that long")
                     continue
                 }
-                try await TokenClient(client).amend(name, TokenChange(expiresMs: expiry), site: token.site)
+                try await TokenClient(client).amend(
+                    name, TokenChange(expiresMs: expiry), site: token.site)
                 Console.line("\(token.fullName) now expires \(Console.date(expiry))")
             }
             let warning: String? = try await TokenIssuer(client: client).warning(
