@@ -114,7 +114,18 @@ package final class RootDocument: Sendable {
         let fields = Fields(
             number: version + 1, name: name, created: created, threshold: threshold,
             roots: roots.sorted(), enrol: enrol.sorted(), revoke: revoke.sorted(),
-            link: Link(previous: Self.hash(current, in: meshID), allowlist: allowlist.hash))
+            link: link(allowlist: allowlist.hash))
+        return try appending(fields, allowlist: allowlist, signers: signers)
+    }
+
+    /// The link of the next version.
+    func link(allowlist: Digest) -> Link {
+        Link(previous: Self.hash(current, in: meshID), allowlist: allowlist)
+    }
+
+    func appending(
+        _ fields: Fields, allowlist: Allowlist, signers: [SigningKey]
+    ) throws(TrustError) -> RootDocument {
         let body = fields.body
         let message = SigningContext.root.message(mesh: meshID, body: body)
         var writer = WireWriter()
@@ -200,7 +211,11 @@ package final class RootDocument: Sendable {
     }
 
     /// A prefix of the newest version's hash, by which peers compare their documents.
-    package var shortHash: [UInt8] { Array(Self.hash(current, in: meshID).array.prefix(8)) }
+    package var shortHash: [UInt8] { shortHash(of: current) }
+
+    func shortHash(of version: Version) -> [UInt8] {
+        Array(Self.hash(version, in: meshID).array.prefix(8))
+    }
 
     /// Returns the document with this allowlist, or with an empty one if it does not match.
     package func with(_ allowlist: Allowlist) throws(TrustError) -> RootDocument {
@@ -222,7 +237,7 @@ package final class RootDocument: Sendable {
     package func isBehind(_ other: RootDocument) -> Bool {
         other.meshID == meshID
             && (other.version > version || (other.version == version && !hasAllowlist))
-            && zip(versions, other.versions).allSatisfy { $0.body == $1.body }
+            && other.includes(self)
     }
 }
 

@@ -48,7 +48,7 @@ enum KeyUse: Equatable {
         switch comparison {
         case .same: true
         case .outdated, .unsent: self != .rotation
-        case .unrelated: self != .rotation && self != .tickets
+        case .split, .unrelated: self != .rotation && self != .tickets
         }
     }
 }

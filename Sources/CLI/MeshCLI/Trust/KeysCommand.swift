@@ -12,7 +12,7 @@ import MeshTrust
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "keys", abstract: "Inspect and rotate the mesh's keys.",
-        subcommands: [Status.self, Rotate.self, Send.self, KeysRefresh.self])
+        subcommands: [Status.self, Rotate.self, Send.self, KeysRefresh.self, KeysMerge.self])
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -67,81 +67,6 @@ struct KeysCommand: AsyncParsableCommand {
             }
             try await client.install(try folder.secrets(of: root), within: connection.timeout)
         }
-    }
-}
-
-extension NodeClient {
-    /// Submits a root document, and waits until the server uses it.
-    func install(_ root: RootDocument, within seconds: Int) async throws {
-        let response = try await minimalRoot(submitting: root.bundle)
-        guard response.isNew == true else {
-            return Console.report("the server already has version \(root.version)")
-        }
-        try await wait(
-            "the server accepted version \(root.version)", seconds: seconds,
-            reachesStandby: response.reachesStandby == true
-        ) {
-            $0.version >= root.version
-        }
-        Console.report(
-            "the server now has version \(root.version) of the root document and will replicate it to its peers"
-        )
-    }
-
-    /// Sends the changes of the secret that the server lacks, and waits until it uses each.
-    ///
-    /// - Returns: the changes that the server accepted as new.
-    @discardableResult
-    func install(_ secrets: MeshSecrets, within seconds: Int) async throws -> [SecretDocument] {
-        var epoch: UInt32 = try await minimalRoot().secretEpoch
-        var accepted: [SecretDocument] = []
-        for change in secrets.changes where change.secret.epoch > epoch {
-            let next: UInt32 = change.secret.epoch
-            // A server that has a change from a peer reports the old epoch until it restarts.
-            let response: SecretView = try await submit(secret: change.encoded)
-            if response.isNew {
-                try await wait(
-                    "the server accepted the secret of epoch \(next)", seconds: seconds,
-                    reachesStandby: response.reachesStandby == true
-                ) {
-                    $0.secretEpoch >= next
-                }
-                accepted.append(change)
-            } else if next - epoch > 1 {
-                throw Failure(
-                    "the server is at secret epoch \(epoch) and did not accept epoch \(next), because the key directory lacks those in between; run 'meshctl keys refresh' on the host of a server that has them, or replace this server"
-                )
-            }
-            epoch = next
-        }
-        Console.report(
-            accepted.isEmpty
-                ? "the server already has the secret of epoch \(epoch)"
-                : "the server now has the secret of epoch \(epoch) and will replicate it to its peers"
-        )
-        return accepted
-    }
-
-    /// Polls a restarting server until it uses what it has accepted.
-    ///
-    /// A standby may take over during the restart. This host then becomes the standby and opens no
-    /// port, so it must suffice that the change is in the shared database (`reachesStandby`).
-    private func wait(
-        _ done: String, seconds: Int, reachesStandby: Bool, _ isApplied: (RootView) -> Bool
-    ) async throws {
-        let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
-        var view: RootView?
-        while ContinuousClock.now < deadline {
-            try await Task.sleep(for: .milliseconds(200))
-            view = try? await minimalRoot()
-            if let view, isApplied(view) { return }
-        }
-        guard reachesStandby, view == nil else {
-            throw Failure("\(done) but has not confirmed that it is in use; check the server's log")
-        }
-        Console.report(
-            "! \(done) and stored it in PostgreSQL, so it applies on whichever host holds the lease. This host no longer responds, as after a takeover; check with 'meshctl keys status' on the standby's host"
-        )
     }
 }
 
@@ -244,7 +169,23 @@ extension KeysCommand {
             try folder.write(next)
             Console.report(
                 "wrote version \(next.version) of the root document to \(folder.path)/root")
-            try await client.install(next, within: connection.timeout)
+            try await install(next, from: folder, at: client)
+        }
+
+        /// Sends a new version. If another came first, the key directory takes that one instead.
+        private func install(_ next: RootDocument, from folder: KeyDirectory, at client: NodeClient)
+            async throws
+        {
+            do { try await client.install(next, within: connection.timeout) } catch {
+                // The first error stands unless the server proves that it has a rival version.
+                guard (error as? Problem)?.status != 403,
+                    let rival = try? await client.rival(of: next, within: connection.timeout)
+                else { throw error }
+                try folder.write(rival)
+                throw Failure(
+                    "another rotation came first, so this one had no effect. \(folder.path) now has the server's version \(rival.version); run 'meshctl keys refresh', and rotate again"
+                )
+            }
         }
 
         private func review(_ plan: RotationPlan, at client: NodeClient) async throws {

@@ -58,6 +58,8 @@ struct KeysRefresh: AsyncParsableCommand {
         let localRoot: RootDocument = try folder.root()
         switch RootComparison(localRoot, view) {
         case .unrelated(let reason): throw Failure("\(reason); nothing was done")
+        case .split(let served):
+            throw Failure("\(RootComparison.splitProblem(localRoot, served)); nothing was done")
         case .unsent(let version):
             throw Failure(
                 "the server has only version \(version) of the root document, and \(folder.path) has version \(localRoot.version); nothing was done (run: meshctl keys send)"

@@ -11,7 +11,9 @@ enum RootComparison {
     case outdated(RootDocument)
     /// The server has not received the directory's latest version.
     case unsent(serverVersion: UInt32)
-    /// The server's document is of another mesh, a fork or invalid.
+    /// The server is on another branch, because two rotations had the same predecessor.
+    case split(RootDocument)
+    /// The server's document is of another mesh, or invalid.
     case unrelated(reason: String)
 
     init(_ own: RootDocument, _ view: RootView) {
@@ -23,11 +25,8 @@ enum RootComparison {
             self = .unrelated(reason: "the server's root document failed verification")
             return
         }
-        if let fork = zip(own.versions, served.versions).first(where: { $0.body != $1.body }) {
-            self = .unrelated(
-                reason:
-                    "version \(fork.0.number) of the root document differs between the server and the key directory"
-            )
+        if !own.includes(served), !served.includes(own) {
+            self = .split(served)
         } else if served.version > own.version {
             self = .outdated(served)
         } else {
@@ -47,6 +46,10 @@ enum RootComparison {
         return root
     }
 
+    static func splitProblem(_ own: RootDocument, _ served: RootDocument) -> String {
+        "version \(own.commonVersionCount(with: served) + 1) of the root document differs between the server and the key directory (run: meshctl keys merge)"
+    }
+
     /// The difference and its remedy; nil if there is none.
     func problem(of own: RootDocument, in path: String) -> String? {
         switch self {
@@ -55,6 +58,7 @@ enum RootComparison {
             "\(path) is outdated: it has version \(own.version) of the root document, and the server has version \(served.version) (run: meshctl keys refresh)"
         case .unsent(let version):
             "the server has version \(version) of the root document, but \(path) has version \(own.version) (run: meshctl keys send)"
+        case .split(let served): Self.splitProblem(own, served)
         case .unrelated(let reason): reason
         }
     }
