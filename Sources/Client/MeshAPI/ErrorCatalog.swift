@@ -209,6 +209,9 @@ enum ErrorCatalog {
             422, "Release refused", meaning: "The server could not verify the signed release."),
         .policyConflict: Entry(
             409, "Policy conflict", meaning: "The new policy would hide or strand records."),
+        .changeConflict: Entry(
+            409, "Change conflict",
+            meaning: "Another signed change came first. Read it, and sign a new one."),
         .rateLimited: Entry(
             429, "Too many requests",
             meaning: "The client exceeded `http.rate`, or the rate of a delegated token.",

@@ -82,6 +82,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     /// Some chunks of a content release have not been uploaded yet.
     case incomplete
     case policyConflict = "policy_conflict"
+    case changeConflict = "change_conflict"
     case cursorGone = "cursor_gone"
     case preconditionFailed = "precondition_failed"
     case tooLarge = "too_large"

@@ -30,6 +30,8 @@ public struct NamespaceView: Codable, Sendable {
     public var dropped: Bool?
     /// At a central server: what holds up the removal of records.
     public var obstacle: String?
+    /// The other signed policies that no later one replaces, in hexadecimal; nil if there are none.
+    public var concurrent: [String]?
 
     /// Creates a view.
     public init(

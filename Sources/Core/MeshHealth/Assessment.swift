@@ -94,7 +94,7 @@ package struct Assessment: Sendable {
             issues += peerRules.health(of: peer).issues.filter { $0.code == .locked }
         }
         for peer in facts.peers where peer.incompatibility != nil && !facts.isNeighbour(peer) {
-            issues += peerRules.health(of: peer).issues.filter { $0.code == .versionIncompatible }
+            issues += peerRules.health(of: peer).issues.filter { $0.code.isIncompatibility }
         }
         if case .doubtful(let id) = facts.centre, !facts.thisServer.isCentral,
             let centre = facts.peer(id)
@@ -133,7 +133,7 @@ package struct Assessment: Sendable {
     var witnessedIssues: [HealthIssue] {
         let unableToJoin: [HealthIssue] = facts.peers.filter(facts.isNeighbour)
             .flatMap { peerRules.health(of: $0).issues }
-            .filter { $0.code == .locked || $0.code == .versionIncompatible }
+            .filter { $0.code == .locked || $0.code.isIncompatibility }
         return identityIssues + unableToJoin + facts.unreachableNeighbours
     }
 

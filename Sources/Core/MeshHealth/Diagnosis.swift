@@ -38,8 +38,10 @@ package struct Diagnosis {
             !(server.isLinked && $0.code == .notObserved)
         }
         if server.path == .absent || health.status.state == .away {
-            // A `locked` server waits for its storage key, which explains any failed dial.
-            if let firstIssue, firstIssue.code == .locked { return firstIssue }
+            // A missing storage key or a split of the root document explains any failed dial.
+            if let firstIssue, [.locked, .rootSplit].contains(firstIssue.code) {
+                return firstIssue
+            }
             return dialFailure(of: server) ?? firstIssue ?? HealthIssue(.notDialled, server.name)
         }
         if server.isLinked, !sharesRecords { return HealthIssue(.noGrant, server.name) }

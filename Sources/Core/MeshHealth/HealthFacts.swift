@@ -30,8 +30,8 @@ package struct ServerFacts: Sendable {
     package var clockOffset: Duration?
     /// Whether it was heard recently although another server has taken its place.
     package var runsAfterReplacement = false
-    /// Why its software version recently prevented a link, as a sentence that names the server.
-    package var incompatibility: String?
+    /// The release or the root document that recently prevented a link.
+    package var incompatibility: HealthIssue?
     package var revocationReason: String?
     /// Whether it was revoked in the last weeks, other than by closing its site.
     package var wasRevokedRecently = false
@@ -120,6 +120,8 @@ package struct HealthFacts: Sendable {
     package var hasRunningClone = false
     /// Servers that signed two different commits for one position.
     package var forkedServers: [String] = []
+    /// The policies and fleet settings that have conflicting changes.
+    package var contestedSubjects: [String] = []
 
     package init(thisServer: ServerFacts) { self.thisServer = thisServer }
 

@@ -61,6 +61,8 @@ package struct HealthIssue: Hashable, Sendable {
         case approvalPending = "approval_pending"
         case keyNotEscrowed = "key_not_escrowed"
         case ticketReused = "ticket_reused"
+        case rootSplit = "root_split"
+        case changeConflict = "change_conflict"
         // Connectors.
         case connectorStopped = "connector_stopped"
         case connectorSilent = "connector_silent"

@@ -175,6 +175,11 @@ struct LocalRules: Sendable {
             issues.append(HealthIssue(.replaced, name, with: [.path: .text(facts.dataDirectory)]))
         }
         if facts.hasRunningClone { issues.append(HealthIssue(.copied, name)) }
+        if let first = facts.contestedSubjects.first {
+            let count: HealthIssue.Value = .count(facts.contestedSubjects.count)
+            issues.append(
+                HealthIssue(.changeConflict, name, with: [.reason: .text(first), .count: count]))
+        }
         return issues
     }
 }

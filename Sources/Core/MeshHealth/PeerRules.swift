@@ -61,9 +61,8 @@ struct PeerRules: Sendable {
         ).map { lateChannels.contains($0.channel) ? $0.markedBehindIfFetching : $0 }
         // Collect the issues, the likely root cause first.
         var issues: [HealthIssue] = []
-        if let reason = server.incompatibility, status.state == .away {
-            issues.append(
-                HealthIssue(.versionIncompatible, server.name, with: [.reason: .text(reason)]))
+        if let issue = server.incompatibility, status.state == .away {
+            issues.append(issue)
         } else if incompatibleNodes.contains(server.id), !server.isLinked {
             issues.append(HealthIssue(.versionIncompatible, server.name))
         }

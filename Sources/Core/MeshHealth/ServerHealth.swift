@@ -69,6 +69,8 @@ extension HealthIssue.Code {
         }
     }
 
+    var isIncompatibility: Bool { self == .versionIncompatible || self == .rootSplit }
+
     var stopsWrites: Bool { self == .diskFull || self == .diskStalled || self == .diskReadOnly }
 
     /// The check that fails; nil for clients, connectors, discovery and the results of a diagnosis.
@@ -84,7 +86,7 @@ extension HealthIssue.Code {
         case .backupOverdue: .backup
         case .certificateExpiring, .certificateExpired: .certificate
         case .revoked, .locked, .replaced, .copied, .forked, .approvalPending, .keyNotEscrowed,
-            .ticketReused:
+            .ticketReused, .rootSplit, .changeConflict:
             .identity
         case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .noDescriptors, .damaged,
             .databaseRebuilt, .localStateCorrupt, .expiryFailed, .fileMissing, .standbyMissing:

@@ -51,6 +51,8 @@ package enum LinkError: Error, Hashable {
     case rootWasTaken(UInt32)
     /// The peer's root document is invalid, or is not a successor of this node's.
     case root(String)
+    /// The root documents are on different branches. `peer` is a verified name, or "the peer".
+    case rootSplit(peer: String)
     /// The peer's program is too old for the length of this server's allowlist.
     case rootTooLarge(peer: String, program: String)
     case badLength(Int)
@@ -86,6 +88,8 @@ extension LinkError: CustomStringConvertible {
         case .rootWasTaken(let version):
             "received version \(version) of the root document from the peer"
         case .root(let reason): "the peer's root document was refused: \(reason)"
+        case .rootSplit(let peer):
+            "\(peer) follows another branch of the root document (run: meshctl keys merge)"
         case .rootTooLarge(let peer, let program):
             "\(peer) runs \(program), which cannot read a key rotation of more than \(Allowlist.legacyCountMax) documents; upgrade it"
         case .badLength(let count): "invalid length \(count)"
@@ -115,7 +119,7 @@ extension LinkError: CustomStringConvertible {
         case .selfConnect: .selfConnect
         case .rootIsOlder: .rootIsOlder
         case .rootWasTaken: .rootWasTaken
-        case .root: .root
+        case .root, .rootSplit: .root
         case .badLength: .badLength
         case .badFrame: .badFrame
         case .badPacking: .badPacking

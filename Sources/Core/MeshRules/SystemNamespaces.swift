@@ -14,7 +14,7 @@ package enum SystemNamespaces {
         case PurgeList.namespace: .purgeLists
         case Revocation.namespace: .revocations
         case AppToken.namespace: .tokens
-        case FleetChange.namespace: .revocations
+        case FleetChange.namespace, FleetChange.laterNamespace: .revocations
         case ContentSpecification.statusNamespace, Inquiry.namespace: .status
         case ContentSpecification.heartbeatNamespace: .fresh
         case NamespacePolicy.indexNamespace, NamespacePolicy.schemaNamespace,

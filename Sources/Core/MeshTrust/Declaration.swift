@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
+internal import MeshCrypto
 
 /// Named values that an operator sets for part of the fleet, such as its servers' settings.
 ///
@@ -42,6 +43,12 @@ package struct Declaration: Hashable, Sendable {
         self.topic = topic
         self.subject = subject
         self.values = values
+    }
+
+    /// The allowlist entry by which a rotation of `root` shows that its signer saw declarations.
+    /// Releases up to 0.3.0 cannot read them, and would leave them all out.
+    package static func reviewMark(after root: RootDocument) -> Digest {
+        Blake2b.hash(Array("MESH1 declarations".utf8) + root.shortHash)
     }
 
     /// Why the declaration cannot be signed; nil if it can.

@@ -3,35 +3,76 @@
 package import MeshCore
 package import MeshCrypto
 
-/// An operator's change to a site's groups, or to the seeds (the centre's addresses). It overrides
-/// the values that servers received in their enrolment tickets.
+/// An operator's change to a site's groups, to the seeds (the centre's addresses) or to a
+/// `Declaration`. It overrides the values that servers received in their enrolment tickets.
 ///
 /// An enrol key signs it, so no server can forge it. See the article `FleetChangeFormat`.
-package struct FleetChange: Hashable, Sendable {
+package struct FleetChange: Hashable, Revision {
     package enum Setting: Hashable, Sendable {
         /// Whether the edge servers of a site belong to a group, whatever their tickets say.
         case membership(group: String, site: String, isMember: Bool)
         /// The addresses at which servers reach the centre: 1 to `TicketFile.seedsMax`, ascending.
         case seeds([Address])
         case declaration(Declaration)
+
+        package var register: Register {
+            switch self {
+            case .membership(let group, let site, _): .membership(group: group, site: site)
+            case .seeds: .seeds
+            case .declaration(let declaration): .topic(declaration.topic, declaration.subject)
+            }
+        }
     }
 
-    /// The built-in namespace that replicates changes.
+    /// A setting without its value. The changes of one register replace each other.
+    package enum Register: Hashable, Sendable {
+        case membership(group: String, site: String)
+        case seeds
+        case topic(String, Declaration.Subject)
+    }
+
+    /// The built-in namespace of format 1, which has neither predecessors nor declarations.
     package static let namespace = "_fleet"
+    /// The built-in namespace of format 2. A server before wire version 5 would stop reading a log
+    /// of `namespace` at such a change.
+    package static let laterNamespace: String = "_declared"
     /// Every server holds every change.
     package static let scope = Scope(namespace: namespace, audience: .all)
+    package static let laterScope: Scope = Scope(namespace: laterNamespace, audience: .all)
+    package static let scopes: [Scope] = [scope, laterScope]
     package static let contentType = "application/vnd.mesh.fleet-change"
     package static let byteCountMax = 4608
 
     package let setting: Setting
     /// Milliseconds since 1970 by the signer's clock. Orders the changes of one setting.
     package let created: UInt64
+    /// Nil in format 1.
+    package let predecessors: Predecessors?
     package let document: SignedDocument
 
-    /// Signs a change. The caller has validated the names and the number of seeds.
-    package init(_ setting: Setting, created: UInt64, key: SigningKey, mesh: MeshID) {
+    /// Signs a change. The caller has validated the names, the seeds and `Declaration.problem`.
+    ///
+    /// - Parameter heads: the changes to replace. For groups and seeds, they make this a claim.
+    package init(
+        _ setting: Setting, replacing heads: [FleetChange]? = nil, created: UInt64,
+        key: SigningKey, mesh: MeshID
+    ) {
+        var setting: Setting = setting
+        var heads: [FleetChange]? = heads
+        if case .seeds(let addresses) = setting { setting = .seeds(Set(addresses).sorted()) }
+        if case .declaration = setting { heads = heads ?? [] }
+        self.setting = setting
+        self.created = created
+        predecessors = heads.map { Predecessors($0) }
         var writer = WireWriter()
-        writer.u8(1)
+        writer.u8(predecessors == nil ? 1 : 2)
+        writer.append(Self.encode(setting, created: created))
+        writer.append(predecessors?.encoded ?? [])
+        document = SignedDocument(writer.bytes, .fleet, key: key, mesh: mesh)
+    }
+
+    private static func encode(_ setting: Setting, created: UInt64) -> [UInt8] {
+        var writer = WireWriter()
         writer.u64(created)
         switch setting {
         case .membership(let group, let site, let isMember):
@@ -39,20 +80,15 @@ package struct FleetChange: Hashable, Sendable {
             writer.short(group.utf8)
             writer.short(site.utf8)
             writer.u8(isMember ? 1 : 0)
-            self.setting = setting
-        case .seeds(let addresses):
-            let seeds = Set(addresses).sorted()
+        case .seeds(let seeds):
             writer.u8(2)
             writer.count(seeds.count)
             for seed in seeds { writer.short(seed.description.utf8) }
-            self.setting = .seeds(seeds)
         case .declaration(let declaration):
             writer.u8(3)
             writer.append(declaration.encoded)
-            self.setting = setting
         }
-        self.created = created
-        document = SignedDocument(writer.bytes, .fleet, key: key, mesh: mesh)
+        return writer.bytes
     }
 
     /// Decodes a change and verifies its signature. The key may be a retired one; see `isValid`.
@@ -69,7 +105,8 @@ package struct FleetChange: Hashable, Sendable {
         document = try SignedDocument(
             decoding: bytes, name: "fleet change", limit: Self.byteCountMax)
         var reader = WireReader(document.body)
-        guard try reader.u8() == 1 else { throw .invalid("fleet change version") }
+        let format: UInt8 = try reader.u8()
+        guard format == 1 || format == 2 else { throw .invalid("fleet change version") }
         created = try reader.u64()
         switch try reader.u8() {
         case 1:
@@ -78,9 +115,10 @@ package struct FleetChange: Hashable, Sendable {
             guard flag <= 1 else { throw .invalid("membership") }
             setting = .membership(group: group, site: site, isMember: flag == 1)
         case 2: setting = .seeds(try Self.seeds(from: &reader))
-        case 3: setting = .declaration(try Declaration(from: &reader))
+        case 3 where format == 2: setting = .declaration(try Declaration(from: &reader))
         default: throw .invalid("setting")
         }
+        predecessors = format == 2 ? try Predecessors(from: &reader) : nil
         try reader.finish()
     }
 
@@ -100,6 +138,17 @@ package struct FleetChange: Hashable, Sendable {
 
     /// The hash of the document. In hexadecimal it is the key of its record.
     package var id: Digest { Blake2b.hash(encoded) }
+
+    /// The scope of its record.
+    package var scope: Scope { predecessors == nil ? Self.scope : Self.laterScope }
+
+    /// Whether it only names the predecessors of a change of groups or seeds. That change follows
+    /// in format 1 with the same `revisionID`, so that servers of all releases apply the same.
+    package var isClaim: Bool { predecessors != nil && declaration == nil }
+
+    package var revisionID: Digest { Blake2b.hash(Self.encode(setting, created: created)) }
+
+    package func hasSameEffect(as other: FleetChange) -> Bool { setting == other.setting }
 
     /// Whether the signing key is current, or is retired but the root document allowlists this.
     package func isValid(under root: RootDocument) -> Bool {
@@ -126,7 +175,19 @@ extension FleetChange.Setting: CustomStringConvertible {
         case .membership(let group, let site, true): "add \(site) to group \(group)"
         case .membership(let group, let site, false): "remove \(site) from group \(group)"
         case .seeds(let seeds): "set seeds \(seeds.map(\.description).joined(separator: " "))"
-        case .declaration(let declaration): "declare \(declaration.topic) of \(declaration.subject)"
+        case .declaration(let declaration):
+            "declare \(register):"
+                + declaration.values.map { " \($0)=\($1.debugDescription)" }.sorted().joined()
+        }
+    }
+}
+
+extension FleetChange.Register: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .membership(let group, let site): "group \(group) of site \(site)"
+        case .seeds: "the seeds"
+        case .topic(let topic, let subject): "'\(topic)' of \(subject)"
         }
     }
 }

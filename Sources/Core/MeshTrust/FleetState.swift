@@ -3,7 +3,7 @@
 package import MeshCore
 internal import MeshCrypto
 
-/// The sites' groups and the centre's seed addresses, merged from operators' `FleetChange`s.
+/// The sites' groups, the seeds and the declarations, merged from operators' `FleetChange`s.
 ///
 /// Each setting is a last-writer-wins register, so order and repetition make no difference.
 package struct FleetState: Equatable, Sendable {
@@ -13,17 +13,13 @@ package struct FleetState: Equatable, Sendable {
         var wasAdded: Bool
     }
 
-    private struct Topic: Hashable {
-        let name: String
-        let subject: Declaration.Subject
-    }
-
     /// Every change, superseded ones included, by its hash.
     package private(set) var changes = ShardedDictionary<Digest, FleetChange>()
     /// By site, then by group.
     private var memberships = ShardedDictionary<String, [String: Membership]>()
     package private(set) var seedChange: FleetChange?
-    private var topics = ShardedDictionary<Topic, FleetChange>()
+    private var topics = ShardedDictionary<FleetChange.Register, FleetChange>()
+    private var successions = ShardedDictionary<FleetChange.Register, Succession<FleetChange>>()
 
     /// Merges changes. The caller has checked that they are valid.
     package init(_ changes: [FleetChange] = []) {
@@ -38,6 +34,11 @@ package struct FleetState: Equatable, Sendable {
         let id: Digest = change.id
         guard changes[id] == nil else { return false }
         changes.set(change, for: id)
+        let register: FleetChange.Register = change.setting.register
+        var succession: Succession<FleetChange> = succession(of: change.setting)
+        succession.insert(change)
+        successions.set(succession, for: register)
+        if change.isClaim { return true }
         switch change.setting {
         case .membership(let group, let site, let isMember):
             var groups: [String: Membership] = memberships[site] ?? [:]
@@ -48,9 +49,8 @@ package struct FleetState: Equatable, Sendable {
             memberships.set(groups, for: site)
         case .seeds:
             if seedChange.map(change.supersedes) ?? true { seedChange = change }
-        case .declaration(let declaration):
-            let topic = Topic(name: declaration.topic, subject: declaration.subject)
-            if topics[topic].map(change.supersedes) ?? true { topics.set(change, for: topic) }
+        case .declaration:
+            if topics[register].map(change.supersedes) ?? true { topics.set(change, for: register) }
         }
         return true
     }
@@ -68,8 +68,29 @@ package struct FleetState: Equatable, Sendable {
         switch setting {
         case .membership(let group, let site, _): memberships[site]?[group]?.latest
         case .seeds: seedChange
-        case .declaration(let new): topics[Topic(name: new.topic, subject: new.subject)]
+        case .declaration: topics[setting.register]
         }
+    }
+
+    /// The changes of a setting's register.
+    package func succession(of setting: FleetChange.Setting) -> Succession<FleetChange> {
+        successions[setting.register] ?? Succession()
+    }
+
+    /// Whether a setting's register has conflicting changes, which the next change settles.
+    package func isContested(_ setting: FleetChange.Setting) -> Bool {
+        succession(of: setting).isContested
+    }
+
+    package var contested: Set<FleetChange.Register> {
+        Set(successions.lazy.filter(\.value.isContested).map(\.key))
+    }
+
+    /// Whether the version after `root` clears a declaration because its signer could read none.
+    package func isOverlooked(by next: RootDocument, after root: RootDocument) -> Bool {
+        next.version == root.version + 1
+            && !next.allowlist.contains(Declaration.reviewMark(after: root))
+            && topics.contains { !$0.value.isValid(under: next) }
     }
 
     /// The declarations in force that have values, sorted by topic and subject.
@@ -80,7 +101,7 @@ package struct FleetState: Equatable, Sendable {
 
     /// The values of a topic for exactly this subject.
     package func declared(_ topic: String, for subject: Declaration.Subject) -> [String: String] {
-        topics[Topic(name: topic, subject: subject)]?.declaration?.values ?? [:]
+        topics[.topic(topic, subject)]?.declaration?.values ?? [:]
     }
 
     /// The values of a topic for one server. For each name, the narrowest subject wins.

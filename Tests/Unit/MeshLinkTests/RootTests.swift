@@ -68,7 +68,7 @@ import Testing
             signers: mesh.roots)
         var pair = LinkPair(mesh, roots: (try mesh.rotated(enrol: [TestMesh.key(90, 1)]), fork))
         var byteCount = 0
-        #expect(throws: LinkError.root("it is not a successor of this server's version")) {
+        #expect(throws: LinkError.rootSplit(peer: "the peer")) {
             try pair.run { _, bytes in byteCount += bytes.count }
         }
         // The whole allowlist would take 8,000 × 32 = 256,000 bytes.
@@ -107,10 +107,11 @@ import Testing
             enrol: [TestMesh.key(90, 3).publicKey.id], revoke: [], allowlist: Allowlist([]),
             signers: mesh.roots)
         var pair = LinkPair(mesh, roots: (mine, fork))
-        #expect(throws: LinkError.root("it is not a successor of this server's version")) {
+        #expect(throws: LinkError.rootSplit(peer: "the peer")) {
             try pair.run()
         }
         #expect(pair.newRoots.dialler == nil)
+        #expect(pair.ended.listener == .rootSplit(peer: "the peer"))
     }
 
     @Test func `fails if the documents have the same version but differ`() throws {
@@ -121,9 +122,10 @@ import Testing
                 try mesh.rotated(enrol: [TestMesh.key(90, 1)], allowlist: allowlistEntries(mesh)),
                 try mesh.rotated(enrol: [TestMesh.key(90, 2)], allowlist: allowlistEntries(mesh))
             ))
-        #expect(throws: LinkError.root("its version 2 differs from this server's")) {
-            try pair.run()
-        }
+        try pair.run()
+        #expect(pair.established == 0)
+        #expect(pair.ended.listener == .rootSplit(peer: "s1/a"))
+        #expect(pair.ended.dialler == .rootSplit(peer: "s2/b"))
     }
 
     @Test func `refuses a document that was modified in transit`() throws {

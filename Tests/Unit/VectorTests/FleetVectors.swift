@@ -23,10 +23,48 @@ extension `The vectors` {
             expect: "refused \(TrustError.unknownEnrolKey)",
             bytes: sign(addition.setting, key: mesh.revoke).encoded
         ).write("Signed by the revoke key.")
+        try writeSuccessors(of: seeds)
         let receipt = FleetReceipt(
             FleetState([addition, seeds]), site: "s1", keepsPreviousSeeds: true)
         try writeValid(
             "fleet-receipt", receipt.encoded,
             "Two changes applied; no new seed address reached yet.")
+    }
+
+    private func writeSuccessors(of seeds: FleetChange) throws {
+        let id: MeshID = mesh.root.meshID
+        let time: UInt64 = seeds.created + 1
+        let claim = FleetChange(
+            .seeds(["new.example:7374"]), replacing: [seeds], created: time, key: mesh.enrol,
+            mesh: id)
+        try writeValid(
+            "fleet-change", named: "claim", claim.encoded,
+            "Claims to replace fleet-change-seeds-ok.")
+        let values = Declaration(
+            topic: "settings", subject: .server(site: "s1", node: "a"),
+            values: ["gateway.priority": "9", "mesh.metered": "true"])
+        let declaration = FleetChange(
+            .declaration(values), created: time, key: mesh.enrol, mesh: id)
+        try writeValid(
+            "fleet-change", named: "declaration", declaration.encoded, "The first settings of s1/a."
+        )
+        let body: [UInt8] = [1] + declaration.document.body.dropFirst().dropLast()
+        try Vector(
+            name: "fleet-change-declaration-format.txt", format: "fleet-change",
+            expect: "refused \(TrustError.malformed("fleet change", .invalid("setting")))",
+            bytes: SignedDocument(body, .fleet, key: mesh.enrol, mesh: id).encoded
+        ).write("A declaration in format 1.")
+        let first = try PolicyDocument(verified: Vector(file: "policy-document-ok.txt").bytes)
+        let policy = PolicyDocument(
+            of: first.namespace, first.policy, replacing: [first], created: first.created + 1,
+            key: mesh.enrol, mesh: id)
+        try writeValid(
+            "policy-document", named: "successor", policy.encoded, "Replaces policy-document-ok.")
+        let merged: RootDocument = try mesh.rotated(enrol: [TestMesh.key(90, 1)])
+            .merging(
+                mesh.rotated(revoke: [TestMesh.key(90, 2)]), created: time, signers: mesh.roots)
+        try writeValid(
+            "root", named: "merged", merged.encoded,
+            "Version 3 replays a rival version 2, and version 4 merges both.")
     }
 }

@@ -74,22 +74,3 @@ extension FleetChangesView.Server {
 extension [FleetChangesView.Server] {
     var names: String { map(\.name).joined(separator: ", ") }
 }
-
-extension KeyDirectory {
-    /// Signs and submits a change, dated after the last change of that setting so that it wins.
-    func submit(_ setting: FleetChange.Setting, after state: FleetState, to client: NodeClient)
-        async throws
-    {
-        let root = try root()
-        let (next, overflow) = (state.latest(of: setting)?.created ?? 0).addingReportingOverflow(1)
-        guard !overflow else {
-            throw Failure(
-                "the previous change has the largest possible timestamp; exclude it with 'meshctl keys rotate enrol'"
-            )
-        }
-        let change = FleetChange(
-            setting, created: max(next, try nextPolicyTime()), key: try enrolKey(of: root),
-            mesh: root.meshID)
-        _ = try await client.submit(fleetChange: change.encoded)
-    }
-}

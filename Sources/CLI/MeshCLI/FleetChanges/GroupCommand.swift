@@ -34,10 +34,10 @@ struct GroupCommand: AsyncParsableCommand {
         {
             for site in Set(sites).sorted() {
                 let isKnown = fleet.state.groups(of: site)[group] == isMember
-                if !isKnown {
-                    try await folder.submit(
-                        .membership(group: group, site: site, isMember: isMember),
-                        after: fleet.state, to: client)
+                let setting: FleetChange.Setting = .membership(
+                    group: group, site: site, isMember: isMember)
+                if !isKnown || fleet.state.isContested(setting) {
+                    try await folder.submit(setting, after: fleet.state, to: client)
                 }
                 let change = "\(isMember ? "added to" : "removed from") group \(group)"
                 Console.report("\(site) was \(isKnown ? "already " : "")\(change)")

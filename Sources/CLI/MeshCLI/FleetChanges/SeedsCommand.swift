@@ -47,7 +47,8 @@ struct SeedsCommand: AsyncParsableCommand {
             let (client, folder) = (try connection.client(), try keys.folder(for: connection))
             let fleet = try await FleetOverview(client.acceptingPartial, root: try folder.root())
             let addresses = try addresses()
-            guard addresses != fleet.state.seeds else {
+            guard addresses != fleet.state.seeds || fleet.state.isContested(.seeds(addresses))
+            else {
                 return Console.report("these are already the fleet's seeds; nothing was signed")
             }
             try await folder.submit(.seeds(addresses), after: fleet.state, to: client)

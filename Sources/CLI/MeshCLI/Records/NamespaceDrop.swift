@@ -32,8 +32,9 @@ struct NamespaceDrop: AsyncParsableCommand {
         }
         if known.retention == .dropped { return Console.report("'\(name)' is already dropped") }
         let policy = NamespacePolicy(audience: audience, writers: .nobody, merge: merge)
+        // A drop is final and keeps no option, so it replaces every earlier policy.
         let document = try keys.folder(for: connection).signPolicy(
-            name, policy, acknowledged: .local, retention: .dropped)
+            name, policy, acknowledged: .local, retention: .dropped, replacing: nil)
         Console.report(try await preview(client))
         try consent.require(name, to: "remove all its records from every server")
         _ = try await client.define(name, document.encoded)

@@ -31,8 +31,12 @@ extension NamespaceCommand {
 
         func run() async throws {
             let client = try connection.client()
-            guard let known = try await client.currentPolicy(of: name) else {
+            let heads: [PolicyDocument] = try await client.policyHeads(of: name)
+            guard let known = heads.first else {
                 throw Failure("unknown namespace '\(name)' (run: meshctl namespace list)", code: 4)
+            }
+            guard heads.allSatisfy(known.hasSameEffect) else {
+                throw PolicyEditor.conflict(of: name, heads)
             }
             let merge: MergeKind = known.policy.merge
             let isRetired: Bool = known.policy.writers == .nobody
@@ -55,21 +59,25 @@ extension NamespaceCommand {
                     "the server's policy of '\(name)' is not signed by a valid key of this mesh; nothing was done. Sign it again with 'meshctl namespace set' and all of its options"
                 )
             }
-            func sign(writers: NamespacePolicy.Writers) throws -> [UInt8] {
+            func sign(writers: NamespacePolicy.Writers, replacing heads: [PolicyDocument]) throws
+                -> PolicyDocument
+            {
                 let policy = NamespacePolicy(
                     audience: known.policy.audience, writers: writers, merge: merge)
                 return try folder.signPolicy(
-                    name, policy, acknowledged: known.ackLevel, retention: known.retention
-                ).encoded
+                    name, policy, acknowledged: known.ackLevel, retention: known.retention,
+                    replacing: heads)
             }
             // Sign both policies now, so that a missing key is noticed before anything is deleted.
-            let reopening: [UInt8]? = isRetired ? try sign(writers: .central) : nil
-            let retirement: [UInt8] = try sign(writers: .nobody)
+            let reopening: PolicyDocument? =
+                isRetired ? try sign(writers: .central, replacing: heads) : nil
+            let retirement: PolicyDocument = try sign(
+                writers: .nobody, replacing: reopening.map { [$0] } ?? heads)
             try consent.require(name, to: delete ? "delete all its records" : "retire it")
             // A retired namespace refuses deletions too, so make it writable for the moment.
-            if let reopening { _ = try await client.define(name, reopening) }
+            if let reopening { _ = try await client.define(name, reopening.encoded) }
             if delete { try await deleteAllRecords(client) }
-            _ = try await client.define(name, retirement)
+            _ = try await client.define(name, retirement.encoded)
             Console.report("'\(name)' is retired and no longer accepts writes")
         }
 

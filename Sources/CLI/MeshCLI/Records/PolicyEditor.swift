@@ -43,15 +43,21 @@ struct PolicyEditor {
 
     func create(_ settings: PolicySettings) async throws {
         if confirmation.dryRun { return Console.line("'\(name)' would have \(settings.summary)") }
-        try await submit(settings, signedIn: try folder())
+        try await submit(settings, replacing: [], signedIn: try folder())
     }
 
     func change(_ old: PolicyDocument, by options: PolicyOptions) async throws {
         let new: PolicySettings = try options.applied(to: old.settings)
+        let heads: [PolicyDocument] = try await client.policyHeads(of: name)
+        guard heads.first == old else { throw overtaken }
+        // An omitted option has no value to keep if concurrent policies disagree about it.
+        guard heads.allSatisfy({ (try? options.applied(to: $0.settings)) == new }) else {
+            throw Self.conflict(of: name, heads)
+        }
         // Sign an unchanged policy again if its key was retired. Without a key directory, assume
         // that it was not, so that repeating a command needs no keys.
         let isRetired: Bool = (try? folder().root()).map { !old.isValid(under: $0) } ?? false
-        guard new != old.settings || isRetired else {
+        guard heads.contains(where: { $0.settings != new }) || isRetired else {
             return Console.report("'\(name)' already has this policy; nothing was signed")
         }
         let summary: String = new.summary(replacing: old.settings)
@@ -86,18 +92,30 @@ struct PolicyEditor {
         if confirmation.consent.isGiven || (!warnings.isEmpty && Console.isInteractive) {
             try confirmation.consent.require(name, to: "change its policy")
         }
-        guard try await current() == old else {
-            throw Failure(
-                "the policy of '\(name)' has just changed; nothing was done, so run the command again"
-            )
-        }
-        try await submit(new, signedIn: folder)
+        // A server up to 0.3.0 does not check the predecessors itself.
+        guard try await current() == old else { throw overtaken }
+        try await submit(new, replacing: heads, signedIn: folder)
         Console.report("'\(name)' now has \(summary)")
     }
 
-    private func submit(_ settings: PolicySettings, signedIn folder: KeyDirectory) async throws {
+    private var overtaken: Failure {
+        Failure(
+            "the policy of '\(name)' has just changed; nothing was done, so run the command again")
+    }
+
+    static func conflict(of name: String, _ heads: [PolicyDocument]) -> Failure {
+        let policies: String = heads.map { "(\($0.settings.summary))" }.joined(separator: " and ")
+        return Failure(
+            "'\(name)' has conflicting policies: \(policies); give 'meshctl namespace set' every option in which they differ"
+        )
+    }
+
+    private func submit(
+        _ settings: PolicySettings, replacing heads: [PolicyDocument], signedIn folder: KeyDirectory
+    ) async throws {
         let document: PolicyDocument = try folder.signPolicy(
-            name, settings.policy, acknowledged: settings.ack, retention: settings.retention)
+            name, settings.policy, acknowledged: settings.ack, retention: settings.retention,
+            replacing: heads)
         _ = try await client.define(name, document.encoded)
     }
 }
@@ -105,13 +123,23 @@ struct PolicyEditor {
 extension NodeClient {
     /// The policy for new writes, not yet verified; nil if the namespace does not exist.
     func currentPolicy(of name: String) async throws -> PolicyDocument? {
-        let all: [NamespaceView] = try await namespaces().namespaces
-        guard let view = all.first(where: { $0.name == name && $0.current == true }) else {
-            return nil
+        try await policyHeads(of: name).first
+    }
+
+    func policyHeads(of name: String) async throws -> [PolicyDocument] {
+        try await namespaces().namespaces.first { $0.name == name && $0.current == true }?.heads()
+            ?? []
+    }
+}
+
+extension NamespaceView {
+    /// This policy, and then those that are concurrent with it. None is verified.
+    func heads() throws -> [PolicyDocument] {
+        try ([document ?? ""] + (concurrent ?? [])).map { text in
+            guard let bytes = Hex.decode(text),
+                let document = try? PolicyDocument(verified: bytes), document.namespace == name
+            else { throw Failure("the server returned a malformed policy for '\(name)'") }
+            return document
         }
-        guard let bytes = view.document.flatMap({ Hex.decode($0) }),
-            let document = try? PolicyDocument(verified: bytes), document.namespace == name
-        else { throw Failure("the server returned a malformed policy for '\(name)'") }
-        return document
     }
 }

@@ -66,14 +66,16 @@ struct KeyDirectory {
     func readOrEmpty(_ name: String) throws -> [UInt8] { hasFile(name) ? try read(name) : [] }
 
     func signPolicy(
-        _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel, retention: Retention
+        _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel,
+        retention: Retention,
+        replacing heads: [PolicyDocument]?
     ) throws -> PolicyDocument {
         try Sodium.start()
         let root = try root()
         let key = try enrolKey(of: root)
         return PolicyDocument(
             of: namespace, policy, ackLevel: acknowledged, retention: retention,
-            created: try nextPolicyTime(),
+            replacing: heads, created: try nextPolicyTime(),
             key: key, mesh: root.meshID)
     }
 

@@ -67,14 +67,7 @@ struct RotationPlan {
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
             }
-            // A site may have written to a group's data and then left the group. The change that
-            // added the site still authorises those writes, so keep superseded changes too.
-            let fleet: FleetState = try await FleetOverview.state(at: shards.home, root: root)
-            for change in fleet.changes.map(\.value) {
-                keep(
-                    "changes of groups and seeds", change.document.body, context: .fleet,
-                    text: "\(Console.date(change.created)): \(change.setting)")
-            }
+            keepChanges(of: try await FleetOverview.state(at: shards.home, root: root))
             try await collectSecrets(client, folder)
         case .revoke:
             for view in try await client.revocations().revocations {
@@ -90,6 +83,26 @@ struct RotationPlan {
             }
         case .root: try await collectDelegations(client, folder)
         case .secret: break
+        }
+    }
+
+    /// A site may have written to a group's data and then left the group. The change that added the
+    /// site still authorises those writes, so this keeps superseded changes too.
+    private mutating func keepChanges(of fleet: FleetState) {
+        let contested: Set<FleetChange.Register> = fleet.contested
+        let mark: Digest = Declaration.reviewMark(after: root)
+        for (_, change) in fleet.changes {
+            // A claim matters only as the evidence of a conflict.
+            if change.isClaim, !contested.contains(change.setting.register) { continue }
+            var kind: String =
+                change.isClaim ? "records of conflicts" : "changes of groups and seeds"
+            if change.declaration != nil {
+                kind = "declarations"
+                allowlist.insert(mark)
+            }
+            keep(
+                kind, change.document.body, context: .fleet,
+                text: "\(Console.date(change.created)): \(change.setting)")
         }
     }
 

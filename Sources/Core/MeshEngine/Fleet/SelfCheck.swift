@@ -142,8 +142,10 @@ struct SelfCheck {
         }
         content.healthCodes = codes.sorted()
 
+        var recordCounts: [Scope: UInt64] = lastCount?.counts.records ?? [:]
+        // An older server never receives this scope, and would believe that it lags for ever.
+        recordCounts[FleetChange.laterScope] = nil
         // Omit other sites' scopes, which those sites report, and groups that this site has left.
-        let recordCounts: [Scope: UInt64] = lastCount?.counts.records ?? [:]
         let listed = recordCounts.keys.filter { scope in
             if case .site(let site) = scope.audience { return site == own.ticket.site }
             return !links.fleet.withdraws(scope, from: own.ticket)

@@ -5,8 +5,10 @@ internal import MeshLink
 internal import MeshTrust
 
 extension LinkMachine.Peer {
-    /// Built-in namespaces that servers before wire version 3 have no policy for.
-    private static let laterNamespaces: Set = ["_ended", "_erasures", "_fleet"]
+    /// The first wire version whose servers have a policy for a built-in namespace.
+    private static let firstVersions: [String: UInt8] = [
+        "_ended": 3, "_erasures": 3, FleetChange.namespace: 3, FleetChange.laterNamespace: 5,
+    ]
 
     /// Whether the peer understands changes to a site's groups that were made after enrolment.
     var followsFleetChanges: Bool { wireVersion >= LinkSpecification.fleetChangesVersion }
@@ -16,7 +18,6 @@ extension LinkMachine.Peer {
 
     func replicates(_ scope: Scope) -> Bool {
         certificate.allows(.read, scope)
-            && (canPurge || !scope.isBuiltIn
-                || !Self.laterNamespaces.contains(scope.namespace))
+            && (!scope.isBuiltIn || wireVersion >= Self.firstVersions[scope.namespace] ?? 1)
     }
 }

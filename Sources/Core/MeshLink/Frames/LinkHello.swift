@@ -28,6 +28,19 @@ struct LinkHello {
         rootTag = root.version == 1 ? nil : root.shortHash
     }
 
+    /// The sender's `SITE/NAME` if its certificate proves that, or else "the peer".
+    func name(under root: RootDocument, provenKey: Bytes32?) -> String {
+        guard let verified = try? Certificate(decoding: certificate, root: root),
+            verified.linkKey == provenKey
+        else { return "the peer" }
+        return "\(verified.ticket.site)/\(verified.ticket.node)"
+    }
+
+    /// Whether the sender is on another branch. That cannot be known yet if its version is higher.
+    func diverges(from root: RootDocument) -> Bool {
+        rootTag.map { root.diverges(fromVersion: rootVersion, shortHash: $0) } ?? false
+    }
+
     var encoded: [UInt8] {
         var writer = WireWriter()
         writer.medium(certificate)

@@ -262,19 +262,23 @@ package struct LinkMachine: ~Copyable {
         _ hello: LinkHello, _ provenKey: Bytes32?, events: inout [Event]
     ) throws(LinkError) {
         let root = identity.root
-        if hello.rootVersion == root.version, let tag = hello.rootTag, tag != root.shortHash {
-            throw .root("its version \(root.version) differs from this server's")
-        }
+        let isSplit: Bool = hello.rootVersion == root.version && hello.diverges(from: root)
         // A root document that lacks its allowlist counts as older than the complete same version.
         let isPeerOlder = (hello.rootVersion, hello.isRootComplete ? 1 : 0) < (root.version, 1)
         let isPeerNewer = (root.version, root.hasAllowlist ? 1 : 0) < (hello.rootVersion, 1)
         let sendsRoot: Bool = isPeerOlder && root.hasAllowlist
         let receivesRoot: Bool = isPeerNewer && hello.isRootComplete
         let transfersRoot: Bool = sendsRoot || receivesRoot
-        let certificate = transfersRoot ? nil : try validate(hello, provenKey)
+        let certificate = transfersRoot || isSplit ? nil : try validate(hello, provenKey)
         if phase == .second {
             let ownHello = LinkHello(identity).encoded
             try send(&events) { handshake throws(NoiseError) in try handshake.writeThird(ownHello) }
+        }
+        if isSplit {
+            // The dialler has sent its hello, so that both ends can report the split.
+            phase = .closed
+            return events.append(
+                .ended(.rootSplit(peer: hello.name(under: root, provenKey: provenKey))))
         }
         guard let salt = deriveCipherStates() else { return }
         if let certificate {
@@ -295,7 +299,8 @@ package struct LinkMachine: ~Copyable {
             events += try continueRoot()
         } else {
             phase = .waitingForRoot
-            rootReceiver = RootReceiver(own: root)
+            rootReceiver = RootReceiver(
+                own: root, peer: hello.name(under: root, provenKey: provenKey))
         }
     }
 

@@ -23,14 +23,16 @@ struct RootSender {
         if wireVersion >= LinkSpecification.largeRootVersion
             || root.allowlist.count <= Allowlist.legacyCountMax
         {
-            (allowlist, outcome) = (root.allowlist.encoded[...], .rootIsOlder(hello.rootVersion))
+            allowlist = root.allowlist.encoded[...]
+            // A peer on another branch learns of the split from the document.
+            outcome =
+                hello.diverges(from: root)
+                ? .rootSplit(peer: hello.name(under: root, provenKey: provenKey))
+                : .rootIsOlder(hello.rootVersion)
         } else {
             // This peer would refuse the list. Sending only its length makes the peer report why,
             // and saves a download at each dial.
-            let certificate: Certificate? = try? Certificate(
-                decoding: hello.certificate, root: root)
-            let ticket: Ticket? = certificate?.linkKey == provenKey ? certificate?.ticket : nil
-            let name: String = ticket.map { "\($0.site)/\($0.node)" } ?? "the peer"
+            let name: String = hello.name(under: root, provenKey: provenKey)
             (allowlist, outcome) = ([], .rootTooLarge(peer: name, program: hello.version))
         }
     }
@@ -49,13 +51,15 @@ struct RootSender {
 struct RootReceiver {
     /// The type byte, a 4-byte length and the longest document without its allowlist.
     private static let headByteCountMax: Int = 5 + RootDocument.chainBytesMax
-    private static let notASuccessor: LinkError = .root(
-        "it is not a successor of this server's version")
 
     private let own: RootDocument
+    private let peer: String
     private var bytes: [UInt8] = []
 
-    init(own: RootDocument) { self.own = own }
+    init(own: RootDocument, peer: String) {
+        self.own = own
+        self.peer = peer
+    }
 
     /// - Returns: whether the peer has made enough progress to earn a new deadline.
     mutating func append(_ frame: ArraySlice<UInt8>) throws(LinkError) -> Bool {
@@ -72,7 +76,7 @@ struct RootReceiver {
         do throws(TrustError) { root = try RootDocument(bundle: carried, of: own.meshID) } catch {
             throw .root("\(error)")
         }
-        guard own.isSucceeded(by: root) else { throw Self.notASuccessor }
+        guard own.isSucceeded(by: root) else { throw refusal(of: root) }
         return root
     }
 
@@ -84,7 +88,12 @@ struct RootReceiver {
             let chain: [UInt8] = try reader.long("root document", limit: RootDocument.chainBytesMax)
             root = try RootDocument(decoding: chain, of: own.meshID)
         } catch { throw .root("\(error)") }
-        guard own.isBehind(root) else { throw Self.notASuccessor }
+        guard own.isBehind(root) else { throw refusal(of: root) }
+    }
+
+    private func refusal(of root: RootDocument) -> LinkError {
+        own.includes(root)
+            ? .root("it is not a successor of this server's version") : .rootSplit(peer: peer)
     }
 
     private func payload() throws(LinkError) -> [UInt8] {

@@ -9,7 +9,7 @@ package import MeshTrust
 /// An enrol key signs it, since its holder already controls membership. New writes use a
 /// namespace's newest document, and older records keep their policy. See the article
 /// `PolicyFormat`.
-package struct PolicyDocument: Hashable, Sendable {
+package struct PolicyDocument: Hashable, Revision {
     package static let byteCountMax = 1024
 
     package let namespace: String
@@ -21,6 +21,8 @@ package struct PolicyDocument: Hashable, Sendable {
     package let ackLevel: AckLevel
     /// What may be purged. Like the acknowledgement level, it is not part of the policy's id.
     package let retention: Retention
+    /// Nil for a drop, and if a release up to 0.3.0 signed it.
+    package let predecessors: Predecessors?
     /// The signed bytes.
     package let body: [UInt8]
     private let key: Bytes32
@@ -28,11 +30,13 @@ package struct PolicyDocument: Hashable, Sendable {
     package let encoded: [UInt8]
 
     private static let ackLevelTag: UInt8 = 128
+    private static let predecessorsTag: UInt8 = 131
 
     /// Creates and signs a document. The caller must have validated the namespace's name.
     package init(
         of namespace: String, _ policy: NamespacePolicy, ackLevel: AckLevel = .local,
-        retention: Retention = .forever, created: UInt64, key: SigningKey, mesh: MeshID
+        retention: Retention = .forever, replacing heads: [PolicyDocument]? = nil,
+        created: UInt64, key: SigningKey, mesh: MeshID
     ) {
         precondition(Name.isValidNamespace(namespace), "the caller checks the name")
         self.namespace = namespace
@@ -40,13 +44,18 @@ package struct PolicyDocument: Hashable, Sendable {
         self.policy = policy
         self.ackLevel = ackLevel
         self.retention = retention
+        predecessors = heads.map { Predecessors($0) }
         var writer = WireWriter()
         writer.u8(1)
         writer.short(namespace.utf8)
         writer.u64(created)
         writer.medium(policy.encoded)
         let field = Extensions.Field(tag: Self.ackLevelTag, bytes: Array(ackLevel.name.utf8))
-        Extensions((ackLevel == .local ? [] : [field]) + retention.fields).encode(to: &writer)
+        var fields: [Extensions.Field] = (ackLevel == .local ? [] : [field]) + retention.fields
+        if let predecessors {
+            fields.append(Extensions.Field(tag: Self.predecessorsTag, bytes: predecessors.encoded))
+        }
+        Extensions(fields).encode(to: &writer)
         let document = SignedDocument(writer.bytes, .definition, key: key, mesh: mesh)
         (body, self.key, encoded) = (document.body, document.key, document.encoded)
     }
@@ -89,8 +98,17 @@ package struct PolicyDocument: Hashable, Sendable {
         ackLevel =
             level.flatMap { AckLevel(name: String(decoding: $0.bytes, as: UTF8.self)) } ?? .local
         retention = Retention(extensions)
+        // Earlier releases admit any value, so an unreadable one counts as absent.
+        var names = WireReader(extensions[Self.predecessorsTag] ?? [])
+        predecessors = try? Predecessors(from: &names)
         try fields.finish()
         encoded = bytes
+    }
+
+    package var revisionID: Digest { Blake2b.hash(body) }
+
+    package func hasSameEffect(as other: PolicyDocument) -> Bool {
+        policy == other.policy && ackLevel == other.ackLevel && retention == other.retention
     }
 
     /// Whether this document takes precedence. The newer wins, and the lower bytes break a tie.

@@ -18,6 +18,7 @@ package enum DocumentAdmission {
             || scope.namespace == Revocation.namespace || scope.namespace == Inventory.namespace
             || scope.namespace == Erasure.namespace
             || scope.namespace == FleetChange.namespace
+            || scope.namespace == FleetChange.laterNamespace
     }
 
     /// Whether a key holds a namespace's signed policies, all of which share that one key.
@@ -45,9 +46,9 @@ package enum DocumentAdmission {
             guard kind == .put, let revocation = try? Revocation(decoding: body, root: root),
                 revocation.key == key
             else { throw .badRevocation }
-        case FleetChange.namespace:
+        case FleetChange.namespace, FleetChange.laterNamespace:
             guard kind == .put, let change = try? FleetChange(decoding: body, root: root),
-                key.description == change.id.description
+                key.description == change.id.description, change.scope == scope
             else { throw .badPolicy }
         case Inventory.namespace:
             guard kind == .put, key == Inventory.key(of: Inventory.name(of: body)) else {

@@ -18,7 +18,7 @@ package struct PermanentRecord: Hashable, Sendable {
             case AppToken.namespace: self = .tokenRevocation
             case NamespacePolicy.meshNamespace: self = .policy
             case Erasure.namespace: self = .erasure
-            case FleetChange.namespace: self = .fleetChange
+            case FleetChange.namespace, FleetChange.laterNamespace: self = .fleetChange
             default: return nil
             }
         }

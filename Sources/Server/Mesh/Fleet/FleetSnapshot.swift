@@ -124,7 +124,8 @@ struct FleetSnapshot {
         var facts = ServerFacts(id: id, status: observed)
         facts.isCentral = ticket.isCentral
         facts.isOfOtherShard = ticket.isCentral && !ticket.serves(site: store.site)
-        facts.incompatibility = engineState.discovery.outdated.reason(for: ticket.fullName, at: now)
+        facts.incompatibility = engineState.discovery.incompatible.issue(
+            of: ticket.fullName, at: now)
         facts.syncAge = exchange?.lastInSync.map { now.since($0) }
         facts.resumedFor = link?.resumedAt.map { now.since($0) }
         (facts.clockOffset, facts.linkPort) = (link?.clockOffset, member?.presence?.port)

@@ -96,6 +96,7 @@ struct HealthSnapshot: Sendable {
         facts.rebuildWarnings = sources.recovery.warnings
         facts.localStateFailure = sources.localStateFailure.map { "\($0)" }
         facts.standbys = stored.standbys.map { ($0.running, $0.expected) }
+        facts.contestedSubjects = stored.conflicts.subjects
         facts.backup = stored.backup
         facts.openIncidentsBySite = stored.incidents.issues
         facts.connectors = stored.connectors.facts(at: store)

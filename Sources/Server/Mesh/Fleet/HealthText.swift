@@ -77,6 +77,8 @@ struct HealthText {
             "the TLS certificate of \(subject) expires\(issue.number(.seconds) == nil ? " soon" : span(" in "))"
         case .certificateExpired:
             "the TLS certificate of \(subject) has expired, so clients reject it"
+        case .rootSplit: "\(subject) cannot link, because two key rotations have split the mesh"
+        case .changeConflict: "\(subject) holds conflicting changes\(text(.reason, " of "))"
         case .versionIncompatible:
             issue.text(.reason) ?? "\(subject) shares no protocol version with this server"
         case .notObserved: "\(subject) belongs to another site, whose health is not known here"
@@ -185,6 +187,8 @@ struct HealthText {
         case .expiryFailed: "check its disk; the line 'expiry_failed' in its log names the error"
         case .fileMissing: "its log names the upload; delete that file and restore it from a backup"
         case .noDescriptors: "restart it, and check LimitNOFILE and fs.file-max on its host"
+        case .rootSplit: "with the key directory of its rotation, run here: meshctl keys merge"
+        case .changeConflict: "set the intended value again, or run: meshctl fleet apply"
         case .versionIncompatible: "upgrade the older server"
         case .notObserved: "at the centre, run: meshctl why \(subject)"
         case .diskFull, .diskLow: "free some space\(text(.path, " in "))"

@@ -14,6 +14,7 @@ struct StoredFacts: Sendable {
     private(set) var databaseBytes = 0
     var backup: BackupStatus?
     private(set) var incidents: IncidentScan = IncidentScan()
+    private(set) var conflicts: ChangeConflicts = ChangeConflicts()
     var connectors = ConnectorScan()
     var strandedRights: StrandedRightsScan = StrandedRightsScan()
     /// Nil unless the store is in a database server.
@@ -28,6 +29,8 @@ struct StoredFacts: Sendable {
         certificates = try store.certificates.latest()
         connectors = last.connectors
         strandedRights = last.strandedRights
+        conflicts = last.conflicts
+        conflicts.update(from: store)
         incidents = last.incidents
         store.attempt("read the incidents") { try incidents.step(in: store) }
         // Report forks (conflicting commits of one author) until an operator acknowledges them.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshHealth
 internal import MeshDiscovery
 internal import MeshEngine
 internal import MeshStore
@@ -66,12 +67,12 @@ final class Discovery: Sendable {
         history.withLock { $0.recordRejection(host ?? "?", code, reason: reason, at: clock.now) }
     }
 
-    /// - Returns: whether the server was not known to be outdated.
-    func markOutdated(_ name: String, reason: String) -> Bool {
-        history.withLock { $0.outdated.insert(name, reason: reason, at: clock.now) }
+    /// - Returns: whether the issue is new.
+    func markIncompatible(_ issue: HealthIssue) -> Bool {
+        history.withLock { $0.incompatible.insert(issue, at: clock.now) }
     }
 
-    func clearOutdated(_ name: String) { history.withLock { $0.outdated.remove(name) } }
+    func clearIncompatible(_ name: String) { history.withLock { $0.incompatible.remove(name) } }
 
     func received(_ arrival: BeaconPort.Arrival) {
         do { try verify(arrival) } catch { counters.count(error) }

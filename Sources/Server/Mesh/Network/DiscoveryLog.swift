@@ -48,7 +48,7 @@ package struct DiscoveryLog: Sendable {
     package var began: Instant?
     /// Configured interfaces that are not up on this host.
     package var missingInterfaces: [String] = []
-    var outdated: OutdatedPeers = OutdatedPeers()
+    var incompatible: IncompatiblePeers = IncompatiblePeers()
 
     mutating func recordBeacon(on interface: String, isOwn: Bool, at now: Instant) {
         var entry = byInterface[interface, default: Interface(name: interface)]
@@ -98,7 +98,7 @@ extension LinkError {
         case .selfConnect: .ownAddress
         case .webServer: .webServer
         case .noCommonVersion, .rootTooLarge: .noCommonVersion
-        case .certificate, .keyMismatch, .root: .certificateRefused
+        case .certificate, .keyMismatch, .root, .rootSplit: .certificateRefused
         case .notAPeer, .unknownEpoch, .handshake: .wrongMesh
         case .closedEarly, .turnedAway, .alreadyLinked, .rootIsOlder, .rootWasTaken: .unreachable
         case .badLength, .badFrame, .badPacking, .badMessage, .unexpected: .unreachable

@@ -3,6 +3,7 @@
 internal import Logging
 internal import MeshContent
 internal import MeshCore
+internal import MeshHealth
 internal import MeshCrypto
 internal import MeshDiscovery
 internal import MeshEngine
@@ -96,7 +97,7 @@ final class LinkHandler: Sendable {
         guard store.availability.isExclusive else { return connection.close() }
         let (link, own) = (LinkID(connection.number), store.fleetConfig.certificate)
         connections.add(connection, as: link)
-        discovery.clearOutdated(peer.certificate.ticket.fullName)
+        discovery.clearIncompatible(peer.certificate.ticket.fullName)
         if own.isApproved, peer.certificate.isApproved,
             !store.revoked.contains(peer.certificate)
         {
@@ -164,12 +165,20 @@ final class LinkHandler: Sendable {
 
     private func record(_ error: LinkError) {
         counters.count(error.code)
-        guard case .rootTooLarge(let name, _) = error else { return }
-        let isFirstReport: Bool = discovery.markOutdated(name, reason: error.description)
-        guard isFirstReport else { return }
-        logger.log(
-            .peerOutdated, "A server cannot link until it is upgraded",
-            metadata: ["reason": "\(error)"])
+        switch error {
+        case .rootTooLarge(let name, _):
+            let issue = HealthIssue(.versionIncompatible, name, with: [.reason: .text("\(error)")])
+            guard discovery.markIncompatible(issue) else { return }
+            logger.log(
+                .peerOutdated, "A server cannot link until it is upgraded",
+                metadata: ["reason": "\(error)"])
+        case .rootSplit(let name):
+            guard discovery.markIncompatible(HealthIssue(.rootSplit, name)) else { return }
+            logger.log(
+                .rootSplit, "Two key rotations have split the mesh",
+                metadata: ["reason": "\(error)"])
+        default: break
+        }
     }
 
     private func handshakeFailed(with connection: LinkConnection, error: LinkError?, reason: String)

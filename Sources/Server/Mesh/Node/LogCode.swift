@@ -13,6 +13,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case connectionFailed = "connection_failed"
     case dialFailed = "dial_failed"
     case peerOutdated = "peer_outdated"
+    case rootSplit = "root_split"
     case addressCacheFailed = "address_cache_failed"
     case keepAliveShortened = "keepalive_shortened"
     case seedWrong = "seed_wrong"
@@ -110,7 +111,7 @@ package enum LogCode: String, CaseIterable, Sendable {
 
     package var subsystem: Subsystem {
         switch self {
-        case .linkUp, .linkEnded, .connectionFailed, .dialFailed, .peerOutdated,
+        case .linkUp, .linkEnded, .connectionFailed, .dialFailed, .peerOutdated, .rootSplit,
             .addressCacheFailed, .keepAliveShortened, .seedWrong, .memberChanged, .gatewayBypassed,
             .gatewayRestored, .clockCorrected, .addressTaken, .addressGiven, .addressFailed:
             .links
@@ -148,7 +149,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .releaseActive, .releaseRemoved, .certificateRenewed, .renewalIgnored, .clientTimedOut,
             .operatorAction, .settingsRead:
             .notice
-        case .peerOutdated, .addressCacheFailed, .gatewayBypassed, .ticketUsedTwice,
+        case .peerOutdated, .rootSplit, .addressCacheFailed, .gatewayBypassed, .ticketUsedTwice,
             .retentionFailed, .expiryFailed, .databaseRebuilt, .localStateCorrupt, .retryUnverified,
             .housekeepingFailed, .storeOperationFailed, .writtenTwice, .folderUnused,
             .erasureDelayed, .contentLinkClosed, .releaseEarly, .certificateEnds, .renewalFailed,

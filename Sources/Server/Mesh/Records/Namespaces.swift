@@ -3,6 +3,7 @@
 internal import FoundationEssentials
 package import MeshAPI
 internal import MeshCore
+internal import MeshIndex
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
@@ -16,6 +17,8 @@ package struct Namespaces: Sendable {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     let shards: ShardService
+    /// Makes the check of a policy's predecessors and its write one step.
+    private let submissions: AsyncSemaphore = AsyncSemaphore(permits: 1)
 
     package func list(where isVisible: (String) -> Bool) throws -> NamespacesView {
         NamespacesView(
@@ -27,11 +30,27 @@ package struct Namespaces: Sendable {
                 view.retain = $0.document.retention.period?.description
                 view.dropped = $0.document.retention == .dropped ? true : nil
                 if $0.isCurrent {
+                    view.concurrent = concurrentPolicies(with: $0.document)
                     view.obstacle = try RetentionStatus(store: store)
                         .obstacle(in: $0.namespace, isDropped: view.dropped == true)
                 }
                 return view
             })
+    }
+
+    private func concurrentPolicies(with current: PolicyDocument) -> [String]? {
+        let others: [PolicyDocument] = store.purging.succession(of: current.namespace).heads
+            .filter { $0 != current }
+        return others.isEmpty ? nil : others.map { Hex.encode($0.encoded) }
+    }
+
+    private func checkPredecessors(of document: PolicyDocument) throws {
+        guard store.purging.succession(of: document.namespace).admits(document) else {
+            throw Problem(
+                .changeConflict,
+                "the policy of '\(document.namespace)' has just changed; this one was not stored, so run the command again"
+            )
+        }
     }
 
     /// Stores a policy that an operator has signed. Servers verify it, but hold no key to sign it.
@@ -60,6 +79,8 @@ package struct Namespaces: Sendable {
             }
             let both = [known.document, document].map(\.encoded)
             guard PolicyDocument.ordered(both, root: root).first == document else {
+                // A concurrent command can be the newer one although no clock is wrong.
+                try checkPredecessors(of: document)
                 throw Problem(
                     .exists,
                     "a newer policy of '\(name)' exists, signed at \(known.document.created) ms since 1970; check the operators' clocks"
@@ -70,7 +91,10 @@ package struct Namespaces: Sendable {
         let write = Write(
             .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,
             body: document.encoded)
-        try await writer.write([write], in: NamespacePolicy.scope)
+        try await submissions.withPermit {
+            try checkPredecessors(of: document)
+            try await writer.write([write], in: NamespacePolicy.scope)
+        }
         return (view(name, document.policy), true)
     }
 

@@ -9,6 +9,10 @@ struct RetentionStatus {
     let store: StoreReader
 
     func obstacle(in namespace: String, isDropped: Bool) throws -> String? {
+        if store.purging.succession(of: namespace).isContested {
+            return
+                "nothing is removed until 'meshctl namespace set' settles its conflicting policies"
+        }
         guard let (scope, obstacle) = store.purging.obstacle(in: namespace) else {
             return try (isDropped ? LateWrites(store).firstScope(in: namespace) : nil).map {
                 "\($0) has received writes since the drop; they are removed after 30 days"

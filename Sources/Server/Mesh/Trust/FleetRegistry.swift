@@ -4,18 +4,21 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
+internal import MeshIndex
 internal import MeshLink
 internal import MeshMembership
 internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Accepts an operator's signed changes to site groups and seed addresses, and reports which
+/// Accepts an operator's signed changes to groups, seeds and declarations, and reports which
 /// servers have applied them. Each server publishes what it has applied in a `FleetReceipt`.
 package struct FleetRegistry: Sendable {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     let sources: FleetSources
+    /// Makes the check of a change's predecessors and its write one step.
+    private let submissions: AsyncSemaphore = AsyncSemaphore(permits: 1)
 
     /// - Returns: whether it is new here.
     package func submit(_ encoded: [UInt8]) async throws -> Bool {
@@ -31,8 +34,16 @@ package struct FleetRegistry: Sendable {
             throw MeshError(.fleetChangeRefused, "the change is signed by a retired key")
         }
         let request = try store.fleetConfig.request(for: change)
-        do { _ = try await writer.write(request) } catch StoreError.exists { return false }
-        return true
+        return try await submissions.withPermit {
+            guard store.fleetConfig.state.succession(of: change.setting).admits(change) else {
+                throw MeshError(
+                    .changeConflict,
+                    "another change of \(change.setting.register) came first; this one was not stored, so run the command again"
+                )
+            }
+            do { _ = try await writer.write(request) } catch StoreError.exists { return false }
+            return true
+        }
     }
 
     /// All changes, and the progress of every member. Reads the database.

@@ -3,6 +3,7 @@
 package import MeshAPI
 internal import MeshCore
 internal import MeshIdentity
+internal import MeshStore
 internal import MeshTrust
 
 /// Reads and replaces the root document, which lists the mesh's signing keys, and the mesh secret,
@@ -35,9 +36,20 @@ package struct TrustRoot: Sendable {
                 "version \(next.version) is not a successor of version \(root.version), which is in force here"
             )
         }
+        if identity.certificate.ticket.isCentral,
+            updater.store.fleetConfig.state.isOverlooked(by: next, after: root)
+        {
+            throw MeshError(
+                .rootRefused,
+                "this rotation would clear the fleet's declared settings; put the previous file 'root' back into the key directory, from a backup or this server's data directory, and rotate with a meshctl newer than 0.3.0"
+            )
+        }
         // The restart closes the connection, so the response is prepared first.
         var response: RootView = try view(of: next, isNew: nil, isMinimal: isMinimal)
         let adoption: IdentityUpdater.Adoption? = try updater.adopt(next)
+        guard try adoption != nil || updater.directory.root().includes(next) else {
+            throw MeshError(.rootRefused, "another rotation of version \(root.version) came first")
+        }
         (response.isNew, response.reachesStandby) = (adoption != nil, adoption?.reachesStandby)
         return (response, false)
     }

@@ -40,6 +40,8 @@ const WORDS = {
   content_failed: ["bad", "New content failed on %", SUPPORT],
   certificate_expiring: ["warn", "The certificate of % expires soon", "Ask support to renew it."],
   certificate_expired: ["bad", "The certificate of % has expired", "Ask support to renew it now."],
+  root_split: ["bad", "% follows a different key rotation", SUPPORT],
+  change_conflict: ["warn", "% holds two conflicting changes", SUPPORT],
   version_incompatible: ["bad", "% runs an incompatible version", SUPPORT],
   disk_stalled: ["bad", "The disk of % does not respond", "It cannot save anything. Call support now."],
   disk_read_only: ["bad", "The disk of % is read-only", "It cannot save anything. Call support now."],

@@ -6,7 +6,7 @@ internal import MeshHTTPServer
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// `/v1/fleet-changes`: signed changes to the groups and seed addresses of servers.
+/// `/v1/fleet-changes`: signed changes to groups, seeds and declarations.
 struct FleetChangeResource: Sendable {
     let registry: FleetRegistry
 
@@ -22,13 +22,13 @@ extension FleetChangeResource {
     static let routes: [Route] = [
         Route(
             .GET, "/v1/fleet-changes",
-            summary: "List changes of groups and seeds, and their progress.",
+            summary: "List changes of groups, seeds and declarations, and their progress.",
             permission: .readsMeshNamespace, placement: .allShards { try await $0.fleetChanges() },
             responses: [.ok()],
             handler: .task { api, _ in try await api.fleetChanges.list() }),
         Route(
             .POST, "/v1/fleet-changes",
-            summary: "Submit a signed change of groups or seeds.",
+            summary: "Submit a signed change of groups, seeds or a declaration.",
             permission: .writesMeshNamespace, placement: .replicated,
             body: .binary(),
             responses: [.documentKnown, .documentAccepted()],

@@ -140,8 +140,10 @@ package final class Republisher: Sendable {
         // Every server stores the changes to the fleet's configuration, so no copies are needed. If
         // the database has as many changes as `permanentSet`, no change was lost either. Corrupt
         // rows are left to the `Scrubber`.
-        if scope == FleetChange.scope,
-            store.permanentSet.withLock({ $0.count(in: scope) }) == store.fleetConfig.storedCount
+        if FleetChange.scopes.contains(scope),
+            store.permanentSet.withLock({ set in
+                FleetChange.scopes.reduce(0) { $0 + set.count(in: $1) }
+            }) == store.fleetConfig.storedCount
         {
             return
         }

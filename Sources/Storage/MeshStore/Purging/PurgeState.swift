@@ -4,7 +4,7 @@ internal import Dispatch
 package import MeshCore
 package import MeshReplication
 package import MeshRules
-internal import MeshTrust
+package import MeshTrust
 internal import Synchronization
 
 /// The in-memory state for removing records that have expired or that an operator has erased. It
@@ -35,6 +35,7 @@ package final class PurgeState: Sendable {
     private struct Policies {
         var newest: [String: PolicyDocument] = [:]
         var droppedNamespaces: [String: PolicyDocument] = [:]
+        var successions: [String: Succession<PolicyDocument>] = [:]
     }
 
     static let horizonKey = "horizon"
@@ -79,6 +80,16 @@ package final class PurgeState: Sendable {
     /// The newest policy that this server has ever stored, even if its record has since been lost.
     func newestPolicy(of namespace: String) -> PolicyDocument? {
         policies.withLock { $0.newest[namespace] }
+    }
+
+    /// The valid policies of a namespace that this server has ever stored.
+    package func succession(of namespace: String) -> Succession<PolicyDocument> {
+        policies.withLock { $0.successions[namespace] } ?? Succession()
+    }
+
+    /// The namespaces with conflicting policies, in which nothing is purged.
+    package var contestedNamespaces: [String] {
+        policies.withLock { $0.successions }.filter(\.value.isContested).keys.sorted()
     }
 
     /// The feed has forgotten deletions up to this position, so an earlier cursor is unusable.
@@ -147,6 +158,9 @@ package final class PurgeState: Sendable {
     /// - Parameter documents: valid policies, in any order.
     func enforce(_ documents: [PolicyDocument]) {
         policies.withLock { policies in
+            for document in documents {
+                policies.successions[document.namespace, default: Succession()].insert(document)
+            }
             for document in documents
             where policies.newest[document.namespace].map(document.outranks) ?? true {
                 policies.newest[document.namespace] = document

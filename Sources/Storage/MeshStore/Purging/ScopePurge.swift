@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshTrust
 internal import Synchronization
 
 /// Removes a scope's expired records in periodic steps. One run of a step is a *round*.
@@ -36,7 +37,7 @@ struct ScopePurge {
     private var progressKey: String { "purged/\(scope)" }
 
     /// Returns nil if the namespace has never limited its retention. Also returns nil while the
-    /// record of the newest policy is missing, because an older policy might expire data too soon.
+    /// record of the newest policy is missing or policies conflict, as data might expire too soon.
     init?(_ scope: Scope, in writer: StoreWriter, pause: @escaping () throws -> Void) throws {
         guard let name = SystemNamespaces.policyKey(of: scope.namespace),
             let policyRecords = try writer.reader.get(name.key, in: name.scope)
@@ -46,6 +47,7 @@ struct ScopePurge {
         guard policies.contains(where: { $0.retention != .forever }) else { return nil }
         let newest: PolicyDocument? = writer.reader.purging.newestPolicy(of: scope.namespace)
         if let newest, !policies.contains(newest) { return nil }
+        if writer.reader.purging.succession(of: scope.namespace).isContested { return nil }
         (self.writer, self.scope) = (writer, scope)
         (self.policyRecords, self.pause) = (policyRecords, pause)
         progress = PurgeProgress(

@@ -7,7 +7,7 @@ package import MeshRules
 package import MeshTrust
 internal import Synchronization
 
-/// Stores the operator's signed changes to site groups and seed addresses, and the receipts with
+/// Stores the operator's signed changes to groups, seeds and declarations, and the receipts with
 /// which servers confirm them.
 package struct FleetChanges: Sendable {
     /// The merged changes. They only grow while the process runs, whatever happens to the records.
@@ -36,7 +36,7 @@ package struct FleetChanges: Sendable {
         let write = Write(
             .put, try RecordKey("\(change.id)"), contentType: FleetChange.contentType,
             body: change.encoded)
-        return WriteRequest(scope: FleetChange.scope, writes: [write])
+        return WriteRequest(scope: change.scope, writes: [write])
     }
 
     /// How many valid changes the logs hold; nil if that is not known. Does no I/O.
@@ -48,12 +48,16 @@ package struct FleetChanges: Sendable {
     /// - Returns: the merge of the new changes; nil if there are none.
     func refresh(after touched: TouchedKeys) -> FleetState? {
         let needsAll: Bool =
-            touched.areUnknown || touched.rewrittenScopes.contains(FleetChange.scope)
+            touched.areUnknown
+            || FleetChange.scopes.contains(where: touched.rewrittenScopes.contains)
             || storedCount == nil
-        guard needsAll || touched.scopes.contains(FleetChange.scope) else { return nil }
+        guard needsAll || FleetChange.scopes.contains(where: touched.scopes.contains) else {
+            return nil
+        }
         let added: [FleetChange]? = store.attempt("read the fleet changes") {
             try needsAll
-                ? load() : load(touched.permanentKeys.filter { $0.scope == FleetChange.scope })
+                ? load()
+                : load(touched.permanentKeys.filter { FleetChange.scopes.contains($0.scope) })
         }
         guard let added else {
             store.fleetCache.storedKeys.withLock { $0 = nil }
@@ -66,13 +70,16 @@ package struct FleetChanges: Sendable {
     @discardableResult
     func load() throws -> [FleetChange] {
         let stored: [RecordKey: FleetChange] = try store.records.read { snapshot in
-            var (records, after): ([Record], [UInt8]) = ([], [])
-            while true {
-                let page = try snapshot.states(
-                    in: FleetChange.scope, from: after, including: false, limit: Self.pageSize)
-                records += page.compactMap { $0.versions.first?.version.record }
-                guard page.count == Self.pageSize, let last = page.last else { break }
-                after = last.key
+            var records: [Record] = []
+            for scope in FleetChange.scopes {
+                var after: [UInt8] = []
+                while true {
+                    let page = try snapshot.states(
+                        in: scope, from: after, including: false, limit: Self.pageSize)
+                    records += page.compactMap { $0.versions.first?.version.record }
+                    guard page.count == Self.pageSize, let last = page.last else { break }
+                    after = last.key
+                }
             }
             return validChanges(in: records)
         }
