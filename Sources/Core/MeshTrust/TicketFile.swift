@@ -19,6 +19,8 @@ package struct TicketFile: Sendable {
     package let secrets: MeshSecrets
     /// Addresses to dial across the WAN, `host:port`.
     package let seeds: [String]
+    /// Nil unless a fleet file declares the server's site. The issuer checks its size.
+    package var provisioning: Provisioning?
 
     /// Issues a ticket.
     package init(
@@ -46,8 +48,11 @@ package struct TicketFile: Sendable {
         writer.append(secrets.first.value)
         writer.u8(UInt8(seeds.count))
         for seed in seeds { writer.short(seed.utf8) }
-        if !secrets.changes.isEmpty { writer.u8(UInt8(secrets.changes.count)) }
+        if !secrets.changes.isEmpty || provisioning != nil {
+            writer.u8(UInt8(secrets.changes.count))
+        }
         for change in secrets.changes { writer.medium(change.encoded) }
+        if let provisioning { writer.medium(provisioning.encoded) }
         let checksum = Blake2b.hash(writer.bytes).array.prefix(4)
         let characters = Array(Base32.encode(writer.bytes + checksum))
         let lines = stride(from: 0, to: characters.count, by: 64).map {
@@ -73,6 +78,7 @@ package struct TicketFile: Sendable {
         let ticketBody: [UInt8]
         let secret: MeshSecret
         var changes: [[UInt8]] = []
+        var extra: [UInt8]?
         do throws(WireError) {
             var reader = WireReader(body)
             rootBytes = try reader.medium("root document", limit: RootDocument.chainBytesMax)
@@ -89,6 +95,9 @@ package struct TicketFile: Sendable {
             for _ in 0..<count { seeds.append(String(decoding: try reader.short(), as: UTF8.self)) }
             self.seeds = seeds
             if reader.left > 0 { changes = try Self.changes(&reader) }
+            if reader.left > 0 {
+                extra = try reader.medium("provisioning", limit: Provisioning.byteCountMax)
+            }
             try reader.finish()
             ticket = try Ticket(decodingBody: ticketBody)
         } catch {
@@ -105,11 +114,12 @@ package struct TicketFile: Sendable {
         guard key.isValid, SigningKey(seed: ticketSeed).publicKey.id == ticket.key,
             key.verify(enrolSignature, of: ticketBody, for: .ticket, in: root.meshID)
         else { throw .badSignature("ticket") }
+        if let extra { provisioning = try Provisioning(decoding: extra, root: root) }
     }
 
     private static func changes(_ reader: inout WireReader) throws(WireError) -> [[UInt8]] {
         let count = Int(try reader.u8())
-        guard count > 0 else { throw .invalid("mesh secret changes") }
+        guard count > 0 || reader.left > 0 else { throw .invalid("mesh secret changes") }
         guard count <= MeshSecrets.epochsMax else {
             throw .tooLong("mesh secret changes", count, limit: MeshSecrets.epochsMax)
         }
