@@ -42,6 +42,10 @@ public struct APIConfiguration: Sendable {
     public var tls: (certificate: String, key: String)?
     /// Where a renewal of that certificate is saved; nil keeps it only in the store.
     package var renewalFile: String?
+    let certificateNames: CertificateNames = CertificateNames()
+
+    /// The names that requests may use, which can include a certificate's wildcards.
+    var acceptedHosts: [String] { hosts + certificateNames.all }
 
     /// Whether published content is served without a token.
     public var contentOpen = false
@@ -162,8 +166,9 @@ public struct APIServer: Sendable {
     /// - Parameter ready: called for each endpoint once it is open.
     public func run(ready: @escaping @Sendable () async -> Void) async throws {
         if let refusal = configuration.refusal { throw APIError(reason: refusal) }
-        let renewable: RenewableTLS? = try RenewableTLS(configuration, logger: logger)
-        let tls: ServerTLS? = renewable?.tls
+        let renewable: RenewableTLS? = try RenewableTLS(
+            configuration, sharedAddress: node.configuration.siteAddress, logger: logger)
+        let tls: PresentedCertificate? = renewable?.presented
         let watcher = CertificateWatcher(
             directory: node.tlsDirectory, monitor: node.fleet.monitor, logger: logger)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -247,7 +252,7 @@ public struct APIServer: Sendable {
     }
 
     private func serve(
-        _ endpoint: Endpoint, _ audience: APIHandler.Audience, tls: ServerTLS?,
+        _ endpoint: Endpoint, _ audience: APIHandler.Audience, tls: PresentedCertificate?,
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Resources(

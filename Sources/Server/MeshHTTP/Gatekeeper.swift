@@ -112,7 +112,7 @@ struct Gatekeeper: Sendable {
     func checkHost(_ request: Request) throws {
         let authority = request.authority
         if (request.peer.handlerState as? ConnectionAuth)?.authority != authority {
-            try Self.check(authority, isAmong: configuration.hosts)
+            try Self.check(authority, isAmong: configuration.acceptedHosts)
             request.peer.handlerState = ConnectionAuth(authority: authority)
         }
         guard let origin = request.headers[.origin], try allowedOrigin(request) == nil else {
@@ -122,12 +122,13 @@ struct Gatekeeper: Sendable {
         guard origin != "null", stripped == authority else { throw Problem.originRefused }
     }
 
-    /// Accepts addresses and `localhost` besides the names.
+    /// Accepts addresses and `localhost` besides the names. A wildcard matches one label.
     static func check(_ authority: String, isAmong names: [String]) throws {
         let host = Self.host(of: authority)
         let isAddress =
             (try? SocketAddress(ipAddress: host, port: 0)) != nil || host == "localhost"
-        guard isAddress || names.contains(host) else {
+        guard isAddress || names.contains(host) || names.contains("*" + host.drop { $0 != "." })
+        else {
             throw Problem(
                 .hostRefused, "'\(host)' is not a name of this server (set http.hosts to add one)")
         }

@@ -23,7 +23,7 @@ struct SiteOrigins {
     private var contentListener: Address? { configuration.address(for: .content) }
 
     /// Whether a page of this origin came from a server of the site, by an address or by a name in
-    /// `http.hosts`. The other servers are assumed to use this one's port for content.
+    /// `http.hosts` or the certificate. The others are assumed to use this one's port for content.
     ///
     /// - Parameters:
     ///   - urls: what the site's servers advertise.
@@ -48,7 +48,7 @@ struct SiteOrigins {
         if urls.contains(where: spellings.contains) { return true }
         guard let page = spellings.compactMap(address(of:)).first else { return false }
         let servers: [Address] = urls.compactMap(address(of:))
-        let isNamed: Bool = configuration.hosts.contains(page.bareHost)
+        let isNamed: Bool = configuration.acceptedHosts.contains(page.bareHost)
         if page.port == contentListener?.port {
             return isNamed || page.bareHost == Gatekeeper.host(of: authority)
                 || servers.contains { $0.bareHost == page.bareHost }

@@ -4,7 +4,6 @@ internal import Glibc
 internal import Logging
 internal import Mesh
 internal import MeshHTTPServer
-internal import MeshTLS
 internal import NIOCore
 
 /// Opens the API's listeners before the store is open, to report why the server is waiting.
@@ -25,7 +24,8 @@ struct StartupListeners: Sendable {
     }
 
     private func encryption(for audience: APIHandler.Audience) throws -> HTTPServer.Encryption? {
-        guard audience != .monitors, let tls = try RenewableTLS(configuration, logger: logger)?.tls
+        guard audience != .monitors,
+            let tls = try RenewableTLS(configuration, logger: logger)?.presented
         else { return nil }
         return { @Sendable in try tls.handler() }
     }

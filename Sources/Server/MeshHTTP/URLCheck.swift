@@ -4,8 +4,6 @@ internal import Mesh
 internal import MeshAPI
 internal import MeshCore
 internal import MeshHTTPServer
-internal import MeshTLS
-internal import MeshX509
 internal import NIOCore
 internal import NIOPosix
 
@@ -19,9 +17,18 @@ struct URLCheck: Sendable {
 
     let addresses: OwnAddresses
     let site: SiteDirectory
-    let tls: ServerTLS?
+    let tls: PresentedCertificate?
 
     private var configuration: APIConfiguration { addresses.configuration }
+
+    /// The names that clients may use instead of an address. A DNS-SD name counts only if the
+    /// operator has put it into the certificate for this server.
+    private var names: [String] {
+        configuration.acceptedHosts.filter {
+            !($0.hasPrefix("holdfast-") && $0.hasSuffix(".local"))
+        }
+            + (tls?.isLocal == true ? [] : configuration.hosts)
+    }
 
     /// Runs until the task is cancelled. Blocks on the disk.
     func run(reportingTo monitor: ClientMonitor) async {
@@ -49,9 +56,9 @@ struct URLCheck: Sendable {
             return (addresses.url(of: listen.bareHost), "loopback")
         }
         // The site's servers share a virtual IP address. Clients use the address itself or a name
-        // from `configuration.hosts`, so the certificate must cover the address or such a name.
+        // from `names`, so the certificate must cover the address or such a name.
         if let virtualIP: String = addresses.virtualIP, tls != nil {
-            guard (configuration.hosts + [virtualIP]).contains(where: certificateCovers) else {
+            guard (names + [virtualIP]).contains(where: certificateCovers) else {
                 return (addresses.url(of: virtualIP), "certificate")
             }
             if configuration.urls.isEmpty { return nil }
@@ -67,7 +74,7 @@ struct URLCheck: Sendable {
         }
         // Clients of a lone server never fail over, so a host name in the certificate is enough.
         if configuration.urls.isEmpty, tls != nil,
-            configuration.hosts.contains(where: certificateCovers),
+            names.contains(where: certificateCovers),
             try await site.servers().servers.count == 1
         {
             return nil
@@ -97,7 +104,7 @@ struct URLCheck: Sendable {
         if isLocalIP, !["0.0.0.0", "::", ip].contains(listen.bareHost) { return nil }
         if isSecure != (tls != nil) { return "scheme" }
         if isSecure, !certificateCovers(host) { return "certificate" }
-        do { try Gatekeeper.check("\(address)", isAmong: configuration.hosts) } catch {
+        do { try Gatekeeper.check("\(address)", isAmong: configuration.acceptedHosts) } catch {
             return "host_refused"
         }
         return try !isLocalIP && isFormerAddress(host) ? "not_listening" : nil
@@ -120,7 +127,7 @@ struct URLCheck: Sendable {
     }
 
     private func certificateCovers(_ host: String) -> Bool {
-        tls.map { X509Certificate.covers(host, der: $0.certificates.installed) } ?? false
+        tls?.covers(host) ?? false
     }
 
     private func accepts(_ address: SocketAddress) async -> Bool {
@@ -132,7 +139,7 @@ struct URLCheck: Sendable {
         return channel != nil
     }
 
-    private static func address(of url: String) -> Address? {
+    static func address(of url: String) -> Address? {
         url.split(separator: "/").last.flatMap { Address(String($0)) }
     }
 }

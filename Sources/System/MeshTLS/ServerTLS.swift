@@ -48,6 +48,8 @@ package final class ServerTLS: Sendable {
             var expiry: Int
             let configuration: TLSConfiguration
             var certificates: (installed: [UInt8], renewed: [UInt8]?)
+            /// This takes precedence over `context`.
+            var leaf: NIOSSLContext?
         }
 
         private let certificate: String
@@ -85,6 +87,7 @@ package final class ServerTLS: Sendable {
                     {
                         try Self.present(renewed, in: &new)
                     }
+                    new.leaf = state.leaf
                     state = new
                 } catch {
                     onReloadError("\(error); keeping the previous certificate")
@@ -114,12 +117,36 @@ package final class ServerTLS: Sendable {
         #endif
     }
 
+    /// Presents a certificate that `issuer` has signed, instead of the one in the file.
+    ///
+    /// - Parameter leaf: the certificate and its private key, in PEM.
+    package func present(leaf: [UInt8], issuer: [UInt8]) throws {
+        #if TLS
+            try state.withLock { state in
+                let chain: [NIOSSLCertificate] = [
+                    try NIOSSLCertificate(bytes: leaf, format: .pem),
+                    try NIOSSLCertificate(bytes: issuer, format: .der),
+                ]
+                var configuration: TLSConfiguration = state.configuration
+                configuration.certificateChain = chain.map { .certificate($0) }
+                configuration.privateKey = .privateKey(
+                    try NIOSSLPrivateKey(bytes: leaf, format: .pem))
+                state.leaf = try NIOSSLContext(configuration: configuration)
+            }
+        #endif
+    }
+
+    /// Ends the effect of `present(leaf:issuer:)`.
+    package func removeLeaf() {
+        #if TLS
+            state.withLock { $0.leaf = nil }
+        #endif
+    }
+
     /// Creates the channel handler that encrypts a new connection.
     package func handler() throws(TLSError) -> any ChannelHandler {
         #if TLS
-            // This calls `stat` twice, which costs less than the handshake.
-            reloadIfChanged()
-            return NIOSSLServerHandler(context: state.withLock(\.context))
+            NIOSSLServerHandler(context: state.withLock { $0.leaf ?? $0.context })
         #else
             throw .notBuilt
         #endif
@@ -155,6 +182,8 @@ package final class ServerTLS: Sendable {
                 certificateChain: chain.map { .certificate($0) },
                 privateKey: .privateKey(privateKey))
             configuration.minimumTLSVersion = .tlsv12
+            // The server verifies no client, so it need not load the trust store for each context.
+            configuration.trustRoots = .certificates([])
             configuration.applicationProtocols = ["http/1.1"]
             // All output is sent before a close, so the peer's close_notify is hardly needed.
             configuration.shutdownTimeout = .milliseconds(200)

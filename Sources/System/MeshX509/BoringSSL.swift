@@ -15,11 +15,18 @@
                 else { throw X509Error("the certificate has an invalid validity period") }
                 var hash: [UInt8] = Array(repeating: 0, count: Int(SHA256_DIGEST_LENGTH))
                 SHA256(bytes, length, &hash)
+                var serial: UInt64 = 0
+                let isShort: Bool =
+                    ASN1_INTEGER_get_uint64(&serial, X509_get0_serialNumber(x509)) == 1
+                let profile: CertificateProfile = profile(of: x509)
                 // Blank the fields that a renewal changes, so that `fixedFields` stays the same.
                 try set(serial: 1, validity: 0...0, in: x509)
                 return X509Certificate(
                     der: Array(bytes.prefix(length)), fingerprint: hash,
                     commonName: commonName(of: x509), notBefore: notBefore, notAfter: notAfter,
+                    profile: profile, subjectNames: subjectNames(of: x509),
+                    serial: isShort ? serial : nil,
+                    publicKey: try encode { i2d_X509_PUBKEY(X509_get_X509_PUBKEY(x509), &$0) },
                     fixedFields: try encode { i2d_re_X509_tbs(x509, &$0) })
             }
         }
@@ -57,21 +64,30 @@
         static func sign(
             _ der: [UInt8], serial: UInt64, validity: ClosedRange<Int64>, key pem: [UInt8]
         ) throws -> [UInt8] {
-            let key: OpaquePointer = try read("private key", from: pem) {
-                PEM_read_bio_PrivateKey($0, nil, nil, nil)
-            }
+            let key: OpaquePointer = try privateKey(pem)
             defer { EVP_PKEY_free(key) }
             return try withCertificate(der) { x509, _ in
-                try set(serial: serial, validity: validity, in: x509)
-                guard X509_sign(x509, key, EVP_sha256()) > 0 else {
-                    throw X509Error("the private key cannot sign with SHA-256")
-                }
-                return try encode { i2d_X509(x509, &$0) }
+                try sign(x509, serial: serial, validity: validity, key: key)
             }
         }
 
+        static func sign(
+            _ x509: OpaquePointer, serial: UInt64, validity: ClosedRange<Int64>, key: OpaquePointer
+        ) throws -> [UInt8] {
+            try set(serial: serial, validity: validity, in: x509)
+            guard X509_sign(x509, key, EVP_sha256()) > 0 else {
+                throw X509Error("the private key cannot sign with SHA-256")
+            }
+            return try encode { i2d_X509(x509, &$0) }
+        }
+
+        /// The caller frees the key.
+        static func privateKey(_ pem: [UInt8]) throws -> OpaquePointer {
+            try read("private key", from: pem) { PEM_read_bio_PrivateKey($0, nil, nil, nil) }
+        }
+
         /// Passes the first certificate in `bytes` and its encoded length to `body`.
-        private static func withCertificate<Value>(
+        static func withCertificate<Value>(
             _ bytes: [UInt8], _ body: (OpaquePointer, Int) throws -> Value
         ) throws -> Value {
             defer { ERR_clear_error() }
@@ -85,7 +101,7 @@
             }
         }
 
-        private static func read(
+        static func read(
             _ kind: String, from pem: [UInt8], with parse: (OpaquePointer?) -> OpaquePointer?
         ) throws -> OpaquePointer {
             defer { ERR_clear_error() }
@@ -99,7 +115,7 @@
             }
         }
 
-        private static func encode(_ write: (inout UnsafeMutablePointer<UInt8>?) -> CInt) throws
+        static func encode(_ write: (inout UnsafeMutablePointer<UInt8>?) -> CInt) throws
             -> [UInt8]
         {
             var bytes: UnsafeMutablePointer<UInt8>?
@@ -128,7 +144,7 @@
     }
 #else
     enum BoringSSL {
-        private static let missing: X509Error = X509Error(
+        static let missing: X509Error = X509Error(
             "this program was built without TLS; build it with: swift build -c release --traits TLS"
         )
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// A certificate that is proven to extend another: same key, same names and same authority.
+/// Only the certificate from a ticket may change its profile, which follows the fleet file.
 ///
 /// The article `SiteRecords` specifies the encoding and the checks.
 package struct Renewal: Sendable {
@@ -20,7 +21,10 @@ package struct Renewal: Sendable {
         guard original.isSigned(by: authority), certificate.isSigned(by: authority) else {
             throw X509Error("the renewal is not signed by the certificate's authority")
         }
-        guard certificate.fixedFields == original.fixedFields else {
+        let isSameServer: Bool =
+            original.isFromTicket && certificate.commonName == original.commonName
+            && certificate.publicKey == original.publicKey
+        guard isSameServer || certificate.fixedFields == original.fixedFields else {
             throw X509Error("the renewal changes the certificate's key, names or extensions")
         }
         guard certificate.notAfter > original.notAfter else {
@@ -28,13 +32,20 @@ package struct Renewal: Sendable {
         }
     }
 
-    /// Signs a renewal with the authority's private `key`, which is in PEM.
+    /// Signs a renewal. The `profile` matters only for the certificate from a ticket.
     package init(
-        of original: X509Certificate, validity: ClosedRange<Int64>, authority: X509Certificate,
-        key: [UInt8]
+        of original: X509Certificate, as profile: CertificateProfile, validity: ClosedRange<Int64>,
+        signer: CertificateSigner
     ) throws {
-        let der: [UInt8] = try BoringSSL.sign(
-            original.der, serial: .random(in: 1 ... .max), validity: validity, key: key)
-        try self.init(decoding: der + authority.der, of: original)
+        let der: [UInt8] =
+            if original.isFromTicket, let name = original.commonName {
+                try signer.certify(original.publicKey, as: profile, named: name, validity: validity)
+                    .der
+            } else {
+                try BoringSSL.sign(
+                    original.der, serial: .random(in: 1 ... .max), validity: validity,
+                    key: signer.key)
+            }
+        try self.init(decoding: der + signer.certificate.der, of: original)
     }
 }

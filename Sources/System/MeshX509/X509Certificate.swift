@@ -11,6 +11,15 @@ package struct X509Error: Error, CustomStringConvertible {
 package struct X509Certificate: Hashable, Sendable {
     /// The longest sequence of certificates that is decoded.
     package static let sequenceBytesMax: Int = 16 << 10
+    /// Apple's systems reject a server certificate that is valid for more than 825 days. This
+    /// limit leaves room for `backdating`, and for the last second, which counts too.
+    package static let daysMax: Int = 823
+    /// A certificate starts this early, for clients whose clocks are slow.
+    package static let backdating: Int64 = 86_400
+    /// The common name of every certificate in a ticket starts with this.
+    package static let ticketPrefix: String = "Holdfast ticket for "
+    /// The serial number of a backdated certificate has the time of its issue above these bits.
+    private static let randomSerialBits: UInt64 = 30
 
     package let der: [UInt8]
     /// The SHA-256 hash of `der`.
@@ -18,8 +27,34 @@ package struct X509Certificate: Hashable, Sendable {
     package let commonName: String?
     package let notBefore: Int64
     package let notAfter: Int64
+    package let profile: CertificateProfile
+    package let subjectNames: NameSet
+    /// Nil if the serial number exceeds 64 bits.
+    let serial: UInt64?
+    let publicKey: [UInt8]
     /// The signed fields without the serial number and the validity, which a renewal changes.
     let fixedFields: [UInt8]
+
+    package var pem: [UInt8] { get throws { try BoringSSL.pem(ofDER: der) } }
+
+    /// Whether the certificate came with a ticket, so that only one server has its key.
+    package var isFromTicket: Bool { commonName?.hasPrefix(Self.ticketPrefix) == true }
+
+    /// `notBefore` as it was before `backdated(key:)`.
+    package var issued: Int64 {
+        let time: Int64 = notBefore + Self.backdating
+        return serial.map { Int64($0 >> Self.randomSerialBits) } == time ? time : notBefore
+    }
+
+    /// Signs a copy that starts earlier, with the private key of the same signer.
+    package func backdated(key: [UInt8]) throws -> X509Certificate {
+        let random: UInt64 = .random(in: 1..<(1 << Self.randomSerialBits))
+        let serial: UInt64 = UInt64(clamping: notBefore) << Self.randomSerialBits | random
+        return try X509Certificate(
+            der: try BoringSSL.sign(
+                der, serial: serial,
+                validity: min(notBefore - Self.backdating, notAfter)...notAfter, key: key))
+    }
 
     /// Decodes concatenated DER certificates.
     package static func sequence(_ bytes: [UInt8]) throws -> [X509Certificate] {

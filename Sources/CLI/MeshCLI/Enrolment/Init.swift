@@ -49,13 +49,13 @@ struct Init: ParsableCommand {
         let isService: Bool = try Join.chownToOwner(directory.path)
         Console.line("Created the mesh '\(name)' (\(root.meshID)) and its server \(site)/\(node).")
         advise(keys: folder.path, isEncrypted: isEncrypted)
-        guard isService, !noStart, FileManager.default.fileExists(atPath: "/run/systemd/system")
+        guard isService, !noStart, Join.hasSystemd
         else {
             let command: String =
                 isService ? "systemctl start holdfast" : "meshd --data \(directory.path)"
             return Console.line("Start the server with: \(command)")
         }
-        try startService()
+        try Join.startService()
         Console.line("The server is running. Check it with: sudo meshctl check")
     }
 
@@ -91,14 +91,5 @@ struct Init: ParsableCommand {
 
             """
         for line in text.components(separatedBy: "\n") { Console.line(line) }
-    }
-
-    private func startService() throws {
-        let systemctl = try Subprocess(
-            "/bin/systemctl", arguments: ["systemctl", "start", "holdfast"])
-        guard try systemctl.wait() == 0 else {
-            throw Failure(
-                "the mesh exists, but the service did not start (run: sudo meshd --check)")
-        }
     }
 }

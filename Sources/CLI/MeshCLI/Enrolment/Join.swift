@@ -6,12 +6,16 @@ import Glibc
 import MeshBasics
 import MeshCrypto
 import MeshIdentity
+import MeshProcess
 import MeshTrust
 
 struct Join: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join", abstract: "Enrol this host in a mesh with a ticket (works offline).",
         discussion: """
+            A ticket from 'meshctl fleet apply' also brings settings and a TLS certificate, and \
+            starts the service if the package is installed.
+
             Example:
               meshctl join server1.ticket
             """)
@@ -30,6 +34,7 @@ struct Join: ParsableCommand {
             site is offline, that command issues a one-time code to read out by phone.
             """)
     var sealed = false
+    @Flag(help: "Do not start the service.") var noStart: Bool = false
 
     func run() throws {
         try Sodium.start()
@@ -58,9 +63,11 @@ struct Join: ParsableCommand {
             }
         }
         let isService = try Self.chownToOwner(directory)
+        let starts: Bool = isService && file.provisioning != nil && !noStart && Self.hasSystemd
         let start = isService ? "systemctl start holdfast" : "meshd --data \(directory)"
         Console.line(
-            "\(certificate.ticket.node) joined '\(file.root.name)' at \(certificate.ticket.site); run: \(start)"
+            "\(certificate.ticket.node) joined '\(file.root.name)' at \(certificate.ticket.site); "
+                + (starts ? "starting the service" : "run: \(start)")
         )
         if !certificate.isApproved {
             Console.line("fingerprint: \(certificate.fingerprint)")
@@ -68,10 +75,22 @@ struct Join: ParsableCommand {
                 "this server needs approval: give the fingerprint to the operator, who runs 'meshctl approve'"
             )
         }
+        if starts { try Self.startService() }
     }
 }
 
 extension Join {
+    static var hasSystemd: Bool { FileManager.default.fileExists(atPath: "/run/systemd/system") }
+
+    static func startService() throws {
+        let systemctl = try Subprocess(
+            "/bin/systemctl", arguments: ["systemctl", "start", "holdfast"])
+        guard try systemctl.wait() == 0 else {
+            throw Failure(
+                "this host has joined, but the service did not start (run: sudo meshd --check)")
+        }
+    }
+
     /// When run as root, gives the new files to the directory's owner, who runs the server.
     ///
     /// - Returns: whether it is the data directory of the packaged systemd service.

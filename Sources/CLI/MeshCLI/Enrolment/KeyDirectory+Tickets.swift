@@ -10,9 +10,11 @@ extension KeyDirectory {
     /// Issues a ticket and writes it to a file. A later ticket for the same name supersedes it.
     ///
     /// - Parameter warns: whether to warn if the name already has a ticket.
-    func makeTicket(_ order: TicketOrder, to out: String, warns: Bool = false) throws {
+    func makeTicket(
+        _ order: TicketOrder, to out: String, warns: Bool = false, fleet: FleetState = FleetState()
+    ) throws {
         let earlier = try issuedTickets().last { $0.site == order.site && $0.node == order.node }
-        _ = try makeTickets([order], to: [SecretFile(out)])
+        _ = try makeTickets([order], to: [SecretFile(out)], fleet: fleet)
         Console.report(
             "wrote the ticket for \(order.node) at \(order.site) to \(out) (on that host, run: meshctl join \(out))"
         )
@@ -24,17 +26,26 @@ extension KeyDirectory {
 
     /// Issues one ticket for each order. They are recorded in the directory before being returned.
     ///
-    /// - Parameter outputs: a file for each order, or none if the caller uses the tickets itself.
-    func makeTickets(_ orders: [TicketOrder], to outputs: [SecretFile] = []) throws -> [TicketFile]
-    {
+    /// - Parameters:
+    ///   - outputs: a file for each order, or none if the caller uses the tickets itself.
+    ///   - fleet: the signed changes, if the caller has newer ones than the directory.
+    ///   - provisions: whether a fleet file declares the sites, which the directory then remembers.
+    func makeTickets(
+        _ orders: [TicketOrder], to outputs: [SecretFile] = [], fleet: FleetState = FleetState(), provisions: Bool = false
+    ) throws -> [TicketFile] {
         try Sodium.start()
         let root = try root()
         let (enrol, secrets) = (try enrolKey(of: root), try secrets(of: root))
         try SimilarNames.warn(of: orders, folder: self)
         let times = try ticketTimes(orders.count)
-        let files = try zip(orders, times).map { order, time in
+        let plain: [TicketFile] = try zip(orders, times).map { order, time in
             try order.issue(at: time, root: root, enrol: enrol, secrets: secrets)
         }
+        var declared = try DeclaredSites(in: self, merging: fleet)
+        if provisions { try declared.record(orders.map(\.site), in: self) }
+        let files: [TicketFile] = try TicketProvisioner(
+            folder: self, declared: declared, createsAuthority: provisions
+        ).provision(plain)
         for (file, output) in zip(files, outputs) { try output.stage(file.text) }
         try TicketSeeds(folder: self).record(files)
         try TicketBodies(folder: self).record(files.map(\.ticket))

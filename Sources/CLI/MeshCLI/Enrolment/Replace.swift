@@ -12,7 +12,8 @@ struct Replace: AsyncParsableCommand {
         discussion: """
             The ticket has the old server's name, site, groups and seeds. Once the new host has \
             joined, the old server is shown as left. If it comes back, its unsent records are \
-            still collected.
+            still collected. For a site of the fleet file, the ticket also brings the settings \
+            and a TLS certificate.
 
             Example:
               meshctl replace shop1/a --keys ./keys --out a.ticket
@@ -61,7 +62,7 @@ struct Replace: AsyncParsableCommand {
             old == "\(known.site)/\(known.node)" && !known.isCentral && known.groups.isEmpty
         try consent.require(known.node, to: "create the ticket", allowsNoInput: isExplicit)
         try SigningClock(.ticket, in: folder).advance(to: IssuedTicket(known).created)
-        try folder.makeTicket(order, to: out)
+        try folder.makeTicket(order, to: out, fleet: fleet)
     }
 
     private func showOldTicket(in folder: KeyDirectory, _ client: NodeClient) async throws -> Ticket

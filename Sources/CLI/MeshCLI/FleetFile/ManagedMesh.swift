@@ -7,7 +7,7 @@ import MeshTrust
 final class ManagedMesh {
     /// The kinds of things in a fleet file. Each may depend on those before it.
     static var sections: [any FleetSection.Type] {
-        [ServerSection.self, ChannelSection.self, TokenSection.self]
+        [ServerSection.self, ChannelSection.self, TokenSection.self, CertificateSection.self]
     }
 
     let keys: KeyDirectory

@@ -36,7 +36,9 @@ struct RenewCertificates: AsyncParsableCommand {
     var within: Int?
     @Option(
         duration: .days, in: 1...7300,
-        help: "The new validity period in days. Default: that of the installed certificate.")
+        help:
+            "The new validity period in days, at most 823. Default: that of the installed certificate."
+    )
     var days: Int?
     @Flag(help: "Renew the named sites although a revoked server may have their key.")
     var ignoreRevocations = false
@@ -55,7 +57,7 @@ struct RenewCertificates: AsyncParsableCommand {
         var unseen: Set<String> = Set(sites)
         var after: String?
         repeat {
-            let page: TLSCertificatesView = try await page(after: after, from: renewer.client)
+            let page: TLSCertificatesView = try await Self.page(after: after, from: renewer.client)
             for site in page.sites where sites.isEmpty || unseen.remove(site.site) != nil {
                 try await renewer.renew(site, isNamed: !sites.isEmpty)
             }
@@ -70,22 +72,19 @@ struct RenewCertificates: AsyncParsableCommand {
 
     private func makeRenewer() throws -> SiteRenewer {
         let folder: KeyDirectory = try keys.folder(for: connection)
-        let pem: [UInt8] = try folder.read("tls.crt")
-        let authority: X509Certificate
-        do { authority = try X509Certificate(pem: pem) } catch {
-            throw Failure("\(folder.path)/tls.crt: \(error)")
-        }
+        let authority: X509Certificate = try TLSAuthority.certificate(in: folder)
         // The key is opened even if nothing is due, so that a broken timer fails on its first day.
         let key: [UInt8]? = dryRun ? nil : try TLSAuthority.key(in: folder)
         return SiteRenewer(
             policy: RenewalPolicy(
                 authority: authority, now: Int64(SigningClock.now / 1000), withinDays: within,
-                days: days, ignoresRevocations: ignoreRevocations),
+                days: days.map(TLSAuthority.capped), ignoresRevocations: ignoreRevocations),
             client: MaintenanceClient(try connection.client()),
             key: key.map { ($0, "\(folder.path)/tls.key") })
     }
 
-    private func page(after: String?, from client: MaintenanceClient) async throws
+    /// Throws if the clocks disagree, because a certificate with wrong dates locks clients out.
+    static func page(after: String?, from client: MaintenanceClient) async throws
         -> TLSCertificatesView
     {
         let page: TLSCertificatesView

@@ -25,6 +25,7 @@ struct RenewalPolicy {
     private static let day: Int64 = 86_400
     /// A renewal has to arrive before the health warning, which starts 30 days ahead.
     private static let leadMin: Int64 = 45 * day
+    private static let lifetimeMax: Int64 = Int64(X509Certificate.daysMax) * day
 
     let authority: X509Certificate
     let now: Int64
@@ -40,24 +41,28 @@ struct RenewalPolicy {
             .filter { $0.notBefore <= now }.max { $0.notAfter < $1.notAfter } ?? original
     }
 
+    func isDue(_ latest: X509Certificate) -> Bool {
+        let lead: Int64 =
+            withinDays.map { Int64($0) * Self.day }
+            ?? max(min(latest.notAfter - latest.notBefore, Self.lifetimeMax) / 3, Self.leadMin)
+        return latest.notAfter - now < lead
+    }
+
     func decide(
         _ installed: InstalledCertificate, latest: X509Certificate,
         at site: TLSCertificatesView.Site
     ) -> Decision {
         let original: X509Certificate = installed.original
-        let lead: Int64 =
-            withinDays.map { Int64($0) * Self.day }
-            ?? max((latest.notAfter - latest.notBefore) / 3, Self.leadMin)
         // Renew early if a server presents a certificate that is not valid yet, because it never
         // returns to the original by itself.
         let isPostdated: Bool =
             latest == original && installed.servers.contains { $0.presented.notBefore > now }
-        guard latest.notAfter - now < lead || isPostdated else { return .keep }
-        if let reason = objection(to: original, at: site) { return .refuse(reason: reason) }
+        guard isDue(latest) || isPostdated else { return .keep }
+        if let reason = objection(to: installed, at: site) { return .refuse(reason: reason) }
 
         let lifetime: Int64 =
             days.map { Int64($0) * Self.day }
-            ?? max(original.notAfter - original.notBefore, Self.day)
+            ?? min(max(original.notAfter - original.issued, Self.day), Self.lifetimeMax)
         // The early start allows for slow clocks. It counts towards the lifetime, which some
         // clients limit.
         let start: Int64 = now - min(Self.day, lifetime / 10)
@@ -74,15 +79,23 @@ struct RenewalPolicy {
     /// A server that was revoked after the certificate's key was created, and so may have it.
     func revokedHolder(of original: X509Certificate, at site: TLSCertificatesView.Site) -> String? {
         site.lastRevocation.flatMap {
-            Int64($0.createdMs / 1000) > original.notBefore ? $0.server : nil
+            Int64($0.createdMs / 1000) > original.issued && !original.isFromTicket ? $0.server : nil
         }
     }
 
-    private func objection(to original: X509Certificate, at site: TLSCertificatesView.Site)
+    /// Why the certificate must not be signed again; nil if it may.
+    func objection(to installed: InstalledCertificate, at site: TLSCertificatesView.Site)
         -> String?
     {
+        let original: X509Certificate = installed.original
         guard original.isSigned(by: authority) else {
             return "the certificate is from another authority; renew it there"
+        }
+        if original.isFromTicket {
+            let isOwn: Bool = installed.servers.contains {
+                TicketCertificates.commonName(site: site.site, node: $0.name) == original.commonName
+            }
+            return isOwn ? nil : "the certificate came with the ticket of another server"
         }
         let replace: String = "issue a new one with 'meshctl site certificate \(site.site)'"
         let owners: [String] = [site.site, site.centre].compactMap(\.self)

@@ -70,7 +70,8 @@ struct SiteRenewer {
             guard let key else { return ("due", latest) }
             do {
                 let renewal = try Renewal(
-                    of: original, validity: validity, authority: policy.authority, key: key.pem)
+                    of: original, as: latest.profile, validity: validity,
+                    signer: CertificateSigner(certificate: policy.authority, key: key.pem))
                 try await client.submit(
                     TLSRenewalView(certificate: Data(original.der), renewal: Data(renewal.encoded)),
                     site: site.site)

@@ -298,7 +298,7 @@ struct HealthText {
         case "certificate":
             (
                 "its TLS certificate lacks that name or address",
-                "issue one with 'meshctl site certificate --host', or set http.urls to a name that it has"
+                "add it to the site's hosts in the fleet file or with 'meshctl site certificate --host', or set http.urls to a name that it has"
             )
         case "host_refused": ("it refuses that host name", "add the name to http.hosts")
         case "scheme": ("the scheme does not match its TLS settings", "correct http.urls")

@@ -23,7 +23,7 @@ struct StartCheck {
         try checkListeners()
         var remarks: [String] = []
         if let user = try becomeOwner() { remarks.append("files were checked as the user \(user)") }
-        if let tls = settings.api.tls {
+        if let tls = settings.api.tls, directory.isJoined || tls.key != directory.ticketTLS {
             do { _ = try ServerTLS(certificate: tls.certificate, key: tls.key) { _ in } } catch {
                 throw SetupError("http.tls: \(error)")
             }

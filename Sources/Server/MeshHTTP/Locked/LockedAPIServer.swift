@@ -13,6 +13,8 @@ package struct LockedAPIServer: Sendable {
 
     package init(lock: ServerLock, configuration: APIConfiguration, logger: Logger) {
         self.lock = lock
+        var configuration: APIConfiguration = configuration
+        if configuration.isAnnounced { configuration.hosts.append(lock.announcedHost) }
         listeners = StartupListeners(configuration: configuration, logger: logger)
     }
 
@@ -27,9 +29,8 @@ package struct LockedAPIServer: Sendable {
 
     /// Retries binding, because after a power cut the host may get its address late.
     private func serve(_ audience: APIHandler.Audience) async {
-        let announced: [String] = listeners.configuration.isAnnounced ? [lock.announcedHost] : []
         let handler = LockedHandler(
-            lock: lock, audience: audience, hosts: listeners.configuration.hosts + announced,
+            lock: lock, audience: audience, hosts: { listeners.configuration.acceptedHosts },
             bodies: listeners.limits.bodies)
         var hasFailed: Bool = false
         while !Task.isCancelled {

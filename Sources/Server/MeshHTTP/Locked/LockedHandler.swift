@@ -17,7 +17,7 @@ struct LockedHandler: RequestHandler {
 
     let lock: ServerLock
     let audience: APIHandler.Audience
-    let hosts: [String]
+    let hosts: @Sendable () -> [String]
     let bodies: Quota
 
     func admit(_ request: Request, mayBlock: Bool) -> Admission? {
@@ -47,7 +47,7 @@ struct LockedHandler: RequestHandler {
             }
             return .respond(UnlockPage.notice)
         }
-        if audience != .operators { try Gatekeeper.check(request.authority, isAmong: hosts) }
+        if audience != .operators { try Gatekeeper.check(request.authority, isAmong: hosts()) }
         let isPage: Bool = request.path == UnlockPage.path
         switch request.method {
         case .GET, .HEAD:

@@ -24,7 +24,8 @@ struct PairingResource: Sendable {
         let request: PairingRequest = try call.request.json(
             PairingRequest.self, members: ["name", "allow", "days", "link_seconds", "url"])
         let own = OwnAddresses(configuration: configuration, virtualIP: sharedAddress)
-        let addresses = PairingAddresses(advertised: own.advertisedURLs, names: configuration.hosts)
+        let addresses = PairingAddresses(
+            advertised: own.advertisedURLs, names: configuration.acceptedHosts)
         let page: String? = call.request.headers[.origin].flatMap {
             $0.hasSuffix("://" + call.request.authority) ? $0 : nil
         }

@@ -3,6 +3,7 @@
 internal import FoundationEssentials
 internal import Logging
 internal import Mesh
+internal import MeshCore
 internal import MeshTLS
 internal import MeshX509
 
@@ -13,17 +14,26 @@ internal import MeshX509
 /// copy outlasts the record, and can be read before the store is open.
 struct RenewableTLS: Sendable {
     let tls: ServerTLS
+    let presented: PresentedCertificate
     private let file: String?
     private let logger: Logger
     /// A renewal in use that has not reached the disk yet.
     private var unsaved: Renewal?
 
-    init?(_ configuration: APIConfiguration, logger: Logger) throws {
+    init?(_ configuration: APIConfiguration, sharedAddress: String? = nil, logger: Logger) throws {
         guard let files = configuration.tls else { return nil }
         (file, self.logger) = (configuration.renewalFile, logger)
         tls = try ServerTLS(certificate: files.certificate, key: files.key) {
             logger.log(.certificateUnread, "http.tls: \($0)")
         }
+        let addresses: [Address?] =
+            configuration.urls.map(URLCheck.address) + [configuration.address(for: .apps)]
+        presented = PresentedCertificate(
+            tls: tls, keyFile: files.key,
+            hosts: configuration.hosts
+                + (addresses.map { $0?.bareHost } + [sharedAddress]).compactMap(\.self),
+            names: configuration.certificateNames, logger: logger)
+        defer { presented.refresh() }
         guard let file, FileManager.default.fileExists(atPath: file) else { return }
         do {
             // The clock is not consulted, because it is often wrong just after a boot.
@@ -38,12 +48,13 @@ struct RenewableTLS: Sendable {
 
     /// Presents the renewal if it is better than the current certificate. Throws if it is invalid.
     mutating func consider(_ bytes: [UInt8], of installed: X509Certificate, now: Int64) throws {
-        let presented: [UInt8]? = tls.certificates.renewed
-        if let presented, bytes.starts(with: presented) { return }
+        let renewed: [UInt8]? = tls.certificates.renewed
+        if let renewed, bytes.starts(with: renewed) { return }
         let renewal = try Renewal(decoding: bytes, of: installed)
-        let current: X509Certificate = try presented.map(X509Certificate.init(der:)) ?? installed
+        let current: X509Certificate = try renewed.map(X509Certificate.init(der:)) ?? installed
         guard renewal.certificate.isPreferred(over: current, at: now) else { return }
         try tls.present(renewal.certificate.der, inPlaceOf: installed.der)
+        presented.refresh()
         unsaved = renewal
         let expiry = Date(timeIntervalSince1970: Double(renewal.certificate.notAfter))
         logger.log(

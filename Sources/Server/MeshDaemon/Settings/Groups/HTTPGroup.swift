@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshReplication
+import FoundationEssentials
+import Mesh
 import MeshHTTP
+import MeshIdentity
+import MeshTrust
 
 /// The HTTP API. `APIConfiguration.refusal` checks that its addresses are safe.
 enum HTTPGroup: SettingGroup {
@@ -10,7 +14,8 @@ enum HTTPGroup: SettingGroup {
     static let settings: [Setting] = [
         .text(
             "http.listen", default: defaults.listen,
-            help: "The HOST:PORT of the HTTP API, or 'none'."
+            help:
+                "The HOST:PORT of the HTTP API, or 'none'. A ticket with TLS changes the default host to 0.0.0.0."
         ) { $0.api.listen = $1 == "none" ? nil : $1 },
         .text(
             "metrics.listen", default: "none", traits: [.perNode],
@@ -70,5 +75,20 @@ enum HTTPGroup: SettingGroup {
         guard given.contains("http.tls.certificate") == given.contains("http.tls.key") else {
             throw SettingsError("http.tls.certificate and http.tls.key must be set together")
         }
+        guard hasTicketTLS(settings) else { return }
+        if !settings.api.isListenExplicit { settings.api.listen = "0.0.0.0:7373" }
+        if settings.api.tls == nil, !settings.api.allowPlaintext {
+            let path: String = settings.mesh.directory.ticketTLS
+            settings.api.tls = (certificate: path, key: path)
+        }
+    }
+
+    private static func hasTicketTLS(_ settings: Settings) -> Bool {
+        let directory: DataDirectory = settings.mesh.directory
+        guard !directory.isJoined, let path = settings.joinTicket else {
+            return FileManager.default.fileExists(atPath: directory.ticketTLS)
+        }
+        // The join reports a ticket that cannot be read.
+        return (try? FirstJoin.ticket(at: path))?.provisioning?.tls.isEmpty == false
     }
 }

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshTrust
+import MeshX509
+
+/// Adds settings, a TLS key and its certificate to the tickets of declared sites.
+struct TicketProvisioner {
+    let folder: KeyDirectory
+    let declared: DeclaredSites
+    /// Only a fleet file may create the authority, because another copy of the key directory may
+    /// have the one that the devices trust.
+    let createsAuthority: Bool
+
+    func provision(_ files: [TicketFile]) throws -> [TicketFile] {
+        guard files.contains(where: { declared.contains($0.ticket.site) }) else { return files }
+        let signer: CertificateSigner? = try signer()
+        var warnings: Set<String> = []
+        defer { for warning in warnings.sorted() { Console.report("! \(warning)") } }
+        return try files.map { plain in
+            let ticket: Ticket = plain.ticket
+            guard declared.contains(ticket.site) else { return plain }
+            let provisioning = Provisioning(
+                changes: declared.changes(for: ticket),
+                tls: try signer.map { try tls(for: ticket, from: $0, warnings: &warnings) } ?? [])
+            guard provisioning.encoded.count <= Provisioning.byteCountMax else {
+                throw Failure(
+                    "the settings of \(ticket.site)/\(ticket.node) are too large for a ticket")
+            }
+            var file: TicketFile = plain
+            file.provisioning = provisioning
+            return file
+        }
+    }
+
+    private func tls(
+        for ticket: Ticket, from signer: CertificateSigner, warnings: inout Set<String>
+    ) throws -> [UInt8] {
+        let rules = TicketCertificates(authority: signer.certificate)
+        let names = try SiteNames(
+            declared: declared.state.declared("site", for: .site(ticket.site)))
+        if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
+        return try signer.issue(
+            rules.profile(for: names),
+            named: TicketCertificates.commonName(site: ticket.site, node: ticket.node),
+            validity: try rules.validity(now: Int64(SigningClock.now / 1000))
+        ).pem
+    }
+
+    private func signer() throws -> CertificateSigner? {
+        guard CertificateSigner.isAvailable else {
+            Console.report(
+                "! this program was built without TLS, so the tickets have no certificates")
+            return nil
+        }
+        if !folder.hasFile("tls.key") {
+            guard createsAuthority, !folder.hasFile("tls.crt") else {
+                Console.report(
+                    "! \(folder.path) lacks tls.key, so the tickets have no certificates")
+                return nil
+            }
+            _ = try TLSAuthority(
+                folder, constraints: try SiteNames.authorityConstraints(for: declared.state))
+            Console.report("created a TLS authority; clients must trust \(folder.path)/tls.crt")
+        }
+        return try TLSAuthority.signer(in: folder)
+    }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import MeshClient
+import MeshX509
+
+/// Signs the TLS certificate from a server's ticket again when it is due, or when the `hosts` or
+/// `networks` of its site have changed. The new one travels as a renewal.
+struct CertificateSection: FleetSection {
+    private struct Update {
+        let site: String
+        let node: String
+        let original: X509Certificate
+        let latest: X509Certificate
+        let profile: CertificateProfile
+    }
+
+    private let keys: KeyDirectory
+    private let client: MaintenanceClient
+
+    init?(observing mesh: ManagedMesh) {
+        guard let centre = mesh.client else { return nil }
+        keys = mesh.keys
+        client = MaintenanceClient(centre)
+    }
+
+    /// The certificates follow from the sites, and add nothing to a file.
+    func export(into file: inout FleetFile) {}
+
+    func steps(toward file: FleetFile) async throws -> [FleetStep] {
+        guard CertificateSigner.isAvailable, keys.hasFile("tls.crt") else { return [] }
+        let policy = RenewalPolicy(
+            authority: try TLSAuthority.certificate(in: keys), now: Int64(SigningClock.now / 1000),
+            withinDays: nil, days: nil, ignoresRevocations: false)
+        var all: [Update] = []
+        var warnings: Set<String> = []
+        for site in try await sites() {
+            guard let declared = file.sites[site.site] else { continue }
+            let names = try SiteNames(hosts: declared.hosts, networks: declared.networks)
+            all += updates(at: site, toward: names, policy, warnings: &warnings)
+        }
+        for warning in warnings.sorted() { Console.report("! \(warning)") }
+        guard !all.isEmpty else { return [] }
+        return [
+            FleetStep(.change, all.map { "certificate \($0.site)/\($0.node)" }) {
+                try await submit(all)
+            }
+        ]
+    }
+
+    private func sites() async throws -> [TLSCertificatesView.Site] {
+        var sites: [TLSCertificatesView.Site] = []
+        var after: String?
+        do {
+            repeat {
+                let page: TLSCertificatesView = try await RenewCertificates.page(
+                    after: after, from: client)
+                sites += page.sites
+                after = page.next
+            } while after != nil
+        } catch let failure as Failure {
+            // An old server or a wrong clock need not hold up the rest of the file.
+            Console.report("! the TLS certificates were not compared: \(failure)")
+        }
+        return sites
+    }
+
+    private func updates(
+        at site: TLSCertificatesView.Site, toward names: SiteNames, _ policy: RenewalPolicy,
+        warnings: inout Set<String>
+    ) -> [Update] {
+        let rules = TicketCertificates(authority: policy.authority)
+        let profile: CertificateProfile = rules.profile(for: names)
+        return site.servers.sorted { $0.node < $1.node }.compactMap { server in
+            // 'site renew-certificates' reports a certificate that cannot be read.
+            guard let bytes = server.certificates,
+                let original = try? X509Certificate(der: Array(bytes)), original.isFromTicket
+            else { return nil }
+            if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
+            let latest: X509Certificate = policy.latest(of: original, at: site)
+            guard latest.profile != profile || policy.isDue(latest) else { return nil }
+            let installed = InstalledCertificate(
+                original: original, servers: [(server.node, latest)])
+            if let reason = policy.objection(to: installed, at: site) {
+                warnings.insert("\(site.site)/\(server.node): \(reason)")
+                return nil
+            }
+            return Update(
+                site: site.site, node: server.node, original: original, latest: latest,
+                profile: profile)
+        }
+    }
+
+    private func submit(_ updates: [Update]) async throws {
+        let signer: CertificateSigner = try TLSAuthority.signer(in: keys)
+        let rules = TicketCertificates(authority: signer.certificate)
+        for update in updates {
+            let validity: ClosedRange<Int64> = try rules.validity(
+                now: Int64(SigningClock.now / 1000), after: update.latest)
+            let renewal = try Renewal(
+                of: update.original, as: update.profile, validity: validity, signer: signer)
+            try await client.submit(
+                TLSRenewalView(
+                    certificate: Data(update.original.der), renewal: Data(renewal.encoded)),
+                site: update.site)
+        }
+    }
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshCrypto
+import MeshIdentity
+import MeshX509
+
+struct ReissueAuthority: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "reissue-authority",
+        abstract: "Write a TLS authority certificate that permits more than tls.crt.",
+        discussion: """
+            The new certificate lets servers certify their own addresses, which an authority from \
+            version 0.3.0 or earlier forbids. It has the same key, so existing certificates stay \
+            valid. Replace the old one on every device first. Then copy it to tls.crt in the key \
+            directory, and run 'meshctl fleet apply'.
+
+            Example:
+              meshctl site reissue-authority --permit acme.example --out new.crt
+            """)
+
+    @Option(help: "A further domain, address or network that it may certify. Repeatable.")
+    var permit: [String] = []
+    @Option(help: "The file to write.") var out: String
+    @OptionGroup var keys: KeysOption
+
+    func run() throws {
+        try Sodium.start()
+        let folder: KeyDirectory = try keys.folder()
+        let pem: [UInt8] = try TLSAuthority.reissue(
+            in: folder, adding: try NameSet(checking: permit))
+        try DataDirectory.write(pem, to: out, mode: 0o644)
+        Console.report(
+            "wrote \(out); once every device trusts it, copy it to \(folder.path)/tls.crt and run 'meshctl fleet apply'"
+        )
+    }
+}

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import FoundationEssentials
+import Glibc
+import MeshCrypto
+import MeshIdentity
+import MeshProcess
+import MeshTrust
+import MeshX509
+
+/// The operator's TLS certificate authority. Its own and the sites' certificates come from the
+/// `openssl` program, so that a build without TLS can issue them too.
+struct TLSAuthority {
+    private static let days: Int = 7300
+
+    private let folder: KeyDirectory
+
+    /// Opens the authority in a key directory, and creates it on first use.
+    ///
+    /// - Parameter constraints: what a new authority may certify. By default, that is everything.
+    init(_ folder: KeyDirectory, constraints: NameSet = NameSet()) throws {
+        self.folder = folder
+        // Reading the root document fails for a mistyped path, before any key is written there.
+        let mesh: String = try folder.root().name
+        if folder.hasFile("tls.key") {
+            try Self.encryptPlainKey(in: folder)
+            return
+        }
+        // Decrypting an existing key caches its passphrase, which then encrypts the new key.
+        if let name = try folder.encryptedKeyName() { _ = try folder.readSecret(name) }
+        let key = try Self.newKey()
+        let certificate = try Self.makeCertificate(
+            for: "Holdfast CA for \(mesh)", days: Self.days, key: key, .authority(constraints))
+        try folder.write(certificate, "tls.crt")
+        try folder.writeSecret(key, "tls.key")
+    }
+
+    static func certificate(in folder: KeyDirectory) throws -> X509Certificate {
+        let pem: [UInt8] = try folder.read("tls.crt")
+        do { return try X509Certificate(pem: pem) } catch {
+            throw Failure("\(folder.path)/tls.crt: \(error)")
+        }
+    }
+
+    static func signer(in folder: KeyDirectory) throws -> CertificateSigner {
+        CertificateSigner(certificate: try certificate(in: folder), key: try key(in: folder))
+    }
+
+    /// Shortens a validity period to what every client accepts, with a warning.
+    static func capped(days: Int) -> Int {
+        guard days > X509Certificate.daysMax else { return days }
+        Console.report(
+            "! using \(X509Certificate.daysMax) days instead of \(days), because iPhones, iPads and Macs reject longer certificates"
+        )
+        return X509Certificate.daysMax
+    }
+
+    /// Signs another certificate for the authority's key and name, which may sign issuers and
+    /// these further names. Whatever is valid under the present certificate is valid under it too.
+    static func reissue(in folder: KeyDirectory, adding names: NameSet) throws -> [UInt8] {
+        let old: CertificateSigner = try signer(in: folder)
+        guard let name = old.certificate.commonName, name.hasPrefix("Holdfast CA for ") else {
+            throw Failure("meshctl did not create \(folder.path)/tls.crt, so it cannot reissue it")
+        }
+        let constraints: NameSet = old.certificate.profile.names
+        return try makeCertificate(
+            for: name, days: days, key: old.key,
+            .authority(constraints.union(names.subtracting(names.permitted(by: constraints)))))
+    }
+
+    static func key(in folder: KeyDirectory) throws -> [UInt8] {
+        try encryptPlainKey(in: folder)
+        return try folder.readSecret("tls.key")
+    }
+
+    /// Encrypts a plain `tls.key` from an earlier version, or warns if no passphrase is at hand.
+    private static func encryptPlainKey(in folder: KeyDirectory) throws {
+        guard !PassphraseBox.isEncrypted(try folder.read("tls.key")),
+            let other = try folder.encryptedKeyName()
+        else { return }
+        let path = "\(folder.path)/tls.key"
+        guard
+            ProcessInfo.processInfo.environment[Passphrase.variable] != nil
+                || Console.isInteractive
+        else {
+            Console.report("! \(path) is not encrypted; run this on a terminal to encrypt it")
+            return
+        }
+        _ = try folder.readSecret(other)
+        try folder.writeSecret(try folder.readSecret("tls.key"), "tls.key")
+        Console.report("encrypted \(path) with the directory's passphrase")
+    }
+
+    /// The subject of a site's certificates, within the 64 characters that X.509 allows.
+    static func commonName(of site: String) -> String { String("Servers of \(site)".prefix(64)) }
+
+    func issue(to file: String, for site: String, _ names: NameSet, days: Int) throws {
+        if CertificateSigner.isAvailable,
+            let refusal = TicketCertificates(authority: try Self.certificate(in: folder)).refusal(
+                of: names)
+        {
+            throw Failure(refusal)
+        }
+        let key = try Self.newKey()
+        let path = "\(file).key"
+        try DataDirectory.write(key, to: path + ".new", mode: 0o600)
+        defer { unlink(path + ".new") }
+        let certificate = try Self.makeCertificate(
+            for: Self.commonName(of: site), days: days, key: try folder.readSecret("tls.key"),
+            .server(names), signedBy: "\(folder.path)/tls.crt", of: path + ".new")
+        // A server reloads the two files only once they match.
+        try DataDirectory.write(key, to: path, mode: 0o600)
+        try DataDirectory.write(certificate, to: "\(file).crt", mode: 0o644)
+    }
+
+    private static func newKey() throws -> [UInt8] {
+        try openssl(["genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256"], [])
+    }
+
+    /// Creates a certificate with `openssl req`.
+    ///
+    /// - Parameters:
+    ///   - key: the private key that signs.
+    ///   - issuer: the path of the signer's certificate; nil for a self-signed certificate.
+    ///   - subject: the path of the key to certify, if there is an issuer.
+    private static func makeCertificate(
+        for name: String, days: Int, key: [UInt8], _ profile: CertificateProfile,
+        signedBy issuer: String? = nil, of subject: String? = nil
+    ) throws -> [UInt8] {
+        var lines = ["[req]", "distinguished_name=name", "prompt=no", "x509_extensions=more"]
+        // A common name is limited to 64 bytes. Clients check subjectAltName instead.
+        lines += ["[name]", "CN=\(name.prefix(64))", "[more]"]
+        lines += profile.extensions.map { "\($0.name)=\($0.value)" }
+        let settings = FileManager.default.temporaryDirectory.path + "/meshctl-\(UUID()).cnf"
+        try DataDirectory.write(
+            Array(lines.joined(separator: "\n").utf8), to: settings, mode: 0o600)
+        defer { unlink(settings) }
+        var arguments = [
+            "req", "-x509", "-new", "-sha256", "-days", "\(days)", "-config", settings,
+        ]
+        if let issuer, let subject {
+            arguments += ["-key", subject, "-CA", issuer, "-CAkey", "/dev/stdin"]
+        } else {
+            arguments += ["-key", "/dev/stdin"]
+        }
+        let pem: [UInt8] = try openssl(arguments, key)
+        // Before version 3.4, `openssl req` cannot set the start of the validity period.
+        return CertificateSigner.isAvailable
+            ? try X509Certificate(pem: pem).backdated(key: key).pem : pem
+    }
+
+    /// Runs `openssl`. The signing key goes through standard input, so that it stays off the disk.
+    private static func openssl(_ arguments: [String], _ input: [UInt8]) throws -> [UInt8] {
+        let (code, output, errors) = try Subprocess.run(["openssl"] + arguments, input: input)
+        if code == 127 {
+            throw Failure("openssl is not installed (on Debian, run: apt install openssl)")
+        }
+        guard code == 0 else {
+            throw Failure(
+                "openssl \(arguments[0]) failed: \(String(decoding: errors, as: UTF8.self))")
+        }
+        return output
+    }
+}
+
+extension KeyDirectory {
+    /// The name of a key that is encrypted; nil if the directory has no passphrase.
+    fileprivate func encryptedKeyName() throws -> String? {
+        try FileManager.default.contentsOfDirectory(atPath: path).sorted().first { name in
+            guard name.hasSuffix(".key"), name.hasPrefix("enrol") || name.hasPrefix("revoke") else {
+                return false
+            }
+            return PassphraseBox.isEncrypted(try read(name))
+        }
+    }
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshTrust
+import MeshX509
+
+/// The names and addresses under which the servers of a site may serve.
+struct SiteNames {
+    private static let loopback: [String] = ["localhost", "127.0.0.0/8", "::1"]
+    private static let privateNetworks: [String] = [
+        "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16",
+        "fc00::/7",
+    ]
+    /// No public website has a name under these.
+    private static let privateDomains: [String] = [
+        "local", "internal", "home.arpa", "lan", "test", "example",
+    ]
+
+    let hosts: NameSet
+    /// This has all of `local`, because a server's DNS-SD name is unknown until it joins.
+    let constraints: NameSet
+
+    init(hosts: [String], networks: [String]) throws {
+        self.hosts = try NameSet(checking: hosts + ["localhost", "127.0.0.1"])
+        constraints = try NameSet(
+            checking: hosts + Self.loopback + ["local"]
+                + (networks.isEmpty ? Self.privateNetworks : networks))
+    }
+
+    init(declared values: [String: String]) throws {
+        func list(_ key: String) -> [String] {
+            values[key]?.split(separator: ",").map(String.init) ?? []
+        }
+        try self.init(hosts: list("hosts"), networks: list("networks"))
+    }
+
+    /// The constraints of a new authority. They leave room for later sites, because widening them
+    /// means a visit to every device.
+    static func authorityConstraints(for fleet: FleetState) throws -> NameSet {
+        let base = try NameSet(checking: loopback + privateNetworks + privateDomains)
+        let declared: [String] = try fleet.declarations.filter { $0.topic == "site" }.flatMap {
+            declaration in
+            let names: NameSet = try SiteNames(declared: declaration.values).constraints
+            return names.subtracting(names.permitted(by: base)).entries.map {
+                names.domains.contains($0) ? organisation(of: $0) : $0
+            }
+        }
+        return base.union(try NameSet(checking: declared))
+    }
+
+    /// Guesses the registered domain: two labels, or three under a suffix such as `co.uk`.
+    private static func organisation(of host: String) -> String {
+        let labels: [Substring] = host.split(separator: ".")
+        let hasLongSuffix: Bool =
+            labels.count > 2 && labels[labels.count - 1].count == 2
+            && labels[labels.count - 2].count <= 3
+        return labels.suffix(hasLongSuffix ? 3 : 2).joined(separator: ".")
+    }
+}
+
+/// Decides what the TLS certificate in a server's ticket says, within the limits of the authority.
+struct TicketCertificates {
+    private static let lifetime: Int64 = 820 * 86_400
+
+    let authority: X509Certificate
+
+    private var allowsIssuers: Bool {
+        if case .authority = authority.profile { true } else { false }
+    }
+
+    /// X.509 allows 64 characters, so a hash stands for long names.
+    static func commonName(site: String, node: String) -> String {
+        let name: String = "\(X509Certificate.ticketPrefix)\(site)/\(node)"
+        return name.count <= 64
+            ? name
+            : X509Certificate.ticketPrefix
+                + Hex.encode(Array(Blake2b.hash(Array(name.utf8)).array.prefix(16)))
+    }
+
+    func profile(for site: SiteNames) -> CertificateProfile {
+        let limit: NameSet = authority.profile.names
+        return allowsIssuers
+            ? .issuer(site.constraints.permitted(by: limit))
+            : .server(site.hosts.permitted(by: limit))
+    }
+
+    /// The period ends after that of the `previous` certificate, so that servers prefer it.
+    func validity(now: Int64, after previous: X509Certificate? = nil) throws -> ClosedRange<Int64> {
+        guard (authority.notBefore...max(authority.notBefore, authority.notAfter)).contains(now)
+        else {
+            throw Failure(
+                "the TLS authority is not valid now; check this host's clock, or run 'meshctl site reissue-authority'"
+            )
+        }
+        let start: Int64 = now - X509Certificate.backdating
+        return start...max(start + Self.lifetime, (previous?.notAfter ?? 0) + 1)
+    }
+
+    /// Explains what the authority withholds from a site; nil if it permits everything.
+    func shortfall(for site: SiteNames) -> String? {
+        guard !allowsIssuers else { return refusal(of: site.constraints) }
+        return
+            "this TLS authority does not let servers certify their own addresses, so list every address that clients use in the site's hosts (or see: meshctl site reissue-authority --help)"
+    }
+
+    func refusal(of names: NameSet) -> String? {
+        let outside: [String] = names.subtracting(names.permitted(by: authority.profile.names))
+            .entries
+        return outside.isEmpty
+            ? nil
+            : "the TLS authority may not certify \(outside.joined(separator: ", ")) (see: meshctl site reissue-authority --help)"
+    }
+}
+
+extension NameSet {
+    init(checking entries: [String]) throws {
+        guard let names = NameSet(entries) else {
+            let invalid: [String] = entries.filter { NameSet([$0]) == nil }
+            throw Failure(
+                "not a host name, an address or a network: \(invalid.joined(separator: ", "))")
+        }
+        self = names
+    }
+}

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The certificate and the private key of an authority or an issuer.
+package struct CertificateSigner: Sendable {
+    /// Whether this program was built with TLS.
+    package static var isAvailable: Bool {
+        #if TLS
+            true
+        #else
+            false
+        #endif
+    }
+
+    package let certificate: X509Certificate
+    /// The key is in PEM.
+    package let key: [UInt8]
+
+    package init(certificate: X509Certificate, key: [UInt8]) {
+        self.certificate = certificate
+        self.key = key
+    }
+
+    /// Creates a P-256 key and certifies it. `pem` has both.
+    package func issue(
+        _ profile: CertificateProfile, named name: String, validity: ClosedRange<Int64>
+    ) throws -> (certificate: X509Certificate, pem: [UInt8]) {
+        let pair: (pem: [UInt8], publicKey: [UInt8]) = try BoringSSL.newKey()
+        let issued: X509Certificate = try certify(
+            pair.publicKey, as: profile, named: name, validity: validity)
+        return (issued, pair.pem + (try issued.pem))
+    }
+
+    func certify(
+        _ publicKey: [UInt8], as profile: CertificateProfile, named name: String,
+        validity: ClosedRange<Int64>
+    ) throws -> X509Certificate {
+        try X509Certificate(
+            der: try BoringSSL.certify(
+                publicKey, as: profile, named: name, validity: validity, by: self))
+    }
+}
