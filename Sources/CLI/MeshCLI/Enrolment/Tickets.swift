@@ -52,7 +52,13 @@ struct TicketCommand: AsyncParsableCommand {
             if let fault = order.problem { throw ValidationError(fault) }
         }
 
-        func run() throws { try keys.folder().makeTicket(order, to: out, warns: true) }
+        func run() throws {
+            try keys.folder().makeTicket(order, to: out, warns: true)
+            guard seed.isEmpty, !central else { return }
+            Console.report(
+                "the ticket has no --seed, so the server can find the centre only on its LAN, through a neighbour or with mesh.seeds"
+            )
+        }
     }
 
     struct ListAll: AsyncParsableCommand {
