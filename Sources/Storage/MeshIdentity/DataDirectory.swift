@@ -37,7 +37,7 @@ package struct DataDirectory: Sendable {
     /// The old database that `meshctl migrate` keeps until the operator removes it.
     package var migrationBackup: String { file("mesh-schema4.sqlite") }
     /// The private key and the TLS certificate from the ticket, if it had them.
-    package var ticketTLS: String { file("tls.pem") }
+    package var ticketTLS: String { ProvisioningFiles(folder: path).tls }
     var lockFile: String { file("lock") }
 
     package struct Identity: Sendable {
@@ -112,24 +112,15 @@ package struct DataDirectory: Sendable {
         try save(ticket.root.encoded, as: "root")
         let seeds = ticket.seeds.joined(separator: "\n")
         try save(Array(seeds.utf8), as: "seeds")
-        try write(ticket.provisioning)
+        try ProvisioningFiles(folder: path).write(ticket.provisioning)
         if isEncrypted { try write(encryption: .pending) }
         try save(certificate.encoded, as: "certificate")
         return certificate
     }
 
-    private func write(_ provisioning: Provisioning?) throws {
-        // An interrupted join may have left those of another ticket.
-        for path in [ticketTLS, file("provisioning")] { unlink(path) }
-        guard let provisioning else { return }
-        if !provisioning.tls.isEmpty { try save(provisioning.tls, as: "tls.pem") }
-        try save(Provisioning(changes: provisioning.changes, tls: []).encoded, as: "provisioning")
-    }
-
     /// The signed changes that came with the ticket, and are still valid.
     package func provisionedChanges() throws -> [FleetChange] {
-        guard hasFile("provisioning") else { return [] }
-        return try Provisioning(decoding: Self.read(file("provisioning")), root: root()).changes
+        try ProvisioningFiles(folder: path).changes(under: root)
     }
 
     package func identity() throws -> Identity {
@@ -297,7 +288,7 @@ package struct DataDirectory: Sendable {
     /// The maximum size of a key file or a ticket.
     private static let secretBytesMax = 131_072
 
-    private static func read(_ path: String) throws -> [UInt8] {
+    static func read(_ path: String) throws -> [UInt8] {
         guard let data = FileManager.default.contents(atPath: path) else {
             throw DirectoryError.unusable("\(path) is missing or cannot be read")
         }

@@ -108,6 +108,24 @@ import Testing
         #expect(decoded.root == file.root)
     }
 
+    @Test func `carries provisioning, but no change that a stranger signed`() throws {
+        let mesh = try TestMesh()
+        func provisioned(by key: SigningKey) -> TicketFile {
+            let values = Declaration(topic: "settings", subject: .fleet, values: ["http.rate": "5"])
+            let change = FleetChange(
+                .declaration(values), created: 1, key: key, mesh: mesh.root.meshID)
+            var file: TicketFile = ticket(mesh)
+            file.provisioning = Provisioning(changes: [change], tls: [1, 2, 3])
+            return file
+        }
+        let file: TicketFile = provisioned(by: mesh.enrol)
+        #expect(try TicketFile(text: file.text).provisioning == file.provisioning)
+        #expect(try TicketFile(text: ticket(mesh).text).provisioning == nil)
+        #expect(throws: TrustError.unknownEnrolKey) {
+            try TicketFile(text: provisioned(by: TestMesh.key(9, 9)).text)
+        }
+    }
+
     @Test func `is refused with a reason when truncated, mistyped or not a ticket`() throws {
         let text = ticket(try TestMesh()).text
         #expect(throws: TrustError.self) { try TicketFile(text: String(text.dropLast(20))) }

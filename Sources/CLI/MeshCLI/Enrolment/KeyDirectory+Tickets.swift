@@ -31,7 +31,8 @@ extension KeyDirectory {
     ///   - fleet: the signed changes, if the caller has newer ones than the directory.
     ///   - provisions: whether a fleet file declares the sites, which the directory then remembers.
     func makeTickets(
-        _ orders: [TicketOrder], to outputs: [SecretFile] = [], fleet: FleetState = FleetState(), provisions: Bool = false
+        _ orders: [TicketOrder], to outputs: [SecretFile] = [], fleet: FleetState = FleetState(),
+        provisions: Bool = false
     ) throws -> [TicketFile] {
         try Sodium.start()
         let root = try root()

@@ -14,7 +14,8 @@ package struct BackupService: Sendable {
     /// The node's identity files, besides `secretFiles` and the signature allowlists (`honours-*`).
     /// `sealed` names the storage key, and `keepers` lists the servers that escrow it.
     private static let identityFiles: Set = [
-        "certificate", "root", "secrets", "seeds", "sealed", "keepers", "provisioning", "tls.pem",
+        "certificate", "root", "secrets", "seeds", "sealed", "keepers", "provisioning",
+        "ticket-tls.pem",
         RemoteStoreFiles.numberName,
     ]
     /// A service manager may supply these as credentials instead.

@@ -87,7 +87,8 @@ struct ServerSection: FleetSection {
             for server in staged { try folder.file(of: server).commit() }
             guard !orders.isEmpty else { return }
             try SecretFile.createFolder(folder.path)
-            _ = try mesh.keys.makeTickets(orders, to: folder.files(for: orders), fleet: mesh.state, provisions: true)
+            _ = try mesh.keys.makeTickets(
+                orders, to: folder.files(for: orders), fleet: mesh.state, provisions: true)
             Console.report("tickets written to \(folder.path): \(orders.count)")
         }
         return ([addition] + removals(toward: file)).filter { !$0.subjects.isEmpty }
