@@ -139,6 +139,10 @@ class OneCentre(Case):
         self.assertEqual(self.renew("s1", "--ignore-revocations").returncode, 0)
         self.wait_for_renewal(a)
 
+        # A new certificate is backdated to before the revocation, but its key is safe.
+        self.issue("s1", days_left=820)
+        self.wait_for_rows("s1 valid a -")
+
     def test_a_timer_needs_only_the_encrypted_authority(self):
         passphrase = self.sandbox.path / "passphrase"
         passphrase.touch(0o600)
@@ -164,6 +168,10 @@ class OneCentre(Case):
         self.assertIn("hq/centre has published no certificate", self.renew("hq").stderr)
         self.assertIn("too short", self.renew("--within=600", "--days=400").stderr)
         self.assertIn("renewed", self.renew("--within=600", "--days=7300").stdout)
+        self.wait_for_renewal(shop)
+        self.assertEqual(x509(presented(shop), "-checkend", str(824 * 86400)).returncode, 1)
+        shorten = "x509 -in keys/tls.crt -signkey keys/tls.key -days 600 -out keys/tls.crt"
+        self.sandbox.run("/usr/bin/openssl", *shorten.split())
         self.assertIn("the authority expires too", self.renew("--within=7300", "--days=7300").stderr)
 
     def test_nothing_is_renewed_while_the_clocks_disagree(self):
