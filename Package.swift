@@ -192,7 +192,7 @@ targets += [
     cli.library(
         "MeshCLI",
         list(
-            store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery"],
+            store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery", "MeshIndex"],
             ["MeshSQLite", "MeshIdentity", "MeshSetup", "MeshSchema4", "MeshAPI", "MeshClient"],
             ["MeshTable", "MeshTableIO", "MeshProcess", "MeshX509", "MeshYAML"], basics, arguments)),
 ]
@@ -243,7 +243,9 @@ targets += [
     unit.tests("MeshBasicsTests", ["MeshBasics", "MeshProcess"]),
     unit.tests(
         "LibraryTests",
-        list(["meshd", "meshctl", "MeshCLI", "Mesh", "MeshClient", "MeshProcess"], basics, logging)),
+        list(
+            ["meshd", "meshctl", "MeshCLI", "Mesh", "MeshClient", "MeshProcess"],
+            ["MeshReplication"], basics, logging)),
     unit.tests("MeshCoreTests", ["MeshCore"]),
     unit.tests("MeshQueryTests", ["MeshCore", "MeshQuery"]),
     unit.tests("MeshBackupTests", ["MeshBackup"]),
