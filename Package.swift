@@ -177,7 +177,7 @@ targets += [
         "MeshDaemon",
         list(
             store, ["Mesh", "MeshHTTP", "MeshClient", "MeshSQLite", "MeshIdentity", "MeshSetup"],
-            ["MeshTLS", "MeshProcess", "CDispatchGuard"],
+            ["MeshAPI", "MeshRuntime", "MeshTLS", "MeshProcess", "CDispatchGuard"],
             ["MeshContent", "MeshHTTPServer"], nio("Core", "Posix", "HTTP1"),
             arguments, logging, signals, basics, ["MeshYAML"])),
     server.library(

@@ -32,6 +32,9 @@ package struct FleetChangesView: Codable, Sendable {
         package var ticketGroups: [String]
         package var groupsStatus: Status
         package var seedsStatus: Status
+        /// This may also be `waiting`, `trying`, `held`, `failed` or `partial`.
+        package var settingsStatus: Status?
+        package var settingsReason: String?
 
         package init(
             site: String, node: String, role: String, supported: Bool, groups: [String],

@@ -468,7 +468,7 @@ package struct Engine {
 
     /// Whether this server leaves the links to other sites to the gateway.
     private func reliesOnGateway(_ now: Instant) -> Bool {
-        !escrow.needsCentre
+        !escrow.needsCentre && (tuning.ownUplinkUntil ?? now) <= now
             && gateway.reliesOnGateway(
                 links: links, keepAlive: keepAlive, membership: membership, plan: dialler.plan,
                 now: now)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import MeshCore
+
 /// Upper bounds on the engine's queues and tables. `EngineEvent` counts the overflows.
 package struct EngineLimits: Sendable {
     package var links: Int = 8192
@@ -89,6 +91,8 @@ package struct EngineTuning: Sendable {
     package var idleRoundTripInterval: Duration = .seconds(600)
     /// A link that may be idle outlasts `silenceMax` until a ping has waited this long.
     package var idlePongTimeout: Duration = .seconds(4)
+    /// Until then, a server links with the centre even if it is not the gateway.
+    package var ownUplinkUntil: Instant?
     /// `pingInterval` and `silenceMax` on a metered link.
     package var meteredPingInterval = Duration.seconds(90)
     package var meteredSilenceMax = Duration.seconds(180)

@@ -16,6 +16,8 @@ package struct ClientFacts: Sendable {
     package var starts: [UInt32] = []
     /// Where the settings on disk are wrong.
     package var settingsError: String?
+    /// Why the settings that an operator has declared are not all in use.
+    package var unappliedSettings: String?
 
     /// A crash loop is three crashes in a row, and therefore four starts.
     package static let startsNeeded: Int = 4
@@ -41,8 +43,11 @@ package struct ClientFacts: Sendable {
         let settings: HealthIssue? = settingsError.map {
             HealthIssue(.settingsInvalid, server, with: [.reason: .text($0)])
         }
+        let declared: HealthIssue? = unappliedSettings.map {
+            HealthIssue(.settingsNotApplied, server, with: [.reason: .text($0)])
+        }
         return [crashLoopIssue(of: server, at: now), url].compactMap { $0 } + traffic
-            + [settings, tokenExpiryIssue(at: server, now: now)].compactMap { $0 }
+            + [settings, declared, tokenExpiryIssue(at: server, now: now)].compactMap { $0 }
     }
 
     /// A crash loop has ended once the server has run for as long as its last two runs together.

@@ -32,6 +32,7 @@ package struct HealthIssue: Hashable, Sendable {
         case restarting
         case tokenExpiring = "token_expiring"
         case settingsInvalid = "settings_invalid"
+        case settingsNotApplied = "settings_not_applied"
         // Content.
         case contentBehind = "content_behind"
         case contentFailed = "content_failed"

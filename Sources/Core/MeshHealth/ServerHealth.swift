@@ -93,7 +93,7 @@ extension HealthIssue.Code {
             .disk
         case .versionIncompatible, .unknownTrouble: .version
         case .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring,
-            .settingsInvalid:
+            .settingsInvalid, .settingsNotApplied:
             nil
         case .multicastDisabled, .multicastBlocked, .noInterface, .interfaceMissing,
             .beaconSendFailed, .beaconUnreachable, .hostRejected, .inSync, .relayed, .left,

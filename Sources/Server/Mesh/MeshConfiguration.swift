@@ -26,6 +26,8 @@ public struct MeshConfiguration: Sendable {
     public var isMetered = false
     /// The longest idle time before a ping if `isMetered` is set, from 5 to 90 seconds.
     package var keepAlive = Duration.seconds(90)
+    /// Whether the node starts with a link of its own to the centre, to try a new proxy.
+    package var provesUplink: Bool = false
     /// Addresses to dial besides those of the ticket, `host:port`.
     public var seeds: [String] = []
     /// Whether this node finds peers on the LAN by multicast announcements, called beacons.

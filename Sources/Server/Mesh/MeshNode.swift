@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCrypto
-internal import MeshRuntime
+package import MeshRuntime
 package import MeshStore
 package import MeshTrust
 package import Logging
@@ -101,6 +101,19 @@ public final class MeshNode: Sendable {
     /// Its owner should then create a new node from the same directory.
     public var needsRestart: Bool { parts.lifecycle.needsRestart }
 
+    /// Runs the node like `run(ready:)`, and applies the settings that an operator declares.
+    package func run(host: some SettingsHost, ready: @escaping @Sendable (Int) async -> Void)
+        async throws
+    {
+        let agent = SettingsAgent(
+            host: host, fleet: fleet, hub: parts.changeHub, lifecycle: parts.lifecycle,
+            directory: configuration.directory, logger: parts.logger)
+        try await NodeRunner(parts).run(settings: agent, ready: ready)
+    }
+
+    /// What the next process must know; nil unless the node `needsRestart`.
+    package var nextLaunch: SettingsLaunch? { needsRestart ? parts.lifecycle.nextLaunch : nil }
+
     // MARK: For the HTTP API
 
     package var configuration: MeshConfiguration { parts.configuration }
@@ -108,6 +121,7 @@ public final class MeshNode: Sendable {
         TLSDirectory(sources: parts.sources, writer: parts.store.writer)
     }
     package var clients: ClientMonitor { parts.clients }
+    package var turns: SiteTurns { parts.turns }
     package var meshName: String { parts.store.reader.identity.root.name }
 
     /// This node's certificate, with its current groups.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Mesh
 import FoundationEssentials
 import Glibc
 import MeshCrypto
@@ -32,8 +33,11 @@ enum FirstJoin {
         }
     }
 
-    static func joinIfNew(_ directory: DataDirectory, ticket path: String) throws {
-        guard !directory.isJoined else { return }
+    /// - Returns: the settings, with those that the ticket has brought.
+    static func joinIfNew(_ settings: Settings, from source: SettingsSource) throws -> Settings {
+        let directory: DataDirectory = settings.mesh.directory
+        guard !directory.isJoined, let path: String = settings.joinTicket else { return settings }
+        ShutdownSignals.exitImmediately()
         let file: TicketFile = try ticket(at: path)
         try makePrivate(directory.path)
         let certificate: Certificate = try withExtendedLifetime(try directory.lock()) {
@@ -45,5 +49,6 @@ enum FirstJoin {
         if !certificate.isApproved {
             report("waiting for approval (run: meshctl approve \(certificate.fingerprint))")
         }
+        return source.isRepeatable ? try source.read() : settings
     }
 }

@@ -27,9 +27,9 @@ struct Meshd: ParsableCommand {
             serving.
 
             A setting such as mesh.listen is taken from its flag (--mesh-listen), then its \
-            environment variable (MESH_MESH_LISTEN), then the configuration file. SIGHUP reloads \
-            the settings: if they are valid, the server restarts under the same process ID, which \
-            closes its connections.
+            environment variable (MESH_MESH_LISTEN), then the configuration file, then the fleet \
+            file. SIGHUP reloads the settings: if they are valid, the server restarts under the \
+            same process ID, which closes its connections.
 
             Exit codes: 0 clean shutdown, 1 error, 64 usage or configuration error, 78 this host \
             has not joined a mesh or has left it.
@@ -106,7 +106,8 @@ struct Meshd: ParsableCommand {
             }
             defer { needsJoin = settings.mesh.needsEnrolment }
             guard check else {
-                return try await ServerProcess(source: source, settings: settings).run()
+                let joined: Settings = try FirstJoin.joinIfNew(settings, from: source)
+                return try await ServerProcess(source: source, settings: joined).run()
             }
             let remarks: [String] = try StartCheck(settings: settings).run()
             report(
@@ -115,6 +116,12 @@ struct Meshd: ParsableCommand {
             remarks.forEach(report)
         } catch {
             report("\(error)")
+            if !check, !showSettings,
+                let launch = DeclaredSettings.fallback(after: error, from: source)
+            {
+                report("starting again without the declared settings that failed")
+                return try ServerProcess.reexecute(with: launch)
+            }
             // The codes 64 and 78 tell a service manager that restarting will not help.
             throw ExitCode(error is SettingsError ? 64 : needsJoin ? 78 : 1)
         }

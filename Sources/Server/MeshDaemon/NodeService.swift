@@ -7,6 +7,7 @@ import MeshHTTP
 struct NodeService {
     let node: MeshNode
     let api: APIServer
+    let settings: DeclaredSettings
     let readiness: Readiness
     let shutdownSignals: AsyncStream<Void>
 
@@ -14,7 +15,7 @@ struct NodeService {
         let (api, node, readiness) = (api, node, readiness)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await api.run { await readiness.markOpen() } }
-            tasks.addTask { try await node.run { _ in await readiness.markOpen() } }
+            tasks.addTask { try await node.run(host: settings) { _ in await readiness.markOpen() } }
             tasks.addTask { [shutdownSignals] in for await _ in shutdownSignals {} }
             defer { tasks.cancelAll() }
             // Wait for every task, including the node, so that acknowledged writes are on disk.
@@ -36,6 +37,8 @@ actor Readiness {
         remaining = expected
         self.announce = announce
     }
+
+    var isComplete: Bool { remaining <= 0 }
 
     func markOpen() {
         remaining -= 1

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshRuntime
 import FoundationEssentials
 import Glibc
 import Logging
@@ -32,15 +33,23 @@ struct ServerProcess {
         // Install a provisional handler. PID 1 of a container ignores signals that have none, and a
         // server may wait here for its encryption key for days.
         ShutdownSignals.exitImmediately()
-        if let ticket = settings.joinTicket {
-            try FirstJoin.joinIfNew(settings.mesh.directory, ticket: ticket)
-        }
         // Check the database first, because identity files in an old format give no useful error.
         try settings.mesh.directory.checkDatabase()
         let claim = ServerClaim(
             directory: settings.mesh.dataDirectory, ports: Listener.all(in: settings).map(\.port))
         defer { withExtendedLifetime(claim) {} }
-        try await serve(ready: ready)
+        let inherited: Result<OpenSockets, any Error> = Result { try OpenSockets() }
+        var key: UnlockedKey? = KeyHandover.take()
+        let launch: SettingsLaunch?
+        do {
+            // An error may lead to a restart too, with other declared settings.
+            defer {
+                Self.closeSocketsOnExec(except: inherited)
+                if let key { KeyHandover.store(key) }
+            }
+            launch = try await serve(key: &key, keeping: inherited, ready: ready)
+        }
+        if let launch { try Self.reexecute(with: launch) }
     }
 
     /// Raises the soft descriptor limit, usually 1,024, which links, clients and files share.
@@ -69,14 +78,17 @@ struct ServerProcess {
         return api
     }
 
-    private func serve(ready: @escaping @Sendable () -> Void) async throws {
+    /// - Returns: how to start again; nil to exit.
+    private func serve(
+        key: inout UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>,
+        ready: @escaping @Sendable () -> Void
+    ) async throws -> SettingsLaunch? {
         let logger = Logger(label: "mesh")
         let files: SettingsWatch = SettingsWatch(source: source, settings: settings)
-        let inherited: Result<OpenSockets, any Error> = Result { try OpenSockets() }
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
         let configuration: APIConfiguration = try apiConfiguration()
-        let key = try await Unlocking.key(
-            settings.mesh, known: KeyHandover.take(), logger: logger
+        key = try await Unlocking.key(
+            settings.mesh, known: key, logger: logger
         ) {
             report("locked; waiting for a server that holds the encryption key")
             ServiceManager.notifyWaiting("locked: waiting for the encryption key")
@@ -93,8 +105,11 @@ struct ServerProcess {
             report("ready")
             ServiceManager.notifyReady()
         }
+        let declared = DeclaredSettings(
+            source: source, given: settings.given, defaults: settings.defaults,
+            readiness: readiness, logger: logger)
         let service = NodeService(
-            node: node, api: api, readiness: readiness,
+            node: node, api: api, settings: declared, readiness: readiness,
             shutdownSignals: try ShutdownSignals.listen())
         let watch = ServiceManager.watch {
             await node.control.pingEngine()
@@ -113,7 +128,7 @@ struct ServerProcess {
         }
         try await service.run()
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
-        if node.needsRestart { try Self.reexecute(with: node.key, keeping: inherited) }
+        return node.nextLaunch
     }
 
     /// Restarts the node on each SIGHUP, unless the new settings are invalid.
@@ -145,17 +160,14 @@ struct ServerProcess {
 
     /// Re-executes the program under the same process ID. That applies new settings, and drops all
     /// state that was validated with keys that have since been rotated.
-    private static func reexecute(
-        with key: UnlockedKey?, keeping inherited: Result<OpenSockets, any Error>
-    ) throws {
+    static func reexecute(with launch: SettingsLaunch) throws {
         // From here on, SIGTERM or SIGINT ends this process or stays pending until after the exec.
         ShutdownSignals.exitImmediately()
         ShutdownSignals.block()
         guard !ShutdownSignals.wasReceived else { return }
         // An exec resets a handled signal to its fatal default, but leaves an ignored one ignored.
         if isReloadable { signal(SIGHUP, SIG_IGN) }
-        closeSocketsOnExec(except: inherited)
-        if let key { KeyHandover.store(key) }
+        try LaunchHandover.store(launch)
         LogWriter.flush()
         let argv = CommandLine.arguments.map { strdup($0) } + [nil]
         execv("/proc/self/exe", argv)

@@ -18,7 +18,7 @@ final class Resources: Sendable {
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
         ReleaseFilesResource.routes, ContentPassResource.routes, IncidentResource.routes,
-        DiscardResource.routes,
+        DiscardResource.routes, TurnResource.routes,
         PairingResource.routes,
     ]
 
@@ -82,6 +82,7 @@ final class Resources: Sendable {
     var rights: RightsResource {
         RightsResource(service: node.records.rights, remote: RemoteRights(node.fleet))
     }
+    var turns: SiteTurns { node.turns }
     var incidents: IncidentService { node.records.incidents }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }

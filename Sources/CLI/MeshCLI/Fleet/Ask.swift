@@ -5,7 +5,7 @@ import MeshClient
 
 struct Ask: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ask", abstract: "Show another server's status, diagnosis or log.",
+        commandName: "ask", abstract: "Show another server's status, diagnosis, settings or log.",
         discussion: """
             The request travels over the mesh, so it also reaches servers behind NAT. Run it on a \
             central server.
@@ -16,7 +16,7 @@ struct Ask: AsyncParsableCommand {
             """)
 
     enum Topic: String, CaseIterable, ExpressibleByArgument {
-        case status, why, discovery, logs
+        case status, why, discovery, logs, settings
     }
 
     @OptionGroup var output: Output
@@ -40,6 +40,7 @@ struct Ask: AsyncParsableCommand {
             case .why:
                 try Why.show(try await client.ask(server, "why", subject: subject), output)
             case .discovery: try Discovery.show(try await client.ask(server, "discovery"), output)
+            case .settings: try (await client.ask(server, "settings") as SettingsView).show(output)
             case .logs: try show(try await client.ask(server, "logs"))
             }
         }

@@ -10,10 +10,10 @@ package struct Inquiry: Hashable, Sendable {
     package enum Topic: UInt8, Sendable {
         case status = 1
         case why, discovery, logs
-        case rights, releaseRights, discarded
+        case rights, releaseRights, discarded, settings
 
         /// The topics of `meshctl ask`, which needs only the permission to read.
-        package static let diagnostics: [Topic] = [.status, .why, .discovery, .logs]
+        package static let diagnostics: [Topic] = [.status, .why, .discovery, .logs, .settings]
 
         package var name: String { "\(self)" }
 

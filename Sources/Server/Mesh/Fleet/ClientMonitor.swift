@@ -34,6 +34,7 @@ package final class ClientMonitor: Sendable {
     private let disk: DiskMonitor
     private let clock: NodeClock
     private let intervalNumber: Atomic<Int> = Atomic(0)
+    private let urlChecks: Atomic<Int> = Atomic(0)
     private let tally: Mutex<RequestCounts> = Mutex(RequestCounts())
     private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
 
@@ -79,6 +80,14 @@ package final class ClientMonitor: Sendable {
 
     package func record(failingURL: (url: String, cause: String)?) {
         state.withLock { $0.failingURL = failingURL }
+        urlChecks.wrappingAdd(1, ordering: .sequentiallyConsistent)
+    }
+
+    /// A URL counts as failing only after two checks.
+    var hasCheckedURLs: Bool { urlChecks.load(ordering: .sequentiallyConsistent) >= 2 }
+
+    func record(unappliedSettings reason: String?) {
+        state.withLock { $0.unappliedSettings = reason }
     }
 
     /// The error is sent to other servers, so it must not quote the values of settings.

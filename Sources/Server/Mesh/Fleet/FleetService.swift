@@ -21,11 +21,13 @@ public struct FleetService: Sendable {
     let readiness: ReadinessCheck
     /// Writes diagnostic requests to other servers and their responses, which travel as records.
     let writer: StoreWriter
+    let turns: SiteTurns
     let inquiryState = InquiryState()
     private var sharedSnapshot: SharedSnapshot?
     private var store: StoreReader { sources.fleet.store }
 
-    init(sources: HealthSources, readiness: ReadinessCheck, writer: StoreWriter) {
+    init(sources: HealthSources, readiness: ReadinessCheck, writer: StoreWriter, turns: SiteTurns) {
+        self.turns = turns
         self.writer = writer
         (self.sources, self.readiness) = (sources, readiness)
     }

@@ -63,6 +63,7 @@ struct HealthText {
         case .tokenExpiring:
             "the token\(text(.token, " ")), which clients of \(subject) use, expires\(span(" in "))"
                 + (issue.number(.count).flatMap { $0 > 1 ? "; \($0) tokens are due" : nil } ?? "")
+        case .settingsNotApplied: "\(subject) has not applied its declared settings\(reason)"
         case .settingsInvalid: "\(subject) would not start with the settings on its disk\(reason)"
         case .siteVacant: "\(subject) was revoked, so its site has no server"
         case .contentBehind:
@@ -177,6 +178,7 @@ struct HealthText {
         case .restarting:
             "check its memory limit and power supply, and run 'journalctl -u holdfast' on it"
         case .tokenExpiring: extensionAdvice
+        case .settingsNotApplied: "correct the fleet file, and run 'meshctl fleet apply'"
         case .settingsInvalid: "run 'meshd --check' on it, and correct that before it restarts"
         case .siteVacant: "join a new server there; otherwise this notice ends after 30 days"
         case .contentBehind, .contentFailed:

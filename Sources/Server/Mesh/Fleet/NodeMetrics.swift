@@ -64,7 +64,7 @@ private struct NodeMetrics {
         let codes: [HealthIssue.Code] =
             ServerReport.HealthCode.all.compactMap(\.code) + [
                 .revoked, .contentBehind, .contentFailed, .urlFailing, .requestsRefused,
-                .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid,
+                .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid, .settingsNotApplied,
             ]
         let activeCodes = Set(localHealth.issues.map(\.code))
         let states = HealthCheck.allCases.compactMap { check in

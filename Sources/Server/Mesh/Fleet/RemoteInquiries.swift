@@ -12,6 +12,8 @@ final class InquiryState: Sendable {
     /// Servers with an open inquiry. A second one would overwrite the first.
     let open = Mutex<Set<NodeID>>([])
     let logTail = Mutex<@Sendable () -> [String]>({ [] })
+    /// Nil in an embedded node, whose program chooses its settings.
+    let settings: Mutex<SettingsView?> = Mutex(nil)
     /// The export in progress, with the subject of the inquiry that continues it.
     let export: Mutex<(subject: String, rest: DiscardExport)?> = Mutex(nil)
 }
@@ -118,6 +120,7 @@ package struct RemoteInquiries: Sendable {
                 case .why: try MeshJSON.encode(try await fleet.why(subject))
                 case .discovery: try MeshJSON.encode(try await fleet.discovery())
                 case .logs: try MeshJSON.encode(logLines)
+                case .settings: try MeshJSON.encode(try fleet.settings())
                 case .rights: try MeshJSON.encode(try await RightsService(writer: writer).site())
                 case .discarded: try MeshJSON.encode(try DiscardTransfer(fleet).chunk(for: subject))
                 case .releaseRights:

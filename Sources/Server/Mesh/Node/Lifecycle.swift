@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshRuntime
 internal import Synchronization
 
 /// Collects the reasons for which a node stops: a failure, its departure, or a restart.
@@ -16,6 +17,7 @@ final class Lifecycle: Sendable {
 
     private let clock: NodeClock
     private let restart = Mutex<Urgency?>(nil)
+    private let launch: Mutex<SettingsLaunch> = Mutex(SettingsLaunch())
     private let hasLeft = Atomic<Bool>(false)
     private let firstFailure = Mutex<(any Error)?>(nil)
 
@@ -37,6 +39,13 @@ final class Lifecycle: Sendable {
     func leave() { hasLeft.store(true, ordering: .relaxed) }
 
     func requestRestart() { restart.withLock { $0 = .now } }
+
+    func requestRestart(with next: SettingsLaunch) {
+        launch.withLock { $0 = next }
+        requestRestart()
+    }
+
+    var nextLaunch: SettingsLaunch { launch.withLock { $0 } }
 
     /// Does nothing while `restart(_:after:)` is changing files, so the caller has to repeat it.
     func requestRestartWithoutWaiting() { restart.withLockIfAvailable { $0 = .now } }

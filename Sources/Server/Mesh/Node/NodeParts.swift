@@ -33,6 +33,7 @@ final class NodeParts: Sendable {
     let queryEngine: QueryEngine
     let sources: FleetSources
     let readiness: ReadinessCheck
+    let turns: SiteTurns
     let fleet: FleetService
     let shards: ShardService
     let activity: ActivityService
@@ -77,13 +78,16 @@ final class NodeParts: Sendable {
         readiness = ReadinessCheck(
             storage: storage, store: store.reader, disk: disk, health: health, engine: engine,
             clock: clock)
+        turns = SiteTurns(
+            writer: store.writer, engine: engine, readiness: readiness, lifecycle: lifecycle,
+            clock: clock)
         fleet = FleetService(
             sources: HealthSources(
                 fleet: sources, monitor: health, recovery: storage.recoveryStatus,
                 localStateFailure: storage.localStateFailure, dataDirectory: directory,
                 clock: clock,
                 clients: clients),
-            readiness: readiness, writer: store.writer)
+            readiness: readiness, writer: store.writer, turns: turns)
         shards = ShardService(
             store: store.reader, sources: sources,
             handOver: HandOverReceiver(

@@ -30,7 +30,9 @@ struct NodeRunner: Sendable {
             logger: parts.logger)
     }
 
-    func run(ready: @escaping @Sendable (_ port: Int) async -> Void) async throws {
+    func run(settings: SettingsAgent? = nil, ready: @escaping @Sendable (_ port: Int) async -> Void)
+        async throws
+    {
         do { try parts.runtime.start(observers: observers()) } catch {
             let willRestart: Bool = requestRestartIfRecoverable()
             await shutDown(network: nil)
@@ -57,6 +59,9 @@ struct NodeRunner: Sendable {
                 }
             }
             addBackgroundTasks(to: &tasks)
+            if var settings {
+                tasks.addTask(executorPreference: store.reader.readers) { await settings.run() }
+            }
             if configuration.discovery { tasks.addTask { await network.followInterfaces() } }
             tasks.addTask { await ready(network.port) }
             await Ticker(
@@ -155,6 +160,9 @@ struct NodeRunner: Sendable {
         settings.seeds = addresses(ofSeeds: store.reader.identity.seeds)
         settings.configuredSeeds = addresses(ofSeeds: configuration.seeds)
         if configuration.isMetered { settings.tuning.meteredPingInterval = configuration.keepAlive }
+        if configuration.provesUplink {
+            settings.tuning.ownUplinkUntil = parts.clock.now.advanced(by: SettingsTrial.timeout)
+        }
         let host = ServerHost(
             network: network, identity: parts.identity, fleet: fleetRecorder,
             departure: parts.departureState, logger: logger)
@@ -202,6 +210,7 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) {
             await parts.fleet.inquiries.respond(to: parts.changeHub)
         }
+        tasks.addTask(executorPreference: readers) { await parts.turns.run(parts.changeHub) }
         let reporter = IssueReporter(sources: parts.fleet.sources, readiness: parts.readiness)
         tasks.addTask { await reporter.run() }
         if let lease = store.reader.leasedStore {

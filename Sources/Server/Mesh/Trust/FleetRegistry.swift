@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshRuntime
 package import MeshAPI
 internal import MeshCore
 internal import MeshEngine
@@ -76,10 +77,22 @@ package struct FleetRegistry: Sendable {
             return isVisible ? .pending : .unknown
         }
         let isWaiting = status(\.seeds) == .applied && receipt?.keepsPreviousSeeds == true
-        return FleetChangesView.Server(
+        var view = FleetChangesView.Server(
             site: ticket.site, node: ticket.node, role: ticket.isCentral ? "central" : "edge",
             supported: !isOld, groups: server.certificate.groups, ticketGroups: ticket.groups,
             groupsStatus: status(\.groups), seedsStatus: isWaiting ? .unreached : status(\.seeds))
+        let settings: SettingsReceipt = try StatusRecords(writer).value(
+            of: server.certificate.node, at: ticket.site)
+        let wire: UInt8? = server.link?.wireVersion ?? server.facts.status.report?.wireVersion
+        if settings.version == SettingsReceipt.version(of: state.settings(of: server.certificate)) {
+            view.settingsStatus = FleetChangesView.Status(rawValue: settings.state.rawValue)
+            view.settingsReason = settings.reason
+        } else if isOld || wire ?? .max < LinkSpecification.idleVersion {
+            view.settingsStatus = .unsupported
+        } else {
+            view.settingsStatus = isVisible ? .pending : .unknown
+        }
+        return view
     }
 
     /// False for a server whose version is not known.

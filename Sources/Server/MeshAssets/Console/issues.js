@@ -35,6 +35,7 @@ const WORDS = {
   requests_slow: ["warn", "% responds slowly", SUPPORT],
   restarting: ["bad", "% keeps restarting", "Check its power cable, then call support."],
   token_expiring: ["warn", "Tills will soon lose access to %", "Ask support to extend the token."],
+  settings_not_applied: ["warn", "% could not use its new settings", "It keeps working. Tell support."],
   settings_invalid: ["warn", "% would not start again", "Keep it on, and call support."],
   content_behind: ["warn", "% shows outdated content", "Check its connection. If this stays, call support."],
   content_failed: ["bad", "New content failed on %", SUPPORT],

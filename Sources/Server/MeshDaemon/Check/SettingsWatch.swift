@@ -21,13 +21,11 @@ struct SettingsWatch: Sendable {
 
     init(source: SettingsSource, settings: Settings) {
         self.source = source
-        // Settings from a pipe cannot be read again.
-        let isRepeatable: Bool = source.file.map { Self.hash(of: $0) != nil } ?? true
         let named: [String?] = [
             source.file, settings.api.tls?.certificate, settings.api.tls?.key,
             settings.database.passwordFile,
         ]
-        paths = isRepeatable ? named.compactMap { $0 } : []
+        paths = source.isRepeatable ? named.compactMap { $0 } : []
         initial = paths.map(Self.hash)
     }
 

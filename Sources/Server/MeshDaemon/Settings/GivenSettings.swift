@@ -1,11 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshRuntime
+import MeshIdentity
+import Mesh
 import MeshReplication
 import FoundationEssentials
 
-/// The settings that flags, variables and the file give, in that order of precedence.
+/// The settings that flags, variables, the file and declarations give, in that order of precedence.
 struct GivenSettings {
     private(set) var byKey: [String: GivenSetting] = [:]
+    /// Those that do not come from declarations.
+    private(set) var local: [String: GivenSetting] = [:]
+    /// The declared values of this process, including those that local ones override.
+    private(set) var declared: [String: String] = [:]
+    private(set) var saved: SavedSettings = SavedSettings()
 
     /// - Parameter variables: the environment variables that are meant as settings.
     init(file: String?, variables: [String: String], flags: [String: String]) throws {
@@ -22,6 +30,28 @@ struct GivenSettings {
                 return try GivenSetting(setting, text: text, origin: "$\(name)")
             })
         if let file { try add(SettingsFile(path: file).read()) }
+        local = byKey
+    }
+
+    /// Adds the values of a launch, or else the last working ones from the data directory.
+    mutating func addDeclared(_ values: [String: String]?, credentials: String?) throws {
+        let directory = DataDirectory(
+            byKey["data"]?.text ?? DataGroup.defaultPath, credentials: credentials)
+        do { saved = try SavedSettings(in: directory) } catch {
+            // The running server gets them again from its store.
+            report("warning: ignoring \(SavedSettings.path(in: directory)): \(error)")
+        }
+        declared = SettingsRollout.accepted(values ?? saved.progress.working)
+        let origin: String = "the fleet file"
+        try add(
+            declared.map {
+                try GivenSetting(
+                    GivenSetting.setting(named: $0, origin: origin), text: $1, origin: origin)
+            })
+    }
+
+    static func firstName(in error: String, among names: Set<String>) -> Substring? {
+        error.split { $0.isWhitespace || ":,;()".contains($0) }.first { names.contains(String($0)) }
     }
 
     /// Adds the settings of one source. Those that were added earlier take precedence.
@@ -38,8 +68,8 @@ struct GivenSettings {
 
     /// Prefixes an error with the origin of the first given setting that it names.
     func locating(_ error: SettingsError) -> SettingsError {
-        let words = error.description.split { $0.isWhitespace || ":,;()".contains($0) }
-        guard let setting = words.lazy.compactMap({ byKey[String($0)] }).first else { return error }
+        let name: Substring? = Self.firstName(in: error.description, among: Set(byKey.keys))
+        guard let setting = name.flatMap({ byKey[String($0)] }) else { return error }
         return SettingsError("\(setting.origin): \(error)")
     }
 

@@ -12,6 +12,8 @@ struct Setting: Sendable {
         case bareFlag
         /// The value is a URL whose user name and password are never printed.
         case hasCredentials
+        /// The value may hold a secret, and is not shown to other servers.
+        case confidential
         /// The nodes of a development mesh cannot share one value.
         case perNode
     }

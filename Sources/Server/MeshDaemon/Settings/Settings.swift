@@ -18,27 +18,20 @@ struct Settings {
     let postgres: StoreFactory?
     let given: GivenSettings
 
-    /// The keys that a flag, a variable or the file sets.
+    /// The keys that a flag, a variable, the file or a declaration sets.
     var explicit: Set<String> { Set(given.byKey.keys) }
 
-    /// These name the configuration file, or are read by `meshctl` in the same shell.
-    private static let otherVariables: Set<String> = [
-        "MESH_CONFIG", "MESH_URL", "MESH_TOKEN_FILE", "MESH_AUTHORITY", "MESH_PASSPHRASE_FILE",
-        "MESH_CONTEXT", "MESH_KEYS",
-    ]
+    /// The value that each setting would have if nothing gave it, as far as that is known.
+    var defaults: [String: String] {
+        var defaults: [String: String] = Setting.byKey.compactMapValues(\.defaultText)
+        // This one depends on the ticket.
+        defaults["http.listen"] = api.isListenExplicit ? nil : api.listen
+        return defaults
+    }
 
-    /// Flags override the environment, which overrides the file. An unknown key is an error.
-    ///
-    /// - Parameter flags: what the command line gave, by key.
-    init(
-        file: String?, environment: [String: String], flags: [String: String],
-        postgres: StoreFactory?
-    ) throws {
+    init(_ given: GivenSettings, environment: [String: String], postgres: StoreFactory?) throws {
+        self.given = given
         self.postgres = postgres
-        let variables: [String: String] = environment.filter { name, _ in
-            name.hasPrefix("MESH_") && !Self.otherVariables.contains(name)
-        }
-        given = try GivenSettings(file: file, variables: variables, flags: flags)
         do {
             for group in Setting.groups {
                 for setting in group.settings {

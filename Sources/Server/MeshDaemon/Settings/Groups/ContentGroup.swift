@@ -22,7 +22,7 @@ enum ContentGroup: SettingGroup {
             help: "Seconds to wait for the site's other servers before activating a release."
         ) { $0.mesh.content.peerTimeout = .seconds($1) },
         .text(
-            "content.probe",
+            "content.probe", traits: [.confidential],
             help: "A shell command that checks a release. Exit code 0 means healthy."
         ) { $0.mesh.content.probe = $1 },
         .number(

@@ -6,6 +6,7 @@ import MeshHTTP
 
 /// The settings for the data directory, and for the ticket file with which a server joins a mesh.
 enum DataGroup: SettingGroup {
+    static let defaultPath: String = "/var/lib/mesh"
     private static let socketName: String = "/admin.sock"
     /// The admin socket's path must fit `sockaddr_un`.
     private static let pathBytesMax: Int = 107 - socketName.utf8.count
@@ -15,7 +16,7 @@ enum DataGroup: SettingGroup {
             "join.ticket",
             help: "A ticket file to join with on the first start. Ignored after that."
         ) { $0.joinTicket = $1 },
-        .text("data", default: "/var/lib/mesh", help: "The data directory.") { settings, path in
+        .text("data", default: defaultPath, help: "The data directory.") { settings, path in
             guard (1...pathBytesMax).contains(path.utf8.count) else {
                 throw SettingsError(
                     "data: the path must have 1 to \(pathBytesMax) bytes, because the admin socket is created in it"

@@ -13,7 +13,7 @@ enum StoreGroup: SettingGroup {
             help: "Allow a data directory on a volatile file system, such as tmpfs."
         ) { $0.mesh.allowVolatile = $1 },
         .text(
-            "store.url",
+            "store.url", traits: [.confidential],
             help: "Store records in PostgreSQL: postgresql://USER@HOST/DATABASE. Default: SQLite."
         ) { $0.database.url = $1 },
         .text("store.password.file", help: "A file with the password for store.url.") {

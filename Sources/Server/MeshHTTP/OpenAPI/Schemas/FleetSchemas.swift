@@ -148,7 +148,27 @@ enum FleetSchemas {
     }()
 
     /// The response to a diagnostic request that is forwarded to another server.
-    static let inquiryResult: Schema = ["anyOf": [status, diagnosis, discovery, logLines]]
+    static let inquiryResult: Schema = [
+        "anyOf": [status, diagnosis, discovery, logLines, settings]
+    ]
+
+    private static let settings: Schema = {
+        let entry: Schema = .object(
+            required: [
+                "name": .text("The setting."), "source": .text("Where its value comes from."),
+            ],
+            optional: [
+                "value": .text("The effective value, unless it may hold a secret."),
+                "declared": .text("The declared value, if it is not the effective one."),
+            ])
+        return .named(
+            "Settings",
+            .versioned(
+                required: [
+                    "status": .text("How far the declared settings are applied."),
+                    "settings": ["type": "array", "items": entry],
+                ], optional: ["reason": .text("Why they are not applied.")]))
+    }()
 
     private static let logLines: Schema = .named(
         "LogLines",

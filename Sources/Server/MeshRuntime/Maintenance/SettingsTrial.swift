@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Why declared settings are not in use.
+package struct SettingsFailure: Codable, Equatable, Sendable {
+    package let reason: String
+    /// Whether only the settings can be the cause, so that they are not tried again.
+    let isFinal: Bool
+
+    package init(_ reason: String, isFinal: Bool = false) {
+        self.reason = reason
+        self.isFinal = isFinal
+    }
+}
+
+/// What a server must show after a start with new settings, before it keeps them.
+package struct SettingsTrial: Codable, Equatable, Sendable {
+    package enum Condition: String, Codable, CaseIterable, Sendable {
+        case listening, ready, urls, neighbour
+        /// A shop reaches the centre, or the centre reaches a shop.
+        case wan
+        /// The server has its own link to the centre. The gateway's link would hide a wrong proxy.
+        case uplink
+
+        fileprivate var failure: SettingsFailure {
+            switch self {
+            case .listening: SettingsFailure("it did not open its ports")
+            case .ready: SettingsFailure("it did not become ready for clients")
+            case .urls: SettingsFailure("clients could not use its URLs", isFinal: true)
+            case .neighbour: SettingsFailure("it lost the other servers of its site")
+            case .wan: SettingsFailure("it lost the other sites")
+            case .uplink: SettingsFailure("it did not reach the centre")
+            }
+        }
+    }
+
+    enum Verdict: Equatable {
+        case open, passed
+        case failed(SettingsFailure)
+    }
+
+    /// This exceeds the minute for which a server may be catching up after a start.
+    package static let timeout: Duration = .seconds(90)
+    /// A server that crashes at once must not have kept its settings by then.
+    package static let durationMin: Duration = .seconds(3)
+
+    package private(set) var required: Set<Condition>
+
+    /// Requires what worked before and the changed settings can break. Links to other sites are
+    /// required even if they were down, because no correction could arrive without them.
+    init(changing names: some Collection<String>, _ facts: SettingsRollout.Facts) {
+        func changes(_ prefixes: String...) -> Bool {
+            names.contains { prefixes.contains(where: $0.hasPrefix) }
+        }
+        required = facts.met.intersection([.ready]).union([.listening])
+        if changes("http.listen", "http.urls", "http.hosts", "http.plaintext", "site."),
+            !facts.areURLsFailing
+        {
+            required.insert(.urls)
+        }
+        guard changes("mesh.", "discovery.") else { return }
+        if facts.met.contains(.neighbour) { required.insert(.neighbour) }
+        guard facts.hasWAN else { return }
+        required.insert(.wan)
+        if changes("mesh.proxy"), !facts.isCentral { required.insert(.uplink) }
+    }
+
+    func verdict(met: Set<Condition>, uptime: Duration) -> Verdict {
+        let unmet: Set<Condition> = required.subtracting(met)
+        guard let first: Condition = Condition.allCases.first(where: unmet.contains) else {
+            return uptime < Self.durationMin ? .open : .passed
+        }
+        return uptime < Self.timeout ? .open : .failed(first.failure)
+    }
+}
+
+/// What a server tells the process that replaces it. This is never stored, so a start after a
+/// crash or a power cut has the last working settings.
+package struct SettingsLaunch: Codable, Equatable, Sendable {
+    /// The declared settings to start with; nil for the last working ones.
+    package var values: [String: String]?
+    package var trial: SettingsTrial?
+    /// The outcome of the trial that has just ended.
+    package var failure: SettingsFailure?
+
+    package init(values: [String: String]? = nil, failure: SettingsFailure? = nil) {
+        self.values = values
+        self.failure = failure
+    }
+}

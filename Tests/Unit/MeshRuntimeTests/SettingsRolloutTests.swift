@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshReplication
+import Testing
+
+@testable import MeshRuntime
+
+@Suite struct `Declared settings` {
+    /// A server that restarts whenever its rollout says so.
+    private struct Server {
+        var declared: [String: String]
+        var facts: SettingsRollout.Facts = SettingsRollout.Facts()
+        var rollout: SettingsRollout = Self.start(.init(working: [:]), SettingsLaunch())
+        var uptime: Duration = .zero
+        var restarts: Int = 0
+        /// The conditions that fail while any declared setting is in use.
+        var broken: Set<SettingsTrial.Condition>
+
+        init(_ declared: [String: String], breaking broken: Set<SettingsTrial.Condition> = []) {
+            self.declared = declared
+            self.broken = broken
+            facts.met = Set(SettingsTrial.Condition.allCases)
+            facts.hasWAN = true
+            facts.hasTurn = true
+        }
+
+        var state: SettingsReceipt.State { rollout.receipt.state }
+
+        static func start(_ progress: SettingsRollout.Progress, _ launch: SettingsLaunch)
+            -> SettingsRollout
+        {
+            SettingsRollout(
+                progress, launch: launch, running: launch.values ?? progress.working,
+                local: ["content.keep"], defaults: ["log.level": "info"])
+        }
+
+        mutating func restart(_ launch: SettingsLaunch = SettingsLaunch()) {
+            rollout = Self.start(rollout.progress, launch)
+            uptime = .zero
+            restarts += 1
+        }
+
+        mutating func run(seconds: Int, every interval: Int = 1) {
+            for _ in 0..<seconds / interval {
+                var seen: SettingsRollout.Facts = facts
+                if !rollout.running.isEmpty { seen.met.subtract(broken) }
+                rollout.declare(declared, uptime: uptime)
+                switch rollout.step(seen, uptime: uptime) {
+                case .begin(let launch), .revert(let launch): restart(launch)
+                case .rest, .pause, .needTurn: uptime += .seconds(interval)
+                }
+            }
+        }
+    }
+
+    private let proxy: [String: String] = ["mesh.proxy": "http://proxy.example:3128"]
+    private let open: [String: String] = ["content.open": "true"]
+
+    @Test func `cost one restart, in the server's turn`() {
+        var server = Server(open)
+        server.facts.hasTurn = false
+        server.run(seconds: 20)
+        #expect(server.restarts == 0 && server.state == .waiting)
+        server.facts.hasTurn = true
+        server.run(seconds: 20)
+        #expect(server.restarts == 1 && server.state == .applied)
+        #expect(server.rollout.progress.working == open)
+    }
+
+    @Test func `cause no restart if they are defaults or overridden`() {
+        var server = Server(["log.level": "info", "content.keep": "9"])
+        server.run(seconds: 20)
+        #expect(server.restarts == 0 && server.state == .applied)
+    }
+
+    @Test(arguments: [
+        "content.probe", "data", "store.url", "http.tls.key", "of.a.later.version", "http.rate",
+    ])
+    func `apply without one that is forbidden, unknown or invalid`(name: String) {
+        var server = Server(["content.open": "true", name: "/bin/sh"])
+        server.run(seconds: 20)
+        #expect(server.rollout.running == open && server.state == .partial)
+        #expect(server.rollout.problem == "its version does not accept \(name)")
+    }
+
+    @Test func `hold no password, and their refusal does not quote one`() {
+        let error: SettingsError? = #expect(throws: SettingsError.self) {
+            try RemoteSettings.check(name: "mesh.proxy", value: "http://u:hunter2@proxy.example:1")
+        }
+        #expect(error?.description.contains("hunter2") == false)
+    }
+
+    @Test(arguments: [SettingsTrial.Condition.listening, .ready, .neighbour, .wan, .uplink])
+    func `are undone if they break something, until they are withdrawn`(
+        condition: SettingsTrial.Condition
+    ) {
+        var server = Server(proxy, breaking: [condition])
+        server.run(seconds: 100)
+        #expect(server.rollout.running.isEmpty && server.state == .failed && server.restarts == 2)
+        server.declared = [:]
+        server.run(seconds: 5)
+        #expect(server.state == .applied && server.rollout.problem == nil && server.restarts == 2)
+    }
+
+    @Test func `that lock clients out are tried once, and others ever more seldom`() {
+        var final = Server(["http.urls": "http://10.0.0.1:1"], breaking: [.urls])
+        var doubtful = Server(proxy, breaking: [.wan])
+        final.run(seconds: 86_400, every: 60)
+        doubtful.run(seconds: 86_400, every: 60)
+        #expect(final.restarts == 2)
+        #expect(doubtful.restarts == 2 * 7)
+    }
+
+    @Test func `pass later if the WAN happened to fail in their trial`() {
+        var server = Server(proxy, breaking: [.wan])
+        server.run(seconds: 100)
+        server.broken = []
+        server.run(seconds: 130)
+        #expect(server.state == .applied && server.rollout.running == proxy)
+    }
+
+    @Test func `need the WAN only if they concern links, and then pass as soon as it is back`() {
+        var server = Server(open)
+        server.facts.met.remove(.wan)
+        server.run(seconds: 10)
+        #expect(server.state == .applied)
+        server.declared = proxy
+        server.run(seconds: 590, every: 10)
+        #expect(server.state == .waiting && server.restarts == 1)
+        server.run(seconds: 10_800, every: 30)
+        #expect(server.state == .failed && server.rollout.running == open)
+        server.facts.met.insert(.wan)
+        server.run(seconds: 10)
+        #expect(server.state == .applied)
+    }
+
+    @Test(arguments: 1...3)
+    func `are tried again after a power cut, but not after the third`(cuts: Int) {
+        var server = Server(open)
+        for _ in 0..<cuts {
+            server.run(seconds: 4)
+            #expect(server.rollout.running == open)
+            server.restart()
+            #expect(server.rollout.running.isEmpty)
+        }
+        server.run(seconds: 600, every: 10)
+        #expect(server.state == (cuts < 3 ? .applied : .failed))
+    }
+
+    @Test func `are held back only by a neighbour's failure with the same change`() {
+        var first = Server(proxy.merging(["gateway.priority": "9"]) { $1 }, breaking: [.uplink])
+        first.run(seconds: 100)
+        var second = Server(proxy)
+        second.facts.neighbours = ["york/a": first.rollout.receipt]
+        second.run(seconds: 20)
+        #expect(second.state == .held && second.restarts == 0)
+        second.declared = ["mesh.proxy": "http://proxy.example:8080"]
+        second.run(seconds: 20)
+        #expect(second.state == .applied)
+    }
+}
