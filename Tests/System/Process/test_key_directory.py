@@ -114,6 +114,7 @@ class OutdatedCopy(Keys):
             "partition split": "hq --into=p1=127.0.0.1:1 --out-dir=tickets",
             "replace": "hq/centre --confirm=centre --out=ticket",
             "seeds set": "127.0.0.1:1",
+            "keys merge": "",
             "keys rotate": "secret --confirm=test",
         }
         warned = {
