@@ -61,8 +61,11 @@ struct PolicyEditor {
             return Console.report("'\(name)' already has this policy; nothing was signed")
         }
         let summary: String = new.summary(replacing: old.settings)
+        // Nothing is purged while policies conflict, so the period then counts as new.
+        var effective: PolicySettings = old.settings
+        if !heads.allSatisfy(old.hasSameEffect) { effective.retention = .forever }
         let findings: PolicyPreview.Findings = try await PolicyPreview(
-            name: name, old: old.settings, new: new
+            name: name, old: effective, new: new
         )
         .findings(from: client)
         let warnings: [String] = findings.warnings

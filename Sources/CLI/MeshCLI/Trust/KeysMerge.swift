@@ -55,7 +55,7 @@ struct KeysMerge: AsyncParsableCommand {
         try consent.require(own.name, to: "accept all of these rotations as yours")
         try folder.write(merged)
         try await client.install(merged, within: connection.timeout)
-        Console.report("in every other copy of the key directory, run: meshctl keys refresh")
+        Console.report("in every copy of the key directory, run: meshctl keys refresh")
     }
 
     private func showRotations(
