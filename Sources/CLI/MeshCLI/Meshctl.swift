@@ -71,7 +71,7 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
             CommandGroup(
                 name: "Fleet",
-                subcommands: [GroupCommand.self, SeedsCommand.self]),
+                subcommands: [GroupCommand.self, SeedsCommand.self, UpgradeCommand.self]),
             CommandGroup(name: "Scaling", subcommands: [PartitionCommand.self]),
             CommandGroup(
                 name: "Security",

@@ -122,7 +122,10 @@ package struct ContentWatch: Sendable {
             // The files are downloaded. The server is waiting to activate the release, or for the
             // health check after activation. `status.reason` is set if that check could not start.
             let awaitsHealthCheck = status.target == status.active
-            if awaitsHealthCheck, !status.reason.isEmpty { return nil }
+            // An upgrade always says what it waits for.
+            if awaitsHealthCheck, !status.reason.isEmpty, channel.name != UpgradeGate.channel {
+                return nil
+            }
             if let newestDue, status.target < newestDue.number { return nil }
             if newestDue == nil, !awaitsHealthCheck { return .scheduled }
             guard let idle else { return .unknown }

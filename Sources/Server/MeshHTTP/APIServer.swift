@@ -68,6 +68,14 @@ public struct APIConfiguration: Sendable {
 
     package var scheme: String { tls == nil ? "http://" : "https://" }
 
+    /// Where programs on this host reach the API; nil if it is off.
+    var localOrigin: String? {
+        guard let address: Address = address(for: .apps) else { return nil }
+        let host: String =
+            ["0.0.0.0": "127.0.0.1", "::": "::1"][address.bareHost] ?? address.bareHost
+        return "\(scheme)\(host.contains(":") ? "[\(host)]" : host):\(address.port)"
+    }
+
     var hasPagePort: Bool { usesPagePort == true && contentListen == nil && listen != nil }
 
     /// Whether published pages run on the console's origin.
@@ -149,6 +157,7 @@ public struct APIServer: Sendable {
         self.configuration = configuration
         self.logger = logger
         pages = PageOrigin(configuration: configuration, content: node.content)
+        node.content.setProbeOrigin(configuration.localOrigin)
         timeouts = ClientTimeoutLog(logger: logger)
         node.fleet.inquiries.serveLogs(from: configuration.logTail)
         limits = APILimits(requestsPerSecond: configuration.requestsPerSecond) { node.count($0) }

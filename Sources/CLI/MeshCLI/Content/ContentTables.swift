@@ -190,7 +190,7 @@ struct ContentStatus: AsyncParsableCommand {
     }
 
     /// What an operator should know about a release that is scheduled, staged or stopped.
-    private static func notes(
+    static func notes(
         on release: ReleaseView, of channel: String, _ schedule: ChannelSchedule
     ) -> [String] {
         let name = "\(channel) \(release.release)"

@@ -45,6 +45,8 @@ struct ReleaseSigner {
 
     private func rollback(from release: Release, to old: Release) -> Release? {
         guard old.manifest != release.manifest else { return nil }
+        // Installers refuse a rollback, because anybody could publish it.
+        guard release.channel != UpgradeGate.channel else { return nil }
         var result = old
         result.rollbackOf = old.number.version
         result.number = ReleaseNumber(

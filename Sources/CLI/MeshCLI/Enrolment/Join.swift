@@ -34,11 +34,14 @@ struct Join: ParsableCommand {
             site is offline, that command issues a one-time code to read out by phone.
             """)
     var sealed = false
+    @Flag(help: "Install the upgrades that the operator publishes, as root.")
+    var upgrades: Bool = false
     @Flag(help: "Do not start the service.") var noStart: Bool = false
 
     func run() throws {
         try Sodium.start()
         let directory = Target.dataPath(data)
+        if upgrades { try InstallerDirectory.requirePackagedHost(data: directory) }
         let bytes: [UInt8]
         if ticket == "-" {
             bytes = try SystemFile.standardInput.read()
@@ -63,6 +66,7 @@ struct Join: ParsableCommand {
             }
         }
         let isService = try Self.chownToOwner(directory)
+        if upgrades { try InstallerDirectory.enable(trusting: file.root) }
         let starts: Bool = isService && file.provisioning != nil && !noStart && Self.hasSystemd
         let start = isService ? "systemctl start holdfast" : "meshd --data \(directory)"
         Console.line(

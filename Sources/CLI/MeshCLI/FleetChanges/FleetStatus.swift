@@ -25,6 +25,7 @@ struct FleetStatus: AsyncParsableCommand {
         let node: String
         let settings: FleetChangesView.Status
         let reason: String?
+        let upgrade: UpgradeStatus.State?
 
         var name: String { "\(site)/\(node)" }
     }
@@ -36,17 +37,25 @@ struct FleetStatus: AsyncParsableCommand {
         let client: NodeClient = try connection.client()
         try await output.show {
             let fleet: FleetOverview = try await FleetOverview(client)
+            let upgrades: [String: UpgradeStatus.State] = try await UpgradeStatus.servers(client)
             let rows: [Row] = fleet.servers.map {
                 Row(
                     site: $0.site, node: $0.node, settings: $0.settingsStatus ?? .unknown,
-                    reason: $0.settingsReason)
+                    reason: $0.settingsReason, upgrade: upgrades["\($0.site)/\($0.node)"])
             }
             try output.list(rows, json: ["servers": rows], name: \.name) {
                 output.table(
-                    ["SERVER", "SETTINGS", "REASON"],
-                    rows.map { [$0.name, $0.settings.rawValue, $0.reason ?? "-"] })
+                    ["SERVER", "UPGRADE", "SETTINGS", "REASON"],
+                    rows.map {
+                        [
+                            $0.name, $0.upgrade?.rawValue ?? "-", $0.settings.rawValue,
+                            $0.reason ?? "-",
+                        ]
+                    })
             }
-            let isApplied: Bool = rows.allSatisfy { $0.settings == .applied }
+            let isApplied: Bool = rows.allSatisfy {
+                $0.settings == .applied && $0.upgrade ?? .installed == .installed
+            }
             return isApplied && !fleet.isPartial ? .success : ExitCode(2)
         }
     }

@@ -52,17 +52,20 @@ package struct ChannelRollout: Sendable {
     private var failure: Failure?
     private var offered: [Digest: Audience] = [:]
     private var isStarting = true
+    private var upgrade: UpgradeGate.Verdict?
 
     init(_ name: String, _ disk: StoredChannel, server: RolloutMember, settings: RolloutSettings) {
         (self.name, self.server, self.settings) = (name, server, settings)
         stored = disk.manifests
         damage = disk.damage
-        serving = ServingState(name, disk, hasProbe: settings.hasProbe)
+        serving = ServingState(
+            name, disk, hasProbe: settings.hasProbe && name != UpgradeGate.channel)
     }
 
     package var active: ReleaseNumber? { serving.active }
     package var activeManifest: Digest? { serving.manifest }
     package var downloading: Digest? { download?.manifest }
+    package var isUpgradeDue: Bool { upgrade?.isDue ?? false }
 
     /// Whether a formerly active release's files may still be served, for web pages that a browser
     /// loaded from that release and still has open.
@@ -111,6 +114,10 @@ package struct ChannelRollout: Sendable {
         serving.probed(run: run, outcome, at: now)
     }
 
+    mutating func consult(_ gate: UpgradeGate, at time: RolloutTime) {
+        upgrade = release(active).flatMap { gate.verdict(on: $0, in: catalog, at: time) }
+    }
+
     // MARK: Decisions
 
     /// - Parameter peers: the status of each other live server of the site, if it has reported one.
@@ -118,7 +125,7 @@ package struct ChannelRollout: Sendable {
         guard !isSwitching else { return [] }
         let now = time.monotonic
         if let failure, failure.retryAt <= now { self.failure = nil }
-        var effects = isStarting ? resume(at: time) : []
+        var effects = isStarting ? serving.forgetFailureWithoutProbe() + resume(at: time) : []
         if let active = release(serving.active), server.isOutsideGroup(of: active) {
             effects += serving.deactivate()
         }
@@ -319,6 +326,7 @@ package struct ChannelRollout: Sendable {
             return nil
         }
         let releaseMin = releaseMin
+        if let active, let upgrade { return status(active, upgrade.phase, reason: upgrade.reason) }
         // Nobody may rely on a release before its probe has passed.
         if let active, let probe = serving.probe {
             let reason =
@@ -327,7 +335,7 @@ package struct ChannelRollout: Sendable {
         }
         if let failed = serving.failedRelease, failed == releaseMin {
             let reason =
-                "the probe failed after release \(failed) was activated; publish a corrected release"
+                "the probe failed after release \(failed) was activated; publish a corrected release, or see 'probe_failed' in the log"
             guard let target, target.isDue else { return status(failed, .refused, reason: reason) }
             if serving.servesFailedRelease {
                 return status(target.release.number, .failed, reason: reason)

@@ -21,11 +21,13 @@ package struct ContentRollout: Sendable {
     private var sitePeers: [NodeID] = []
     private var coordinator = StageCoordinator()
     private var reporter = StatusReporter()
+    private var upgrades: UpgradeGate
 
     /// Starts from what is on disk. The first input must be all records that the server holds.
     package init(server: RolloutMember, settings: RolloutSettings, disk: [String: StoredChannel]) {
         self.server = server
         self.settings = settings
+        upgrades = UpgradeGate(version: settings.version)
         channels = [:]
         for (name, stored) in disk {
             channels[name] = ChannelRollout(name, stored, server: server, settings: settings)
@@ -61,9 +63,11 @@ package struct ContentRollout: Sendable {
             }
             effects += self[name].advance(at: time, peers: peerReports)
         }
+        upgrades.start(at: time.monotonic)
+        channels[UpgradeGate.channel]?.consult(upgrades, at: time)
         // The result of an activation follows at once, so the state in between is not reported.
         guard !channels.values.contains(where: { $0.isSwitching }) else { return effects }
-        let progress: [ChannelProgress] = names.compactMap { channels[$0]?.progress }
+        let progress: [ChannelProgress] = names.compactMap { channels[$0]?.progress?.asWritten }
         if reporter.shouldReport(progress, at: time.monotonic) { effects.append(.report(progress)) }
         return effects
     }
@@ -80,7 +84,8 @@ package struct ContentRollout: Sendable {
             let pending = pendingStages(at: time)
             let recorded = Set(pending.flatMap { self[$0.release.channel].catalog.decisions })
             let decisions = coordinator.decide(
-                pending, fleet: fleet, statuses: statuses, recorded: recorded, at: now)
+                pending, halts: upgradeHalts, fleet: fleet, statuses: statuses, recorded: recorded,
+                at: now)
             return decisions.map { .decide($0) }
         case .regrouped(let member):
             server = member
@@ -97,6 +102,7 @@ package struct ContentRollout: Sendable {
         case .activated(let name, let error): return self[name].activated(error: error, at: time)
         case .probed(let name, let run, let outcome):
             return self[name].probed(run: run, outcome, at: now)
+        case .installer(let checkIn): upgrades.receive(checkIn, at: now)
         case .reportFailed: reporter.failed(at: now)
         }
         return []
@@ -113,12 +119,26 @@ package struct ContentRollout: Sendable {
             if wasNumberTaken { return [.notice(channel: name, number, .duplicateNumber)] }
         case .retired(let name, let number): self[name].catalog.retire(number)
         case .decision(let decision): self[decision.channel].catalog.decisions.insert(decision)
-        case .status(let node, let progress): statuses[node] = progress
+        case .status(let node, let progress):
+            let read: [ChannelProgress] = progress.map(\.asRead)
+            statuses[node] = read
+            upgrades.observe(read, of: node)
         case .reset:
+            for node in statuses.keys { upgrades.observe([], of: node) }
             statuses = [:]
             for name in Array(channels.keys) { self[name].catalog.decisions = [] }
         }
         return []
+    }
+
+    /// A failed upgrade halts in any stage, because the servers of one stage install it in turn.
+    private var upgradeHalts: [StageDecision] {
+        guard server.isCoordinator, let catalog = channels[UpgradeGate.channel]?.catalog else {
+            return []
+        }
+        return Set(upgrades.failures.values).sorted().compactMap { catalog[$0]?.release }
+            .filter { !catalog.isHalted($0) }
+            .map { StageDecision(channel: $0.channel, release: $0.number, stage: nil) }
     }
 
     private func pendingStages(at time: RolloutTime) -> [(release: Release, stage: Int)] {

@@ -43,7 +43,8 @@ package struct ReleaseCatalog: Sendable {
 
     /// Whether a central server stopped the rollout after a failed probe.
     package func isHalted(_ release: Release) -> Bool {
-        release.stages.count > 1 && isDecided(nil, of: release)
+        (release.stages.count > 1 || release.channel == UpgradeGate.channel)
+            && isDecided(nil, of: release)
     }
 
     /// Whether a stage was ever opened. The first stage is open from the start.
@@ -56,6 +57,7 @@ package struct ReleaseCatalog: Sendable {
         guard let stage = release.stage(of: server.site, groups: server.groups) else {
             return false
         }
+        if release.channel == UpgradeGate.channel, isHalted(release) { return false }
         return stage == 0 || (isDecided(stage, of: release) && !isHalted(release))
     }
 

@@ -33,6 +33,8 @@ package enum RolloutInput: Sendable {
     case activated(channel: String, error: String?)
     /// The result of `RolloutEffect.probe`.
     case probed(channel: String, run: UInt64, ProbeOutcome)
+    /// The host's installer reported on the upgrade channel.
+    case installer(UpgradeGate.CheckIn)
     /// The status of a `RolloutEffect.report` could not be written.
     case reportFailed
 }
@@ -134,8 +136,11 @@ package struct RolloutSettings: Sendable {
     /// How long a server that is ready waits for the other servers of its site.
     package let peerTimeout: Duration
     package let hasProbe: Bool
+    /// The version of the running program.
+    let version: String
 
-    package init(keep: Int, peerTimeout: Duration, hasProbe: Bool) {
+    package init(keep: Int, peerTimeout: Duration, hasProbe: Bool, version: String = "") {
+        self.version = version
         self.keep = keep
         self.peerTimeout = peerTimeout
         self.hasProbe = hasProbe

@@ -46,6 +46,12 @@ struct ServingState: Sendable {
     /// Whether an older server version, which wrote no fallback marker, began the pending probe.
     var lacksFallbackMarker: Bool { probe != nil && fallback == nil }
 
+    /// Removing the probe from the settings withdraws its verdict.
+    mutating func forgetFailureWithoutProbe() -> [RolloutEffect] {
+        guard !hasProbe, failedRelease.take() != nil else { return [] }
+        return [.mark(channel: channel, .refused, nil)]
+    }
+
     mutating func assume(fallback: ReleaseNumber?) { self.fallback = fallback }
 
     mutating func activate(_ release: Release) -> [RolloutEffect] {

@@ -21,11 +21,11 @@ struct StageCoordinator: Sendable {
     ///
     /// - Parameter recorded: the decisions and votes that have been written.
     mutating func decide(
-        _ pending: [(release: Release, stage: Int)], fleet: [RolloutMember],
+        _ pending: [(release: Release, stage: Int)], halts: [StageDecision], fleet: [RolloutMember],
         statuses: [NodeID: [ChannelProgress]], recorded: Set<StageDecision>, at now: Instant
     ) -> [StageDecision] {
         var healthy: [StageDecision: Instant] = [:]
-        var decisions: [StageDecision] = []
+        var decisions: [StageDecision] = halts
         // The fleet always includes this server, so an empty list means that it could not be read.
         for (release, stage) in pending where !fleet.isEmpty {
             let (channel, number) = (release.channel, release.number)
@@ -41,7 +41,8 @@ struct StageCoordinator: Sendable {
                 // Only a failed probe halts the rollout. Other failures, such as a full disk, say
                 // nothing about the release and merely delay the stage.
                 if reports.contains(where: { $0?.phase == .refused && $0?.target == number }) {
-                    decisions.append(StageDecision(channel: channel, release: number, stage: nil))
+                    let halt = StageDecision(channel: channel, release: number, stage: nil)
+                    if !decisions.contains(halt) { decisions.append(halt) }
                 } else if reports.isEmpty {
                     if vote != nil { decisions.append(approval) }
                 } else if reports.allSatisfy({ Self.hasVerified(number, $0) }) {

@@ -77,8 +77,7 @@ package struct SettingFormat: Sendable {
     }
 
     package static let hours: Self = matching(.text, "a time window, such as 22:00-06:00") {
-        let ends: [Substring] = $0.split(separator: "-")
-        return ends.count == 2 && ends.allSatisfy(isTimeOfDay) && ends[0] != ends[1]
+        DailyWindow($0) != nil
     }
 
     static let hosts: Self = Self(
@@ -113,9 +112,4 @@ package struct SettingFormat: Sendable {
         refusal: { key, _ in
             "\(key): expected http://HOST:PORT; set a proxy with a password on the server itself"
         })
-
-    private static func isTimeOfDay(_ text: Substring) -> Bool {
-        let parts: [UInt8] = text.split(separator: ":").compactMap { UInt8($0) }
-        return text.utf8.count == 5 && parts.count == 2 && parts[0] < 24 && parts[1] < 60
-    }
 }

@@ -49,6 +49,7 @@ final class ContentQueue: Sendable {
     private let isTickQueued = Atomic<Bool>(false)
     private let isReloadQueued: Atomic<Bool> = Atomic(false)
     private let probeCommand: String?
+    let probeOrigin: Mutex<String?> = Mutex(nil)
     private let connections: LinkTable
     private let clock: NodeClock
     private let queue = DispatchQueue(label: "mesh.content")
@@ -158,10 +159,13 @@ final class ContentQueue: Sendable {
         case .probe(let channel, let number, let run):
             guard let probeCommand else { return }
             DispatchQueue.global().async {
-                let outcome = ProbeCommand.run(
+                let (outcome, error) = ProbeCommand.run(
                     probeCommand,
-                    environment: ["MESH_CHANNEL": channel, "MESH_RELEASE": "\(number)"])
-                self.perform { $0.submit(.probed(channel: channel, run: run, outcome)) }
+                    on: number, of: channel, origin: self.probeOrigin.withLock { $0 })
+                self.perform {
+                    $0.probeErrors[channel] = error
+                    $0.submit(.probed(channel: channel, run: run, outcome))
+                }
             }
         case .compute(let delta, let reader):
             DispatchQueue.global().async {

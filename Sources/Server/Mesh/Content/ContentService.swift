@@ -9,6 +9,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
+internal import Synchronization
 
 package enum ContentError: Error, Hashable {
     case refused(String)
@@ -29,6 +30,9 @@ package struct ContentService: Sendable {
     package static let transferBytesMax = 8 << 20
 
     let queue: ContentQueue
+
+    /// Tells probes where this host reaches the HTTP API.
+    package func setProbeOrigin(_ origin: String?) { queue.probeOrigin.withLock { $0 = origin } }
 
     // MARK: Reading
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshContent
+internal import MeshCore
 
 /// How this node stores and downloads content, that is, published releases of files.
 public struct ContentSettings: Sendable {
@@ -25,8 +26,7 @@ public struct ContentSettings: Sendable {
     /// Whether a time of day, as `hh:mm`, is within `hours`.
     func allowsDownload(at time: String) -> Bool {
         guard let hours else { return true }
-        return hours.from <= hours.to
-            ? (hours.from..<hours.to).contains(time) : time >= hours.from || time < hours.to
+        return DailyWindow(from: hours.from, to: hours.to).contains(time)
     }
 
     /// Creates the default settings for a directory.

@@ -38,6 +38,8 @@ struct ContentWorker {
     private(set) var meters: [String: DownloadMeter] = [:]
     private(set) var events = Counters<NodeEvent>()
     var wallClock = ContentClock()
+    /// The error of each channel's latest probe.
+    var probeErrors: [String: String] = [:]
     private var repairs: ContentRepairs
     private var servedTrees: [Digest: ServedTree] = [:]
     private var scrubber: ContentScrubber
@@ -65,7 +67,8 @@ struct ContentWorker {
             server: server,
             settings: RolloutSettings(
                 keep: settings.keep, peerTimeout: settings.peerTimeout,
-                hasProbe: settings.probe != nil), disk: contentStore.storedChannels)
+                hasProbe: settings.probe != nil, version: meshVersion),
+            disk: contentStore.storedChannels)
         refreshServed()
     }
 
@@ -154,7 +157,7 @@ struct ContentWorker {
         case .notice(let channel, let number, let notice):
             if notice == .activated { refreshServed() }
             if let event = notice.event { events.add(event) }
-            notice.log(number, of: channel, to: logger)
+            notice.log(number, of: channel, probeError: probeErrors[channel], to: logger)
         }
         return nil
     }
@@ -170,7 +173,7 @@ struct ContentWorker {
 
     mutating func refreshServed() {
         var served: [String: ServedChannel] = [:]
-        for (name, channel) in rollout.channels {
+        for (name, channel) in rollout.channels where name != UpgradeGate.channel {
             served[name] = ServedChannel(
                 name, channel, contentStore: contentStore, trees: servedTrees)
         }

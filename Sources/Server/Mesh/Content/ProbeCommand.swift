@@ -1,24 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
-internal import MeshBasics
 internal import MeshContent
 internal import MeshProcess
 
 /// Runs the operator's health check of a newly activated release. Exit code 0 means that it passed.
 enum ProbeCommand {
-    /// Blocks until the command ends. It gets SIGTERM after 20 s, and SIGKILL 5 s later.
-    static func run(_ command: String, environment: [String: String]) -> ProbeOutcome {
-        let all = ProcessInfo.processInfo.environment.merging(environment) { $1 }
-        let arguments = ["timeout", "-k", "5", "20", "/bin/sh", "-c", command]
+    /// Blocks until the command ends, or for 20 s.
+    ///
+    /// - Parameter origin: where this host reaches the HTTP API; nil if that is off.
+    static func run(
+        _ command: String, on number: ReleaseNumber, of channel: String, origin: String?
+    ) -> (outcome: ProbeOutcome, error: String?) {
+        var environment: [String: String] = ProcessInfo.processInfo.environment
+        environment["MESH_CHANNEL"] = channel
+        environment["MESH_RELEASE"] = "\(number)"
+        environment["MESH_CHANNEL_URL"] = origin.map { "\($0)/content/\(channel)/" }
         do {
-            let null = try SystemFile("/dev/null", for: .update)
-            let code: Int32 = try Subprocess(
-                "/usr/bin/timeout", arguments: arguments, environment: all,
-                streams: [0: null, 1: null, 2: null]
-            ).wait()
+            let result = try TimedCommand(
+                ["/bin/sh", "-c", command], seconds: 20, environment: environment, captured: [2])
+            if result.code == 0 { return (.passed, nil) }
+            let error: String = result.output.isEmpty ? result.failure : result.output
             // `timeout` exits with 125 if it could not fork.
-            return code == 0 ? .passed : code == 125 ? .notRun : .failed
-        } catch { return .notRun }
+            return (result.code == 125 ? .notRun : .failed, error)
+        } catch { return (.notRun, "\(error)") }
     }
 }

@@ -13,10 +13,13 @@ extension RolloutEffect.Notice {
         }
     }
 
-    func log(_ number: ReleaseNumber, of channel: String, to logger: Logger) {
-        let metadata: Logger.Metadata = [
+    func log(_ number: ReleaseNumber, of channel: String, probeError: String?, to logger: Logger) {
+        var metadata: Logger.Metadata = [
             "content.channel": "\(channel)", "content.release": "\(number)",
         ]
+        if let probeError, self == .probeFailed || self == .probeNotRun {
+            metadata["error"] = "\(probeError)"
+        }
         switch self {
         case .activated: logger.log(.releaseActive, "Activated a release", metadata: metadata)
         case .activatedEarly:

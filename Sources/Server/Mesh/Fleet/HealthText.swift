@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
+internal import MeshContent
 internal import MeshHealth
 
 /// The English text of a health issue. All such text is in this file. The helpers `text` and `span`
@@ -66,6 +67,8 @@ struct HealthText {
         case .settingsNotApplied: "\(subject) has not applied its declared settings\(reason)"
         case .settingsInvalid: "\(subject) would not start with the settings on its disk\(reason)"
         case .siteVacant: "\(subject) was revoked, so its site has no server"
+        case .contentBehind where isUpgrade, .contentFailed where isUpgrade:
+            "\(subject) has not installed the upgrade\(reason)"
         case .contentBehind:
             "\(subject) is behind with\(release) and serves \(issue.text(.active) ?? "nothing")\(reason)"
         case .contentFailed: "\(subject) cannot serve\(release)\(reason)"
@@ -182,7 +185,7 @@ struct HealthText {
         case .settingsInvalid: "run 'meshd --check' on it, and correct that before it restarts"
         case .siteVacant: "join a new server there; otherwise this notice ends after 30 days"
         case .contentBehind, .contentFailed:
-            "run: meshctl content status\(text(.channel, " "))"
+            "run: meshctl \(isUpgrade ? "upgrade status" : "content status" + text(.channel, " "))"
         case .diskStalled, .diskReadOnly: "run 'dmesg' on it; the disk may need replacing"
         case .certificateExpiring, .certificateExpired:
             "at the centre, run: meshctl site renew-certificates"
@@ -338,6 +341,7 @@ struct HealthText {
 
     private var reason: String { text(.reason, ": ") }
 
+    private var isUpgrade: Bool { issue.text(.channel) == UpgradeGate.channel }
     private var release: String { text(.channel, " ") + text(.release, " ") }
 
     private var port: String { issue.number(.port).map { " \($0)" } ?? "" }

@@ -38,6 +38,12 @@ struct ChannelResource {
         return try .json(VerifyView(chunks: chunks, damaged: damaged))
     }
 
+    func checkIn(_ call: Call) async throws -> Response {
+        let report = try call.request.json(
+            UpgradeReport.self, members: ["release", "phase", "reason"])
+        return try .json(try await UpgradeService(content, fleet).checkIn(report))
+    }
+
     private static func view(
         _ report: ChannelReport, _ assessed: AssessedContent, counting ranges: [SiteRange]
     ) -> ChannelView? {
@@ -74,6 +80,13 @@ struct ChannelResource {
 }
 
 extension ChannelResource {
+    private static let upgradeReport: Schema = .object(
+        [
+            "release": .text("The newest release that the installer has handled."),
+            "phase": .text("How far its installation is."),
+            "reason": .text("Why it waits or has failed."),
+        ], required: [], isClosed: true)
+
     static let routes: [Route] = [
         .polled(
             "/v1/content",
@@ -93,6 +106,13 @@ extension ChannelResource {
             permission: .operatorGrant(.write), placement: .local,
             responses: [.ok()],
             handler: .task { try await $0.channels.verify($1) }),
+        Route(
+            .POST, "/v1/upgrade",
+            summary: "Report the installer's state, and learn which upgrade is due.",
+            permission: .adminSocket, placement: .local, traits: [.unaudited],
+            body: .json(upgradeReport),
+            responses: [.ok()],
+            handler: .task { try await $0.channels.checkIn($1) }),
     ]
 }
 

@@ -2,11 +2,21 @@
 
 package import MeshAPI
 
-/// The turn in which an installer may stop a server. Both calls need the admin socket.
-package struct TurnClient: Sendable {
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+/// The requests of a host's installer of upgrades. They need the admin socket.
+package struct InstallerClient: Sendable {
     private let node: NodeClient
 
     package init(_ node: NodeClient) { self.node = node }
+
+    package func checkIn(_ report: UpgradeReport) async throws -> UpgradeOffer {
+        try await node.send("POST", "/v1/upgrade", body: Array(try MeshJSON.encode(report)))
+    }
 
     /// Repeat this every few seconds until the turn is granted.
     package func requestTurn() async throws -> TurnView {

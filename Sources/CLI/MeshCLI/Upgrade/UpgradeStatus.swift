@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshAPI
+import MeshClient
+import MeshContent
+
+struct UpgradeStatus: AsyncParsableCommand {
+    enum State: String, Encodable {
+        case installed, waiting, failed
+    }
+
+    private struct Server: Encodable {
+        let site: String
+        let node: String
+        let state: State
+        let detail: String?
+
+        var name: String { "\(site)/\(node)" }
+
+        init(_ server: ServerContentView, awaiting release: ReleaseView) {
+            site = server.site
+            node = server.node
+            let isInstalled: Bool = server.phase == .active && server.active == release.release
+            let hasFailed: Bool = server.phase == .failed && server.target == release.release
+            state = isInstalled ? .installed : hasFailed ? .failed : .waiting
+            if state != .waiting {
+                detail = server.reason
+            } else if server.reachable == false {
+                detail = "unreachable" + (server.reason.map { "; last report: \($0)" } ?? "")
+            } else if release.isHalted {
+                detail = server.reason ?? "halted"
+            } else {
+                detail =
+                    server.reason
+                    ?? (server.phase == .held ? "its stage has not opened" : "downloading")
+            }
+        }
+    }
+
+    private struct Rollout: Encodable {
+        var release: String?
+        var version: String?
+        var isHalted: Bool = false
+        var servers: [Server] = []
+
+        init(_ view: ContentView) {
+            guard let channel = view.channels.first(where: { $0.channel == UpgradeGate.channel }),
+                let latest = channel.releases.last
+            else { return }
+            release = latest.release
+            version = latest.message
+            isHalted = latest.isHalted
+            servers = ([channel.own] + channel.servers).map { Server($0, awaiting: latest) }
+                .sorted { $0.name < $1.name }
+        }
+    }
+
+    static let configuration = CommandConfiguration(
+        commandName: "status", abstract: "Show each server's progress with the newest upgrade.",
+        discussion: """
+            Exits with 0 if every server has it, 2 while one waits, and 3 if one has failed.
+
+            Example:
+              meshctl upgrade status --watch
+            """)
+
+    @OptionGroup var output: Output
+    @OptionGroup var connection: Connection
+
+    /// Each server's progress by `SITE/NAME`; empty if no upgrade was published.
+    static func servers(_ client: NodeClient) async throws -> [String: State] {
+        Rollout(try await client.content()).servers.reduce(into: [:]) {
+            $0[$1.name] = $1.state
+        }
+    }
+
+    func run() async throws {
+        let client: NodeClient = try connection.client()
+        try await output.show {
+            let view: ContentView = try await client.content()
+            let rollout = Rollout(view)
+            try output.list(rollout.servers, json: rollout, name: \.name) {
+                guard let version = rollout.version else {
+                    return Console.report("no upgrade has been published")
+                }
+                output.table(
+                    ["SERVER", "TARGET", "STATE", "DETAIL"],
+                    rollout.servers.map { [$0.name, version, $0.state.rawValue, $0.detail ?? "-"] })
+                for note in Self.notes(view) { Console.report(note) }
+            }
+            let states: Set<State> = Set(rollout.servers.map(\.state))
+            if rollout.isHalted || states.contains(.failed) { return ExitCode(3) }
+            return states.contains(.waiting) ? ExitCode(2) : .success
+        }
+    }
+
+    private static func notes(_ view: ContentView) -> [String] {
+        let schedule = ChannelSchedule(UpgradeGate.channel, in: view)
+        guard let latest = schedule.releases.last else { return [] }
+        return latest.isHalted
+            ? ["the rollout is halted; publish a corrected package, or the previous one"]
+            : ContentStatus.notes(on: latest, of: UpgradeGate.channel, schedule)
+    }
+}

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshTrust
+
+/// The installer's decisions about one release of the upgrade channel.
+///
+/// The installer saves this value before each step, and repeats the step after a power cut. Later
+/// versions read the saved form, so any new property must be optional.
+package struct Installation: Codable, Equatable, Sendable {
+    package enum Phase: String, Codable, Sendable {
+        case received
+        /// This host cannot install the package now, which says nothing about the package.
+        case blocked
+        /// The package is verified, and apt has its dependencies.
+        case prepared
+        case installing
+        case restoring
+        /// The previous version refuses to start, as it does once the new one has migrated the
+        /// data, so the new one is installed again.
+        case reinstating
+        case installed, failed
+
+        package var changesHost: Bool { [.installing, .restoring, .reinstating].contains(self) }
+    }
+
+    /// The result of installing a package and restarting the server.
+    package enum Outcome: Equatable, Sendable {
+        case healthy
+        /// The package manager gave up before it changed anything.
+        case untouched(String)
+        /// The package is incomplete or its programs do not run, so the server was not restarted.
+        case broken(String)
+        case exits
+        case unhealthy(String)
+    }
+
+    package enum Refusal: Error, Equatable {
+        case invalid(ReleaseError)
+        case otherChannel, retiredKeys, replay
+    }
+
+    private static let attemptsMax: Int = 3
+    private static let retrySeconds: Double = 900
+
+    package let release: String
+    package let version: String
+    package private(set) var phase: Phase = .received
+    package private(set) var reason: String = ""
+    package private(set) var previousVersion: String = ""
+    private var reachedCentre: Bool = false
+    private var mayHaveMigrated: Bool = false
+    private var attempts: Int = 0
+    private var blockedAt: Double = 0
+
+    package init(_ release: Release) {
+        self.release = release.number.description
+        version = release.message
+    }
+
+    /// Verifies a release from the server, which is not trusted, against the pinned root document.
+    package static func verify(
+        _ bytes: [UInt8], root: RootDocument, after last: Installation?
+    ) throws(Refusal) -> Release {
+        let signed: SignedRelease
+        do { signed = try SignedRelease(decoding: bytes, root: root) } catch {
+            throw .invalid(error)
+        }
+        guard signed.release.channel == UpgradeGate.channel else { throw .otherChannel }
+        guard signed.delegation.isTrusted else { throw .retiredKeys }
+        let floor: ReleaseNumber = last.flatMap { ReleaseNumber($0.release) } ?? .zero
+        guard signed.release.number >= floor, signed.release.rollbackOf == 0 else { throw .replay }
+        return signed.release
+    }
+
+    package var isFinished: Bool { phase == .installed || phase == .failed }
+
+    /// A new version that loses the centre could not be corrected from there.
+    package var needsCentre: Bool { phase == .installing && reachedCentre }
+
+    /// - Parameter now: seconds on the wall clock, which may also have been set back.
+    package func needsPreparing(at now: Double) -> Bool {
+        phase == .received || (phase == .blocked && abs(now - blockedAt) >= Self.retrySeconds)
+    }
+
+    /// Records that the host already has this version or a later one.
+    package mutating func skip() { enter(.installed) }
+
+    package mutating func wait(because reason: String = "") { enter(.prepared, reason) }
+
+    package mutating func block(because reason: String, at now: Double) {
+        enter(.blocked, reason)
+        blockedAt = now
+    }
+
+    package mutating func begin(replacing version: String, reachesCentre: Bool) {
+        enter(.installing)
+        previousVersion = version
+        reachedCentre = reachesCentre
+        attempts = 1
+    }
+
+    /// Records an interruption. One power cut is not the package's fault, but a package that keeps
+    /// taking the host down is given up.
+    package mutating func resume() {
+        guard phase == .installing else { return }
+        mayHaveMigrated = true
+        guard attempts < Self.attemptsMax else { return giveUp("was interrupted repeatedly") }
+        attempts += 1
+    }
+
+    /// The phase stays the same if the step must be repeated later.
+    package mutating func finishStep(_ outcome: Outcome, at now: Double) {
+        switch (phase, outcome) {
+        case (.installing, .healthy): enter(.installed)
+        case (.installing, .untouched(let cause)): block(because: cause, at: now)
+        case (.installing, .broken(let cause)): giveUp("is broken: \(cause)")
+        case (.installing, .exits):
+            mayHaveMigrated = true
+            giveUp("does not start")
+        case (.installing, .unhealthy(let cause)):
+            mayHaveMigrated = true
+            giveUp("is unhealthy: \(cause)")
+        case (_, .untouched), (.restoring, .broken): break
+        case (.restoring, .exits) where mayHaveMigrated: phase = .reinstating
+        case (.restoring, _): enter(.failed, "\(reason); restored \(previousVersion)")
+        case (.reinstating, _):
+            enter(.failed, "\(reason); it stays, because \(previousVersion) no longer starts")
+        default: break
+        }
+    }
+
+    /// Shortens the cause, so that the result of the restoration fits into a status record too.
+    private mutating func giveUp(_ cause: String) {
+        enter(.restoring, "\(version) \(cause.prefix(100))\(cause.count > 100 ? "..." : "")")
+    }
+
+    private mutating func enter(_ phase: Phase, _ reason: String = "") {
+        self.phase = phase
+        self.reason = reason
+    }
+}
+
+extension Installation.Refusal: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .invalid(let error): "the pinned keys do not verify the release: \(error)"
+        case .otherChannel: "the release belongs to another channel"
+        case .retiredKeys: "retired root keys authorised the release"
+        case .replay: "the release is a rollback, or older than one that the installer has seen"
+        }
+    }
+}

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshContent
+internal import MeshCore
+internal import MeshEngine
+internal import MeshIdentity
+internal import MeshMembership
+internal import MeshStore
+internal import MeshTrust
+
+/// Connects the host's installer to the rollout of the upgrade channel.
+package struct UpgradeService: Sendable {
+    private let queue: ContentQueue
+    private let engine: EngineHandle
+
+    package init(_ content: ContentService, _ fleet: FleetService) {
+        queue = content.queue
+        engine = fleet.sources.fleet.engine
+    }
+
+    package func checkIn(_ report: UpgradeReport) async throws -> UpgradeOffer {
+        let store: StoreReader = queue.store
+        let own: Certificate = store.fleetConfig.certificate
+        let declared: [String: String] = store.fleetConfig.state.effective(
+            "upgrades", site: own.ticket.site, node: own.ticket.node, groups: own.groups)
+        let standbys: StandbyCount? = try store.leasedStore?.standbys()
+        let neighbours: [NodeID] = await engine.snapshot().currentMembers.filter {
+            $0.site == own.ticket.site
+        }.map(\.node)
+        return try await queue.run { worker -> UpgradeOffer in
+            var checkIn = UpgradeGate.CheckIn()
+            checkIn.release = report.release.flatMap { ReleaseNumber($0) }
+            checkIn.phase = report.phase.flatMap(Installation.Phase.init(rawValue:)) ?? .received
+            checkIn.reason = report.reason ?? ""
+            checkIn.hours = declared["hours"]
+            checkIn.neighbours = Set(neighbours)
+            checkIn.hasStandby = standbys.map { $0.running > 0 || $0.expected > 0 } ?? false
+            worker.submit(.installer(checkIn))
+            let channel: ChannelRollout? = worker.rollout.channels[UpgradeGate.channel]
+            return UpgradeOffer(
+                release: channel?.active?.description, isDue: channel?.isUpgradeDue ?? false,
+                rootVersion: store.identity.root.version)
+        }
+    }
+}

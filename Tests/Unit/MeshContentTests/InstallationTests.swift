@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshContent
+
+@Suite struct `An upgrade's installation` {
+    private let channel: Channel
+
+    init() throws { channel = Channel(try TestMesh(), name: UpgradeGate.channel) }
+
+    private func release(_ version: UInt64) -> Release {
+        channel.release(version, channel: UpgradeGate.channel)
+    }
+
+    private func after(_ outcomes: Installation.Outcome...) -> Installation {
+        var installation = Installation(release(4))
+        installation.begin(replacing: "winter", reachesCentre: true)
+        for outcome in outcomes { installation.finishStep(outcome, at: 5000) }
+        return installation
+    }
+
+    private func verify(_ signed: SignedRelease, root: RootDocument? = nil) throws -> Release {
+        try Installation.verify(signed.encoded, root: root ?? channel.mesh.root, after: after())
+    }
+
+    @Test func `accepts only the channel's own keys`() throws {
+        #expect(try verify(channel.sign(release(6))) == release(6))
+        #expect(throws: Installation.Refusal.invalid(.belowThreshold(1, of: 2))) {
+            try verify(channel.sign(release(6), by: 1))
+        }
+        let menu = Channel(channel.mesh)
+        #expect(throws: Installation.Refusal.otherChannel) {
+            try verify(menu.sign(menu.release(6)))
+        }
+        let stranger = Channel(try TestMesh(name: "other"), name: UpgradeGate.channel)
+        #expect(throws: Installation.Refusal.invalid(.badSignature)) {
+            try verify(stranger.sign(release(6)))
+        }
+    }
+
+    @Test func `refuses keys that a root rotation has dropped`() throws {
+        let old: RootDocument = channel.mesh.root
+        let key: SigningKey = TestMesh.key(77, 7)
+        let rotated: RootDocument = try old.next(
+            created: 1, threshold: 1, roots: [key.publicKey.id], enrol: old.enrolKeys,
+            revoke: old.revokeKeys, allowlist: Allowlist([]), signers: channel.mesh.roots + [key])
+        #expect(throws: Installation.Refusal.retiredKeys) {
+            try verify(channel.sign(release(6)), root: rotated)
+        }
+    }
+
+    @Test func `refuses an older release and a pre-signed rollback`() throws {
+        var back: Release = release(5)
+        back.rollbackOf = 2
+        let rollback = try #require(channel.sign(release(4), rollback: back).rollback)
+        for signed in [channel.sign(release(2)), rollback] {
+            #expect(throws: Installation.Refusal.replay) { try verify(signed) }
+        }
+    }
+
+    @Test(arguments: [Installation.Outcome.exits, .broken("x"), .unhealthy("x")])
+    func `restores the previous package after a failure`(outcome: Installation.Outcome) {
+        #expect(after().needsCentre && !after(outcome).needsCentre)
+        #expect(after(outcome, .untouched("locked"), .broken("full")).phase == .restoring)
+        #expect(after(outcome, .healthy).phase == .failed)
+        #expect(after(outcome, .healthy).reason.hasSuffix("; restored winter"))
+    }
+
+    @Test func `keeps the new package only if it may have migrated the data`() {
+        #expect(after(.unhealthy("x"), .exits).phase == .reinstating)
+        #expect(after(.unhealthy("x"), .exits, .healthy).phase == .failed)
+        #expect(after(.broken("x"), .exits).phase == .failed)
+    }
+
+    @Test func `survives two power cuts, and blames the package for a third`() {
+        var installation: Installation = after()
+        for phase: Installation.Phase in [.installing, .installing, .restoring, .restoring] {
+            installation.resume()
+            #expect(installation.phase == phase)
+        }
+    }
+
+    @Test func `retries later if apt changed nothing, even with a clock that was set back`() {
+        let blocked: Installation = after(.untouched("locked"))
+        #expect([5899, 5900, 0].map(blocked.needsPreparing(at:)) == [false, true, true])
+    }
+
+    @Test func `needs a server that stays ready`() {
+        var watch = StartWatch(needsCentre: false)
+        let outcomes: [Installation.Outcome?] = [(0, 0), (1, 30), (1, 59), (1, 60), (3, 62)].map {
+            watch.observe(.ready(reachesCentre: false), restarts: $0.0, after: .seconds($0.1))
+        }
+        #expect(outcomes == [nil, nil, nil, .healthy, .exits])
+    }
+
+    @Test(arguments: [StartWatch.Observation.unready("hung"), .ready(reachesCentre: false)])
+    func `gives up on a server that hangs or has lost the centre`(seen: StartWatch.Observation) {
+        var watch = StartWatch(needsCentre: true)
+        let outcomes: [Installation.Outcome] = [0, 599, 600].compactMap { (seconds: Int) in
+            watch.observe(seen, restarts: 0, after: .seconds(seconds))
+        }
+        #expect(outcomes.map { after($0).phase } == [.restoring])
+    }
+}

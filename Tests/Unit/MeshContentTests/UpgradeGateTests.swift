@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshTesting
+import Testing
+
+@testable import MeshContent
+
+/// Each test starts a central server of version 0.4.0 that has a content probe and release 1.2.
+@Suite final class `An upgrade's rollout` {
+    private let name: String = UpgradeGate.channel
+    private let number: ReleaseNumber = ReleaseNumber(epoch: 1, version: 2)
+    private let neighbour: NodeID = TestMesh.bytes(2, 1)
+    private let channel: Channel
+    private var rollout: ContentRollout
+    private var now: Instant = Instant(nanoseconds: 0)
+
+    private var progress: ChannelProgress? { rollout.channels[name]?.progress }
+
+    init() throws {
+        channel = Channel(try TestMesh(), name: name)
+        var disk = StoredChannel()
+        disk.manifests = [.zero]
+        rollout = ContentRollout(
+            server: RolloutMember(
+                node: TestMesh.bytes(1, 1), site: "hq", groups: [], isCoordinator: true),
+            settings: RolloutSettings(
+                keep: 2, peerTimeout: .zero, hasProbe: true, version: "0.4.0"),
+            disk: [name: disk])
+        publish(2, version: "0.10.0")
+    }
+
+    @discardableResult
+    private func step(_ input: RolloutInput) -> [RolloutEffect] {
+        rollout.step(input, at: RolloutTime(monotonic: now, local: "2030-01-01T03:00"))
+    }
+
+    private func publish(_ number: UInt64, version: String, stages: [Stage] = []) {
+        var release: Release = channel.release(number, channel: name, stages: stages)
+        release.message = version
+        step(.records([.release(channel.sign(release))]))
+        step(.activated(channel: name, error: nil))
+    }
+
+    @discardableResult
+    private func isDue(
+        _ phase: Installation.Phase = .prepared, hours: String? = nil, hasStandby: Bool = false
+    ) -> Bool {
+        var checkIn = UpgradeGate.CheckIn()
+        checkIn.release = number
+        checkIn.phase = phase
+        checkIn.hours = hours
+        checkIn.neighbours = [neighbour]
+        checkIn.hasStandby = hasStandby
+        step(.installer(checkIn))
+        return rollout.channels[name]?.isUpgradeDue == true
+    }
+
+    /// Delivers the neighbour's status, and returns whether the rollout is halted for it.
+    @discardableResult
+    private func halts(on phase: ChannelProgress.Phase, _ reason: String) -> Bool {
+        let status = ChannelProgress(
+            channel: name, active: number, target: number, phase: phase, storedBytes: 1,
+            totalBytes: 1, reason: reason)
+        step(.records([.status(neighbour, [status])]))
+        return step(.tick(sitePeers: [], fleet: []))
+            .contains(.decide(StageDecision(channel: name, release: number, stage: nil)))
+    }
+
+    @Test(arguments: [
+        (Installation.Phase.installing, ChannelProgress.Phase.ready), (.installed, .active),
+        (.blocked, .failed), (.restoring, .refused), (.failed, .refused),
+    ])
+    func `reports the installer's verdict`(given: Installation.Phase, shown: ChannelProgress.Phase)
+    {
+        #expect(progress?.phase == .ready)
+        #expect(!isDue(given))
+        #expect(progress?.phase == shown)
+        #expect(!rollout.isBusy)
+    }
+
+    @Test func `begins only within the hours, and never beside a standby`() {
+        #expect(isDue() && isDue(hours: "22:00-03:01"))
+        #expect(!isDue(hours: "02:00-03:00") && progress?.phase == .ready)
+        #expect(!isDue(hours: "nights") && progress?.phase == .failed)
+        #expect(!isDue(hasStandby: true) && progress?.phase == .failed)
+    }
+
+    @Test func `waits for a neighbour that died while installing`() {
+        halts(on: .ready, "upgrade: installing")
+        now = now.advanced(by: .seconds(86_400))
+        #expect(!isDue())
+        halts(on: .active, "upgrade: ")
+        #expect(isDue())
+    }
+
+    @Test func `halts on a failure without stages, even before the centre says so`() {
+        #expect(!halts(on: .failed, "upgrade: the disk is full") && isDue())
+        #expect(halts(on: .refused, "upgrade: it does not start") && !isDue())
+    }
+
+    @Test(arguments: [ChannelProgress.Phase.active, .refused])
+    func `takes no verdict from a version without an installer`(phase: ChannelProgress.Phase) {
+        #expect(!halts(on: phase, ""))
+        #expect(rollout.statuses[neighbour]?.first?.phase == .failed)
+    }
+
+    @Test func `names a host without an installer, unless it was upgraded by hand`() {
+        now = now.advanced(by: .seconds(300))
+        step(.tick(sitePeers: [], fleet: []))
+        #expect(progress?.phase == .failed)
+        publish(4, version: "0.4.0")
+        #expect(progress?.phase == .active)
+    }
+
+    @Test func `yields to a later release until that is halted`() {
+        publish(4, version: "0.11.0", stages: [.sites(["york"]), .all])
+        #expect(!isDue())
+        let later = ReleaseNumber(epoch: 1, version: 4)
+        step(.records([.decision(StageDecision(channel: name, release: later, stage: nil))]))
+        #expect(isDue())
+    }
+}
