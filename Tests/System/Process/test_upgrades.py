@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The servers' part in an upgrade, and the content probe. Lab/test_installer.py runs the installer itself."""
+
+import json
+
+from harness import eventually
+
+
+def package(sandbox, version, name="holdfast"):
+    control = sandbox.path / f"{name}-{version}/DEBIAN/control"
+    control.parent.mkdir(parents=True)
+    control.parent.chmod(0o755)
+    control.write_text(f"Package: {name}\nVersion: {version}\nArchitecture: amd64\n")
+    sandbox.run("/usr/bin/dpkg-deb", "--build", f"{name}-{version}")
+    return f"{name}-{version}.deb"
+
+
+def check_in(server, phase, release="1.2", reason=""):
+    return server.admin("POST", "/v1/upgrade", {"release": release, "phase": phase, "reason": reason}).json()
+
+
+def status(centre):
+    return json.loads(centre.ctl("upgrade", "status", "-o", "json", check=False).stdout)
+
+
+def test_a_failed_upgrade_halts_the_fleet_and_a_good_one_opens_the_next_stage(sandbox, mesh):
+    centre, a, b = mesh.join("centre"), mesh.join("a", "york"), mesh.join("b", "york")
+    centre.start()
+    a.start(f"--mesh-seeds={centre.address}", "--content-probe=false", "--content-open=true")
+    b.start(f"--mesh-seeds={centre.address},{a.address}")
+    deb = package(sandbox, "90.1")
+    for wrong in (package(sandbox, "90.1", "other"), package(sandbox, "90.2", "holdfast-postgres"), deb, "keys/root"):
+        assert centre.ctl("upgrade", "publish", deb, wrong, check=False).returncode != 0
+    publish = ["upgrade", "publish", deb, "--stage=site:york", "--hold=0"]
+    assert [centre.ctl(*publish).stdout for _ in range(2)] == ["holdfast.upgrade 1.2\n"] * 2
+    eventually(lambda: [check_in(server, "prepared")["is_due"] for server in (a, b)] == [True, True], "the offer")
+    assert "release" not in check_in(centre, "prepared")
+    assert a.http("GET", "/content/holdfast.upgrade/holdfast_amd64.deb").status == 404
+    assert a.http("POST", "/v1/upgrade", {"release": "1.2", "phase": "failed"}).status == 403
+
+    check_in(a, "installing")
+    eventually(lambda: not check_in(b, "prepared")["is_due"], "b to wait for a")
+    check_in(a, "failed", reason="90.1 does not start")
+    eventually(lambda: status(centre)["is_halted"], "the halt")
+    assert not check_in(b, "prepared")["is_due"]
+    issue = "york/a has not installed the upgrade: 90.1 does not start"
+    eventually(lambda: issue in centre.ctl("sites", check=False).stdout, "the issue")
+
+    assert centre.ctl(*publish).stdout == "holdfast.upgrade 1.4\n"
+    for server in (a, b, centre):
+        check_in(server, "installed", "1.4")
+    eventually(lambda: centre.ctl("upgrade", "status", check=False).returncode == 0, "every stage")
+    assert len(status(centre)["servers"]) == 3
+    centre.ctl("upgrade", "publish", package(sandbox, "90.3"))
+    assert "no pre-signed rollback" in centre.ctl("content", "rollback", "holdfast.upgrade", check=False).stderr
+
+
+def test_a_probe_gets_its_url_and_logs_its_error_and_its_removal_clears_the_failure(sandbox, mesh):
+    server = mesh.join("centre")
+    server.start('--content-probe=curl -s --noproxy "*" "$MESH_CHANNEL_URL" >&2; false')
+    (sandbox.path / "web").mkdir()
+    (sandbox.path / "web/index.html").write_text("Gazpacho")
+    server.ctl("content", "publish", "web", "web")
+    server.wait_for_log("probe_failed")
+    log = server.log.read_text()
+    server.stop()
+    server.start()
+    assert ("Gazpacho" in log, server.ctl("content", "status", check=False).returncode) == (True, 0)
