@@ -1,11 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Logging
+import MeshReplication
 import Foundation
 import Mesh
 import Testing
 
 /// Operators filter logs by code, so the manual's table in Logs.md must match `LogCode`.
 @Suite struct `The reference of log codes` {
+    @Test func `the settings accept every part and level`() {
+        #expect(SettingFormat.logParts == LogCode.Subsystem.allCases.map(\.rawValue))
+        #expect(SettingFormat.logLevels == Logger.Level.allCases.map(\.rawValue))
+    }
+
     @Test func `lists every code with its level and subsystem`() throws {
         let repository = URL(filePath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent()

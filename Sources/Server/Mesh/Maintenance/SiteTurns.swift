@@ -104,7 +104,8 @@ package final class SiteTurns: Sendable {
             if state.held.map(wanted.contains) == false { state.held = nil }
             return wanted
         }
-        guard try !wanted.isEmpty || records.exist else { return }
+        let isIdle: Bool = wanted.isEmpty && queue.record.claim == nil
+        if isIdle, try !records.mayContain(where: { $0.claim != nil }) { return }
         var neighbours: [NodeID: TurnRecord] = [:]
         let snapshot: NodeSnapshot = await engine.snapshot()
         // The snapshot of a stopping node is empty, as if the site had no other server.

@@ -22,11 +22,12 @@ struct StatusRecords<Value: Codable & Equatable & Sendable>: Sendable {
 
     var own: Value { get throws { try value(of: store.identity.certificate.node, at: store.site) } }
 
-    /// Whether a server of this site has written a record.
-    var exist: Bool {
-        get throws {
-            try !store.list(scope, prefix: Array(prefix.utf8), after: nil, limit: 1).isEmpty
-        }
+    /// False only if no record of this site matches, whoever wrote it.
+    func mayContain(where matches: (Value) -> Bool) throws -> Bool {
+        let limit: Int = 256
+        let states = try store.list(scope, prefix: Array(prefix.utf8), after: nil, limit: limit)
+        return states.count == limit
+            || states.flatMap(\.versions).map(decode).contains(where: matches)
     }
 
     /// Versions that other servers wrote to a server's key are ignored.
@@ -35,7 +36,7 @@ struct StatusRecords<Value: Codable & Equatable & Sendable>: Sendable {
             try store.get(key(of: node), in: FleetChanges.receiptScope(of: site))?.versions ?? []
         return versions.filter { $0.dot.author.node == node }
             .max { $0.record.stamp < $1.record.stamp }
-            .flatMap { try? MeshJSON.decode(Value.self, from: Data($0.record.body)) } ?? empty
+            .map(decode) ?? empty
     }
 
     /// Writes this server's record, unless it is unchanged.
@@ -67,6 +68,10 @@ struct StatusRecords<Value: Codable & Equatable & Sendable>: Sendable {
             if await step() { subscription.wake() }
             do { try await Task.sleep(for: .milliseconds(250)) } catch { return }
         }
+    }
+
+    private func decode(_ version: StoredVersion) -> Value {
+        (try? MeshJSON.decode(Value.self, from: Data(version.record.body))) ?? empty
     }
 
     private func key(of node: NodeID) throws -> RecordKey { try RecordKey("\(prefix)\(node)") }
