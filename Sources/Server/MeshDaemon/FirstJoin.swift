@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Mesh
 import FoundationEssentials
 import Glibc
+import Mesh
 import MeshCrypto
 import MeshIdentity
 import MeshSetup

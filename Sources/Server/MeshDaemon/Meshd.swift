@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import ArgumentParser
 import FoundationEssentials
 import Glibc
 import Mesh
 import MeshBasics
 import MeshProcess
+import MeshReplication
 import MeshSetup
 import MeshStore
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshRuntime
 import FoundationEssentials
 import Glibc
 import Logging
@@ -10,6 +9,7 @@ import MeshCrypto
 import MeshHTTP
 import MeshIdentity
 import MeshProcess
+import MeshRuntime
 import MeshSQLite
 import MeshSetup
 import MeshStore

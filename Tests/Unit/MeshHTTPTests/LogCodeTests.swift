@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Logging
-import MeshReplication
 import Foundation
+import Logging
 import Mesh
+import MeshReplication
 import Testing
 
 /// Operators filter logs by code, so the manual's table in Logs.md must match `LogCode`.

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshRuntime
 package import MeshAPI
 internal import MeshCore
 internal import MeshEngine
@@ -9,6 +8,7 @@ internal import MeshIndex
 internal import MeshLink
 internal import MeshMembership
 internal import MeshReplication
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 

@@ -3,9 +3,9 @@
 import FoundationEssentials
 import Mesh
 import MeshBasics
+import MeshHTTP
 import MeshProcess
 import MeshReplication
-import MeshHTTP
 import MeshSetup
 
 /// `meshd --dev`: a throwaway mesh on loopback.

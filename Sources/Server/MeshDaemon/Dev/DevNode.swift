@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import MeshClient
 import MeshHTTP
+import MeshReplication
 import MeshSetup
 
 /// The name, addresses and settings of one node of a development mesh.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import FoundationEssentials
+import MeshReplication
 import MeshYAML
 
 /// A setting as a flag, a variable or a file gives it, converted to the setting's type.

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshRuntime
-import MeshIdentity
-import Mesh
-import MeshReplication
 import FoundationEssentials
+import Mesh
+import MeshIdentity
+import MeshReplication
+import MeshRuntime
 
 /// The settings that flags, variables, the file and declarations give, in that order of precedence.
 struct GivenSettings {

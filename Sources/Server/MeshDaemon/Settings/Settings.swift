@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import Logging
 import Mesh
 import MeshCore
 import MeshHTTP
+import MeshReplication
 
 /// The validated configuration of a node. Each `Setting` writes its value here.
 struct Settings {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import FoundationEssentials
 import MeshBasics
+import MeshReplication
 import MeshYAML
 
 /// Reads every setting of a YAML or JSON file, with its line. JSON is parsed as YAML.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import Glibc
 import Mesh
 import MeshRuntime
-import FoundationEssentials
 
 /// Where settings come from, kept so that a reload or a child process can read the same ones.
 struct SettingsSource: Sendable {

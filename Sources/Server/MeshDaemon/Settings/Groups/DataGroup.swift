@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import Mesh
 import MeshHTTP
+import MeshReplication
 
 /// The settings for the data directory, and for the ticket file with which a server joins a mesh.
 enum DataGroup: SettingGroup {

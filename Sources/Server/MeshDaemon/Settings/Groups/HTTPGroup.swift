@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import FoundationEssentials
 import Mesh
 import MeshHTTP
 import MeshIdentity
+import MeshReplication
 import MeshTrust
 
 /// The HTTP API. `APIConfiguration.refusal` checks that its addresses are safe.

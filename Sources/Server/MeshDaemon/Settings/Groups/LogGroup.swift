@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import Logging
 import Mesh
+import MeshReplication
 
 /// What is logged, and in which format.
 enum LogGroup: SettingGroup {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import FoundationEssentials
 import Mesh
 import MeshBasics
 import MeshCore
+import MeshReplication
 
 /// Links to peers, discovery, and the site's gateway and shared address.
 enum NetworkGroup: SettingGroup {

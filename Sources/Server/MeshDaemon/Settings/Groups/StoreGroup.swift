@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshReplication
 import Mesh
+import MeshReplication
 
 /// Where the records are stored.
 enum StoreGroup: SettingGroup {
