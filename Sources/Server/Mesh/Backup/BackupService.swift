@@ -15,7 +15,7 @@ package struct BackupService: Sendable {
     /// `sealed` names the storage key, and `keepers` lists the servers that escrow it.
     private static let identityFiles: Set = [
         "certificate", "root", "secrets", "seeds", "sealed", "keepers", "provisioning",
-        "ticket-tls.pem",
+        "ticket-tls.pem", "settings.json",
         RemoteStoreFiles.numberName,
     ]
     /// A service manager may supply these as credentials instead.
