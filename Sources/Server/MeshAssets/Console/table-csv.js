@@ -18,7 +18,8 @@ const BYTE_ORDER_MARK = "\ufeff";
  * @param {unknown} value
  */
 function encode(value) {
-  const text = cellText(value ?? "");
+  if (value === undefined || value === null) return "";
+  const text = cellText(value);
   const isNumber = numberText(value) || /^-\d+(\.\d+)?$/.test(text);
   const safe = !isNumber && /^[\s\x00-\x1f\x85]*[-=+@＝＋－＠]/.test(text) ? `'${text}` : text;
   return /[\x00-\x1f",;]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
