@@ -138,12 +138,12 @@ export function recordsView(page) {
     /** @type {Controls} */
     const controls = { state, change, type, select: (changes) => change({ ...FIRST_PAGE, ...changes }) };
     const { columns, fields } = source.shape(state);
+    const download = csv.button(state.columns);
     const watch = link(page.path, writeAddress({ ...state, live: live ? "" : "1" }));
     return [
       heading(
         name,
         [["Data", link(["data"])]],
-        csv.button(state.columns),
         h("a.button", { href: watch }, live ? "Stop watching" : "Watch live"),
         mayWrite(name) && h("a.button.primary", { href: link(["record", name], { site: state.site }) }, "New record"),
       ),
@@ -151,7 +151,7 @@ export function recordsView(page) {
       h(
         "section.card.table-card",
         { "aria-label": "Records" },
-        tools({ columns, fields, prefixes: source.prefixes, granted: source.grantFor(state), fleet }, controls),
+        tools({ columns, fields, prefixes: source.prefixes, granted: source.grantFor(state), fleet, download }, controls),
         csv.status(),
         body(columns, controls),
       ),
