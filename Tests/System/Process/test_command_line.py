@@ -160,3 +160,10 @@ def test_the_centre_lists_all_sites_and_warns_if_none_is_given(centre):
     rows = centre.ctl("list", "stock", "--site=*", "--limit=3").stdout.splitlines()
     assert [row.split()[:2] for row in rows] == [["SITE", "KEY"], ["hq", "soup"], ["hq", "tea"], ["york", "soup"]]
     assert set(centre.attempt("peers", "--site=*", "-o", "name").stdout.split()) == {"centre", "a"}
+
+
+def test_the_centre_lists_the_sessions_of_all_sites(centre):
+    shop = centre.add("a", "york")
+    link = shop.ctl("session", "pair", "--name=manager", f"--address=http://127.0.0.1:{shop.http_port}").stdout
+    name = shop.post("/v1/pair", {"code": link.strip().split("#pair=")[1]}).json()["name"]
+    centre.wait_for_output("session list --site=* -o name", f"york/{name}\n")

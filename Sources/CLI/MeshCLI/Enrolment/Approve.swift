@@ -46,7 +46,11 @@ struct Approve: AsyncParsableCommand {
 
     func run() async throws {
         try Sodium.start()
-        let folder: KeyDirectory = try keys.folder(for: connection)
+        if fingerprint != nil { return try await run(with: keys.folder(for: connection)) }
+        try await output.repeating { try await run(with: keys.unlockedFolder(for: connection)) }
+    }
+
+    private func run(with folder: KeyDirectory) async throws {
         var client: NodeClient = try connection.client()
         // An approval takes effect even while another shard is down.
         if fingerprint != nil { client = client.acceptingPartial }

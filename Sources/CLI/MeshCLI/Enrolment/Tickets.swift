@@ -79,7 +79,9 @@ struct TicketCommand: AsyncParsableCommand {
         @Flag(help: "Show only unused tickets.") var unused = false
         @OptionGroup var connection: Connection
 
-        func run() async throws {
+        func run() async throws { try await output.repeating(show) }
+
+        private func show() async throws {
             let tickets = try await IssuedTickets(
                 keys.unlockedFolder(for: connection), connection.client())
             let shown = tickets.all.filter { !unused || tickets.state(of: $0) == .unused }

@@ -5,7 +5,7 @@ import MeshClient
 
 struct Ask: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ask", abstract: "Show another server's status, diagnosis, settings or log.",
+        commandName: "ask", abstract: "Show another server's status, settings or log.",
         discussion: """
             The request travels over the mesh, so it also reaches servers behind NAT. Run it on a \
             central server.

@@ -69,16 +69,28 @@ struct SessionCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the sessions of paired phones.")
 
-        @OptionGroup var site: TokenCommand.Site
+        @Option(sitesOr: "the server's own site") var site: SiteSelection
         @OptionGroup var output: Output
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            let client = SessionClient(try connection.client())
-            try await output.show {
-                try show(try await client.list(site: site.site))
-                return .success
+            let client: NodeClient = try connection.client()
+            try await output.repeating { try show(try await sessions(at: client)) }
+        }
+
+        private func sessions(at node: NodeClient) async throws -> SessionsView {
+            let client: SessionClient = SessionClient(node)
+            guard site.isAll, try await node.status().role == "central" else {
+                return try await client.list(site: site.name)
             }
+            var all: [SessionView] = []
+            for name in try await node.sites().sites.map(\.site).sorted() {
+                for var session in try await client.list(site: name).sessions {
+                    session.name = "\(name)/\(session.name)"
+                    all.append(session)
+                }
+            }
+            return SessionsView(sessions: all)
         }
 
         private func show(_ view: SessionsView) throws {
