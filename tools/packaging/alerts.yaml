@@ -1,5 +1,5 @@
 # Alerts for Prometheus: rule_files: [/usr/share/holdfast/alerts.yaml]
-# Scrape the servers of the centre, at /metrics: they know how all sites are, also those that nobody can reach from outside.
+# Scrape only the central servers. The rules with a site label cover every site, also behind NAT; the others cover the scraped servers.
 groups:
   - name: holdfast
     rules:
@@ -23,11 +23,18 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.site }} lacks {{ $value }} records (meshctl sites {{ $labels.site }})"}
+      # These issues stop tills now. The manual's page "Issues and states" explains each code.
+      - alert: HoldfastSiteFailing
+        expr: >-
+          max by (site, code) (mesh_site_issues{code=~"disk_full|disk_stalled|disk_read_only|no_descriptors|locked|certificate_expired|url_failing|requests_refused|requests_slow|stock_stranded"})
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.site }}: {{ $labels.code }} (meshctl sites {{ $labels.site }})"}
       - alert: HoldfastSiteTrouble
-        expr: max by (site) (mesh_site_trouble) > 0
+        expr: max by (site, code) (mesh_site_issues{code!="away"})
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "Something is wrong at {{ $labels.site }} (meshctl sites {{ $labels.site }})"}
+        annotations: {summary: "{{ $labels.site }}: {{ $labels.code }} (meshctl sites {{ $labels.site }})"}
       - alert: HoldfastCertificateExpiry
         expr: min by (site) (mesh_site_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         for: 15m

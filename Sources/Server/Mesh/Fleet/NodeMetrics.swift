@@ -161,8 +161,15 @@ private struct NodeMetrics {
         let issues: [Metric.Sample] = HealthIssue.Code.allCases
             .filter { $0.check != nil || byCode[$0] != nil }
             .map { Metric.Sample(byCode[$0]?.count ?? 0, ("code", $0.rawValue)) }
+        let bySite: [Metric.Sample] = sites.flatMap { site in
+            Dictionary(grouping: site.issues, by: \.code.rawValue).sorted { $0.key < $1.key }
+                .map { Metric.Sample($0.value.count, ("site", site.site), ("code", $0.key)) }
+        }
         return [
             Metric("issues", .gauge, help: "Health issues of all observed sites.", samples: issues),
+            Metric(
+                "site_issues", .gauge,
+                help: "Health issues of a site by code; absent if there is none.", samples: bySite),
             gauge("site_servers", "Servers of a site.") { $0.servers.count },
             gauge("site_servers_alive", "Reachable servers of a site.") { $0.aliveCount },
             gauge("site_trouble", "Health issues of a site.") { $0.issues.count },
