@@ -58,7 +58,8 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(
                 name: "Monitoring",
                 subcommands: [
-                    Peers.self, Check.self, Why.self, Discovery.self,
+                    Peers.self, Check.self, Why.self, Discovery.self, Restart.self,
+                    SupportBundle.self,
                     DigestCommand.self, BridgeCommand.self,
                     IncidentsCommand.self,
                 ]),

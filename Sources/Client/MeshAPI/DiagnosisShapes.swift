@@ -72,6 +72,10 @@ public struct LogLinesView: Codable, Sendable {
     public var node: String
     /// The oldest first.
     public var lines: [String]
+    /// If the server has earlier lines, pass this as the parameter `before` to get them.
+    public var earlier: UInt64?
+    /// Why the lines may not survive a restart; nil if they are being saved.
+    public var notSaved: String?
 
     /// Creates a response.
     public init(node: String, lines: [String]) {

@@ -219,7 +219,8 @@ enum ErrorCatalog {
         .notImplemented: Entry(
             501, "Not implemented",
             meaning:
-                "The transfer coding is not `chunked`, or the storage backend cannot make backups."),
+                "The transfer coding is not `chunked`, the storage backend cannot make backups, or the server that was asked is too old."
+        ),
         .headTooLarge: Entry(
             431, "Headers too large", meaning: "The request headers are too large."),
         .internalError: Entry(

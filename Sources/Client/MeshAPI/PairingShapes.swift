@@ -41,6 +41,20 @@ package struct SessionsView: Codable, Sendable {
     package init(sessions: [SessionView]) { self.sessions = sessions }
 }
 
+/// What a server promises for a pairing code, of which it knows only the hash.
+package struct PairingOffer: Codable, Sendable {
+    package var session: SessionView
+    /// Where a phone may reach the server, with the likeliest first.
+    package var origins: [String]
+    package var linkSeconds: Int
+
+    package init(session: SessionView, origins: [String], linkSeconds: Int) {
+        self.session = session
+        self.origins = origins
+        self.linkSeconds = linkSeconds
+    }
+}
+
 /// The response to `POST /v1/pairings`.
 package struct PairingView: Codable, Sendable {
     package struct Link: Codable, Sendable {

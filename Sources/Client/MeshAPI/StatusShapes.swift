@@ -185,6 +185,8 @@ public struct StatusView: Codable, Sendable {
     public var issues: [IssueView]?
     /// The assessment of this server alone; nil from a server that predates it.
     public var health: HealthView?
+    /// Why its previous process ended; nil after the first start, or if that was not recorded.
+    public var lastExit: ExitView?
 
     /// A scope and its record counts.
     public struct ScopeView: Codable, Sendable {

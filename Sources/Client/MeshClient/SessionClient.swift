@@ -14,8 +14,9 @@ package struct SessionClient: Sendable {
 
     package init(_ node: NodeClient) { self.node = node }
 
-    package func pair(_ request: PairingRequest) async throws -> PairingView {
-        try await node.send("POST", "/v1/pairings", body: Array(try MeshJSON.encode(request)))
+    package func pair(_ request: PairingRequest, site: String?) async throws -> PairingView {
+        try await node.send(
+            "POST", "/v1/pairings" + Path.site(site), body: Array(try MeshJSON.encode(request)))
     }
 
     package func list(site: String?) async throws -> SessionsView {

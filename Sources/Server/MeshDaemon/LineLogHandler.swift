@@ -27,12 +27,14 @@ struct LineLogHandler: LogHandler {
     let levels: LogLevels
     let isJSON: Bool
     let journal: Journal?
+    let stored: ProcessLog
 
-    init(_ levels: LogLevels, isJSON: Bool, journal: Journal?) {
+    init(_ levels: LogLevels, isJSON: Bool, journal: Journal?, stored: ProcessLog) {
         logLevel = levels.lowest
         self.levels = levels
         self.isJSON = isJSON
         self.journal = journal
+        self.stored = stored
     }
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
@@ -48,35 +50,16 @@ struct LineLogHandler: LogHandler {
         guard levels.allows(event.level, of: LogCode(rawValue: name)) else { return }
         guard let suppressed = LogRate.admit(name, event.level) else { return }
         if suppressed > 0 { fields["left_out"] = "\(suppressed)" }
-        let sorted = fields.sorted { $0.key < $1.key }
-        let line = text(event, name, fields: sorted)
-        LogTail.add(line)
-        // `journalctl` shows only the message by default, so the fields are repeated in it.
-        let message = sorted.reduce("\(event.message)") { $0 + " \($1.key)=\($1.value)" }
-        LogWriter.submit { [journal, level = event.level] in
-            if journal?.write(message, level, code: name, fields: sorted) != true {
-                StandardStream.errors.write((line + "\n").utf8)
+        let entry: LogEntry = LogEntry(
+            event.level, code: name, message: "\(event.message)", fields: fields)
+        stored.append(entry)
+        LogWriter.submit { [journal, isJSON, level = event.level] in
+            // `journalctl` shows only the message by default, so the fields are repeated in it.
+            let message: String = entry.messageWithFields
+            if journal?.write(message, level, code: name, fields: entry.sortedFields) != true {
+                StandardStream.errors.write((entry.line(isJSON: isJSON) + "\n").utf8)
             }
         }
-    }
-
-    private func text(
-        _ event: LogEvent, _ code: String, fields: [(key: String, value: String)]
-    ) -> String {
-        let time = Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
-        guard isJSON else {
-            let start = "\(time) \(event.level.rawValue.uppercased()) \(code): \(event.message)"
-            return fields.reduce(start) { $0 + " \($1.key)=\($1.value)" }.visible
-        }
-        var object = [
-            "time": time, "level": event.level.rawValue, "code": code,
-            "message": "\(event.message)",
-        ]
-        for (key, value) in fields { object[key] = value }
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = .sortedKeys
-        let data = try? encoder.encode(object)
-        return String(decoding: data ?? Data(), as: UTF8.self).visibleJSON
     }
 }
 
@@ -110,21 +93,6 @@ enum LogRate {
             minute.written += 1
             defer { minute.suppressed = 0 }
             return minute.suppressed
-        }
-    }
-}
-
-/// Keeps the last lines of the log for remote diagnostics.
-enum LogTail {
-    private static let countMax = 500
-    private static let lines = Mutex<[String]>([])
-
-    static var all: [String] { lines.withLock { $0.suffix(countMax) } }
-
-    static func add(_ line: String) {
-        lines.withLock { lines in
-            if lines.count == 2 * countMax { lines.removeFirst(countMax) }
-            lines.append(line)
         }
     }
 }

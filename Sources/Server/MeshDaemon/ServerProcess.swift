@@ -23,16 +23,37 @@ struct ServerProcess {
 
     let source: SettingsSource
     let settings: Settings
+    private let log: ProcessLog
+
+    init(source: SettingsSource, settings: Settings) {
+        self.source = source
+        self.settings = settings
+        log = ProcessLog(isJSON: settings.isJSONLog)
+    }
 
     /// - Parameter ready: called once every port is open.
     func run(ready: @escaping @Sendable () -> Void = {}) async throws {
         let (levels, isJSON, journal) = (settings.logLevels, settings.isJSONLog, Journal())
-        LoggingSystem.bootstrap { _ in LineLogHandler(levels, isJSON: isJSON, journal: journal) }
+        LoggingSystem.bootstrap { _ in
+            LineLogHandler(levels, isJSON: isJSON, journal: journal, stored: log)
+        }
         defer { LogWriter.flush() }
         raiseFileLimit()
         // Install a provisional handler. PID 1 of a container ignores signals that have none, and a
         // server may wait here for its encryption key for days.
         ShutdownSignals.exitImmediately()
+        if settings.mesh.directory.isJoined {
+            log.open(
+                dataDirectory: settings.mesh.dataDirectory,
+                runtimeDirectory: settings.mesh.runtimeDirectory)
+        }
+        do { try await claimAndServe(ready: ready) } catch {
+            log.recordExit(error: error)
+            throw error
+        }
+    }
+
+    private func claimAndServe(ready: @escaping @Sendable () -> Void) async throws {
         // Check the database first, because identity files in an old format give no useful error.
         try settings.mesh.directory.checkDatabase()
         let claim = ServerClaim(
@@ -63,7 +84,6 @@ struct ServerProcess {
     /// Completes the API's settings with the defaults that the mesh was created with.
     private func apiConfiguration() throws -> APIConfiguration {
         var api: APIConfiguration = settings.api
-        api.logTail = { LogTail.all }
         let listeners: [Listener] = Listener.all(in: settings)
         try Sodium.start()
         // Opening the store explains a missing or corrupt root document, and ends the start.
@@ -98,9 +118,12 @@ struct ServerProcess {
         let node = try await settings.store.open(
             settings.mesh, api: settings.api, key: key, logger: logger)
         let api = APIServer(node: node, configuration: configuration, logger: logger)
+        let remote: RemoteProcess = RemoteProcess(node.fleet)
+        remote.serve(log) { [source] in await Self.mayRestart(with: source, logger) }
         let readiness = Readiness(expected: 1 + api.endpoints) {
             // A settings check that inherited a listener would block its port during a restart.
             Self.closeSocketsOnExec(except: inherited)
+            log.recordReady()
             ready()
             report("ready")
             ServiceManager.notifyReady()
@@ -128,6 +151,8 @@ struct ServerProcess {
         }
         try await service.run()
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
+        let isStopping: Bool = node.nextLaunch == nil || ShutdownSignals.wasReceived
+        log.recordExit(isStopping ? .stop : remote.isRestartRequested ? .restart : .reload)
         return node.nextLaunch
     }
 
@@ -138,17 +163,22 @@ struct ServerProcess {
         for await _ in await UnixSignalsSequence(trapping: .sighup) {
             // A further check could outlive the restart, and probe the ports that it needs.
             guard !node.needsRestart else { continue }
-            do {
-                try await ReloadCheck.run(source)
-                node.requestRestart()
-            } catch is CancellationError {
-                return
-            } catch {
-                logger.log(
-                    .settingsWrong,
-                    "Reload failed because the settings are invalid; keeping the current settings: \(error)"
-                )
-            }
+            if await mayRestart(with: source, logger) { node.requestRestart() }
+        }
+    }
+
+    private static func mayRestart(with source: SettingsSource, _ logger: Logger) async -> Bool {
+        do {
+            try await ReloadCheck.run(source)
+            return true
+        } catch is CancellationError {
+            return false
+        } catch {
+            logger.log(
+                .settingsWrong,
+                "Reload failed because the settings are invalid; keeping the current settings: \(error)"
+            )
+            return false
         }
     }
 

@@ -277,8 +277,10 @@ public struct APIServer: Sendable {
             let forwarder = ShardForwarder(resources: resources)
             node.shards.serve(ShardForwarder.topic) { try await forwarder.serve($0) }
             node.shards.serve(StaleSiteMonitor.topic, by: node.staleSites.serve)
+            resources.pairings.serveCentre()
         }
         defer {
+            if audience == .operators { resources.pairings.remote.serve(by: nil) }
             for topic in [ShardForwarder.topic, StaleSiteMonitor.topic] where audience == .operators
             {
                 node.shards.serve(topic, by: nil)

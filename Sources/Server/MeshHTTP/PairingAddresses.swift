@@ -6,7 +6,7 @@ internal import MeshHTTPServer
 
 /// Chooses the origins at which a phone may reach this server.
 struct PairingAddresses: Sendable {
-    private static let countMax: Int = 8
+    static let countMax: Int = 8
 
     /// What this server advertises to its site.
     let advertised: [String]

@@ -19,7 +19,7 @@ final class Resources: Sendable {
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
         ReleaseFilesResource.routes, ContentPassResource.routes, IncidentResource.routes,
         DiscardResource.routes, TurnResource.routes,
-        PairingResource.routes,
+        PairingResource.routes, InquiryResource.routes,
     ]
 
     private let node: MeshNode
@@ -83,6 +83,7 @@ final class Resources: Sendable {
         RightsResource(service: node.records.rights, remote: RemoteRights(node.fleet))
     }
     var turns: SiteTurns { node.turns }
+    var inquiries: InquiryResource { InquiryResource(fleet: node.fleet) }
     var incidents: IncidentService { node.records.incidents }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
@@ -111,7 +112,8 @@ final class Resources: Sendable {
     var tokens: TokenResource { TokenResource(tokens: node.trust.tokens) }
     var pairings: PairingResource {
         PairingResource(
-            service: node.trust.pairings, activity: node.activity, configuration: configuration,
+            service: node.trust.pairings, remote: RemotePairing(node.fleet),
+            activity: node.activity, configuration: configuration,
             sharedAddress: node.configuration.siteAddress)
     }
     var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }

@@ -200,6 +200,9 @@ class OneFleet(unittest.TestCase):
         self.assertEqual(self.p1.http("GET", f"/v1/records/orders/first?site={site}", None, self.token).status, 403)
         self.assertIn(b"first", self.p1.http("GET", f"/v1/changes?site={site}&follow=false").body)
         self.assertEqual(self.p1.admin("POST", f"/v1/ask/{site}/a").json()["site"], site)
+        self.assertIn(f'"name":"{site}/a"', self.p1.ctl("support-bundle", f"--site={site}").stdout)
+        pairing = self.p1.ctl("session", "pair", f"--site={site}", check=False)
+        self.assertIn(f"{site}/a: a phone cannot reach", pairing.stderr)
         self.assertEqual(self.p1.admin("GET", "/v1/why/a").json()["code"], "ambiguous")
         self.assertNotIn(f"@site/{site}", self.p1.http("GET", "/v1/status").body.decode())
 

@@ -14,8 +14,8 @@ import Testing
 /// only reads them. `.releaseRights` reassigns them, so it must not take effect long after it was
 /// sent.
 @Suite struct InquiryTests {
-    @Test(arguments: [Inquiry.Topic.releaseRights, .rights])
-    func `only a release of rights expires, after five minutes`(topic: Inquiry.Topic) async throws {
+    @Test(arguments: [Inquiry.Topic.releaseRights, .restart, .pairing, .rights])
+    func `only an action expires, after five minutes`(topic: Inquiry.Topic) async throws {
         let mesh = try TestMesh()
         let centre = mesh.identity("c", site: "hq", central: true)
         let store: Store = try mesh.store(centre)
@@ -26,6 +26,6 @@ import Testing
         store.writer.correctClock(by: -299_000)
         #expect(try inquiries.pending().count == 1)
         store.writer.correctClock(by: -301_000)
-        #expect(try inquiries.pending().isEmpty == (topic == .releaseRights))
+        #expect(try inquiries.pending().isEmpty == (topic != .rights))
     }
 }

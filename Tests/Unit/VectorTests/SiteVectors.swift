@@ -10,7 +10,7 @@ import Testing
 ///
 /// The numeric arguments of `replacing` are a byte to corrupt and the bytes that follow it. They
 /// change a grant's permission from 2 (add) to the undefined 4, an inquiry's topic from 2 (`why`)
-/// to the undefined 9, and a response's HTTP status from 200 to 100.
+/// to the undefined 99, and a response's HTTP status from 200 to 100.
 enum SiteVectors {
     static func write() throws {
         let grants = try ["orders:a:till-4/", "*:r"].map { try #require(AppGrant($0)) }
@@ -37,8 +37,8 @@ enum SiteVectors {
         try `The vectors`().writeValid(
             "inquiry", inquiry, "Asks why a server is out of sync with hq/centre.")
         try writeInvalid(
-            "inquiry", "topic", RecordVectors.replacing(inquiry, [2, 9], [9, 9]),
-            "Unknown topic 9.")
+            "inquiry", "topic", RecordVectors.replacing(inquiry, [2, 9], [99, 9]),
+            "Unknown topic 99.")
         let response = Inquiry.Response(number: 7, status: 200, body: Array("{}".utf8)).encoded
         try `The vectors`().writeValid("inquiry-answer", response, "A response with status 200.")
         try writeInvalid(

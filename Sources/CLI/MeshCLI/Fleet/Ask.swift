@@ -13,10 +13,15 @@ struct Ask: AsyncParsableCommand {
             Examples:
               meshctl ask shop1/a status
               meshctl ask shop1/a why orders
+              meshctl ask shop1/a logs --since 12h --level warning
             """)
 
     enum Topic: String, CaseIterable, ExpressibleByArgument {
         case status, why, discovery, logs, settings
+    }
+
+    enum Level: String, CaseIterable, ExpressibleByArgument {
+        case trace, debug, info, notice, warning, error, critical
     }
 
     @OptionGroup var output: Output
@@ -24,9 +29,19 @@ struct Ask: AsyncParsableCommand {
     @Argument(help: "What to show.") var question = Topic.status
     @Argument(help: "The subject of 'why'. By default, the server on which you run this.")
     var subject: String?
+    @Option(
+        duration: .seconds, in: 1...3650 * 86_400,
+        help: "With 'logs': all lines of at most this age, in seconds.")
+    var since: Int?
+    @Option(help: "With 'logs': all lines of at least this level.") var level: Level?
     @OptionGroup var connection: Connection
 
+    private var hasFilter: Bool { since != nil || level != nil }
+
     func validate() throws {
+        guard !hasFilter || question == .logs else {
+            throw ValidationError("only 'logs' takes --since and --level")
+        }
         guard subject == nil || question == .why else {
             throw ValidationError("only 'why' takes a subject")
         }
@@ -41,12 +56,23 @@ struct Ask: AsyncParsableCommand {
                 try Why.show(try await client.ask(server, "why", subject: subject), output)
             case .discovery: try Discovery.show(try await client.ask(server, "discovery"), output)
             case .settings: try (await client.ask(server, "settings") as SettingsView).show(output)
-            case .logs: try show(try await client.ask(server, "logs"))
+            case .logs: try show(try await log(from: client))
             }
         }
     }
 
+    private func log(from client: NodeClient) async throws -> LogLinesView {
+        guard hasFilter else { return try await client.ask(server, "logs") }
+        return try await client.explainingOldVersion {
+            try await DiagnosisClient(client).log(of: server, since: since, level: level?.rawValue)
+        }
+    }
+
     private func show(_ view: LogLinesView) throws -> ExitCode {
+        if view.earlier != nil {
+            Console.notice("there are earlier lines; select them with --since or --level")
+        }
+        if let reason = view.notSaved { Console.notice("a restart may lose this log: \(reason)") }
         if output.isTable || output.output == .name {
             for line in view.lines { Console.line(line) }
         } else {

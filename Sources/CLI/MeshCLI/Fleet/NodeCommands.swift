@@ -139,12 +139,12 @@ struct Status: AsyncParsableCommand {
 
     static func show(_ view: StatusView, _ output: Output) throws -> ExitCode {
         try output.document(view, names: [view.node]) {
-            table(view)
+            table(view, isWide: output.output == .wide)
         }
         return view.trouble.isEmpty ? .success : ExitCode(2)
     }
 
-    private static func table(_ view: StatusView) {
+    private static func table(_ view: StatusView, isWide: Bool) {
         let health: String? =
             Console.isTerminal ? HealthLabel.of(view.health).text : view.health?.summary
         let rows = [
@@ -178,6 +178,10 @@ struct Status: AsyncParsableCommand {
             ["", ""], rows + scopes + (Console.isTerminal ? addresses : []), noHeaders: true)
         for row in addresses where !Console.isTerminal {
             Console.line(row.joined(separator: "     "))
+        }
+        // A pipe keeps the released lines.
+        if let exit = view.lastExit, Console.isTerminal || isWide {
+            Console.paragraph("last exit, \(Console.date(exit.timeMs)): \(exit.detail)")
         }
         Console.problems(view.trouble, issues: view.issues)
     }

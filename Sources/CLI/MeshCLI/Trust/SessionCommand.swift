@@ -14,11 +14,11 @@ struct SessionCommand: AsyncParsableCommand {
             commandName: "pair",
             abstract: "Show a QR code that signs a phone in to the console, read-only.",
             discussion: """
-                The code works once, for five minutes, at the server that made it. If standard \
-                output is not a terminal, only the link is printed.
+                The code works once, for five minutes (15 for another site), at the server in the \
+                link. If standard output is not a terminal, only the link is printed.
 
                 Example:
-                  meshctl session pair --name manager --days 90
+                  meshctl session pair --site shop1 --name manager --days 90
                 """)
 
         @Option(help: "The start of the session's name. Default: phone.") var name: String?
@@ -28,18 +28,17 @@ struct SessionCommand: AsyncParsableCommand {
         var days: Int?
         @Option(help: "Where the phone reaches the server, as https://HOST:PORT.")
         var address: String?
+        @Option(oneSite: "The site at which the phone is; another needs the centre's admin socket.")
+        var site: String?
         @OptionGroup var connection: Connection
 
         func run() async throws {
             var request = PairingRequest()
             (request.name, request.days, request.url) = (name, days, address)
             request.allow = allow.isEmpty ? nil : allow
-            let client = SessionClient(try connection.client())
-            let pairing: PairingView
-            do { pairing = try await client.pair(request) } catch let problem
-                as Problem where problem.status == 404
-            {
-                throw Failure("this server's version cannot pair phones; upgrade it")
+            let client: NodeClient = try connection.client()
+            let pairing: PairingView = try await client.explainingOldVersion {
+                try await SessionClient(client).pair(request, site: site)
             }
             guard let link = pairing.links.first else {
                 throw Failure("the server's response contains no link")
@@ -55,7 +54,8 @@ struct SessionCommand: AsyncParsableCommand {
                 """)
             for other in pairing.links.dropFirst() {
                 let origin: Substring = other.url.prefix { $0 != "#" }.dropLast("/ui/".count)
-                Console.report("if the phone cannot open it, try --address \(origin)")
+                let remedy: String = site == nil ? "--address \(origin)" : other.url
+                Console.report("if the phone cannot open it, try \(remedy)")
             }
             if !session.persistent {
                 Console.report(

@@ -11,9 +11,16 @@ package struct Inquiry: Hashable, Sendable {
         case status = 1
         case why, discovery, logs
         case rights, releaseRights, discarded, settings
+        case logPage, restart, pairing
 
         /// The topics of `meshctl ask`, which needs only the permission to read.
         package static let diagnostics: [Topic] = [.status, .why, .discovery, .logs, .settings]
+
+        package var takesArguments: Bool { self == .logPage || self == .pairing }
+        /// Whether the request changes something, and so must not take effect much later.
+        package var isAction: Bool { [.releaseRights, .restart, .pairing].contains(self) }
+        /// Versions before 0.4 ignore a request with any other topic.
+        package var isKnownToAllVersions: Bool { rawValue <= Self.logs.rawValue }
 
         package var name: String { "\(self)" }
 
@@ -32,10 +39,13 @@ package struct Inquiry: Hashable, Sendable {
     package let topic: Topic
     /// What `why`, `releaseRights` or `discarded` is about; empty for the others.
     package let subject: String
+    /// A JSON object if the topic `takesArguments`, and otherwise empty.
+    package let arguments: [UInt8]
 
     /// - Parameter subject: At most 255 bytes.
-    package init(number: UInt64, _ topic: Topic, subject: String) {
+    package init(number: UInt64, _ topic: Topic, subject: String, arguments: [UInt8] = []) {
         (self.number, self.topic, self.subject) = (number, topic, subject)
+        self.arguments = arguments
     }
 
     package static func prefix(to target: NodeID) -> [UInt8] { Array("ask/\(target)/".utf8) }
@@ -51,7 +61,7 @@ package struct Inquiry: Hashable, Sendable {
         writer.u64(number)
         writer.u8(topic.rawValue)
         writer.short(subject.utf8)
-        return writer.bytes
+        return writer.bytes + arguments
     }
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
@@ -64,6 +74,7 @@ package struct Inquiry: Hashable, Sendable {
             throw .invalid("subject")
         }
         self.subject = subject
+        arguments = topic.takesArguments ? try reader.take(reader.left) : []
         try reader.finish()
     }
 

@@ -83,6 +83,7 @@ public struct FleetService: Sendable {
             addresses: fleet.addresses.map { AddressView($0) }, trouble: issues.map(\.line))
         view.issues = issues
         view.health = HealthView(assessment.localHealth)
+        view.lastExit = RemoteProcess(self).lastExit
         view.centre = ticket.shard?.centre
         view.centreReachable = fleet.isCentreReachable
         (view.unsent, view.unsentSeconds) = (fleet.unsent?.count, fleet.unsent?.seconds)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import FoundationEssentials
+internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
@@ -10,9 +12,8 @@ internal import MeshTrust
 struct Inquiries {
     /// The most requests that `pending` reads, including answered ones, whose records remain.
     private static let readMax: Int = 256
-    /// A request to release an unreachable server's rights (its part of each bounded counter)
-    /// expires at this age, which exceeds normal clock skew.
-    private static let releaseAgeMaxMilliseconds: UInt64 = 300_000
+    /// A request for an action expires at this age, which exceeds normal clock skew.
+    private static let actionAgeMaxMilliseconds: UInt64 = 300_000
 
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
@@ -63,7 +64,7 @@ struct Inquiries {
             else { return nil }
             let now: UInt64 = store.nowMs
             let age: UInt64 = now - min(now, version.record.stamp.milliseconds)
-            if inquiry.topic == .releaseRights, age > Self.releaseAgeMaxMilliseconds { return nil }
+            if inquiry.topic.isAction, age > Self.actionAgeMaxMilliseconds { return nil }
             // Only this server's own response counts, so a neighbour cannot suppress it.
             let reply = try response(of: own, to: requester, at: store.site)
             return reply?.number == inquiry.number ? nil : (requester, inquiry)
@@ -79,5 +80,19 @@ struct Inquiries {
     private func write(_ key: RecordKey, _ body: [UInt8], of site: String) async throws {
         let write = Write(.put, key, contentType: Inquiry.contentType, body: body)
         try await writer.write([write], in: Self.scope(of: site))
+    }
+}
+
+extension Inquiry {
+    init(_ topic: Topic, arguments: some Encodable) throws {
+        self.init(
+            number: .random(in: .min ... .max), topic, subject: "",
+            arguments: Array(try MeshJSON.encode(arguments)))
+    }
+
+    func decodeArguments<Value: Decodable>() throws -> Value {
+        do { return try MeshJSON.decode(Value.self, from: Data(arguments)) } catch {
+            throw Problem(.badJSON, "the arguments of \(topic.name) are malformed")
+        }
     }
 }

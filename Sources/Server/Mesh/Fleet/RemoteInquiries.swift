@@ -3,6 +3,7 @@
 internal import FoundationEssentials
 internal import MeshAPI
 internal import MeshCore
+internal import MeshMembership
 internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
@@ -14,6 +15,8 @@ final class InquiryState: Sendable {
     let logTail = Mutex<@Sendable () -> [String]>({ [] })
     /// Nil in an embedded node, whose program chooses its settings.
     let settings: Mutex<SettingsView?> = Mutex(nil)
+    let host: Mutex<RemoteProcess.Host?> = Mutex(nil)
+    let pairing: Mutex<RemotePairing.Handler?> = Mutex(nil)
     /// The export in progress, with the subject of the inquiry that continues it.
     let export: Mutex<(subject: String, rest: DiscardExport)?> = Mutex(nil)
 }
@@ -55,13 +58,33 @@ package struct RemoteInquiries: Sendable {
         guard subject.utf8.count <= 255 else {
             throw Problem(.badSubject, "the subject is longer than 255 bytes")
         }
-        let target = try await fleet.certificate(of: server)
-        if target.node == own.node { return await reply(to: topic, subject) }
+        let inquiry = Inquiry(number: .random(in: .min ... .max), topic, subject: subject)
+        return try await ask(inquiry, of: try await fleet.certificate(of: server))
+    }
+
+    /// Sends a request to any server, including this one.
+    func ask(_ inquiry: Inquiry, of target: Certificate) async throws -> Reply {
+        if target.node == store.identity.certificate.node {
+            let reply: Reply = await reply(to: inquiry)
+            finish(inquiry, status: reply.status)
+            return reply
+        }
         guard Inquiries.maySend(store.identity.certificate) else {
             throw Problem(.forbidden, "only a central server can query others; run this there")
         }
-        let inquiry = Inquiry(number: .random(in: .min ... .max), topic, subject: subject)
+        if !inquiry.topic.isKnownToAllVersions, let report = try await report(of: target.node),
+            report.predatesNewTopics
+        {
+            throw Problem(
+                .notImplemented,
+                "\(target.ticket.fullName) runs version \(report.softwareVersion), which is too old for this request; upgrade it"
+            )
+        }
         return try await exchange(inquiry, with: target)
+    }
+
+    private func report(of node: NodeID) async throws -> ServerReport.Content? {
+        try await FleetSnapshot(fleet.sources.fleet).engineState.reports.all[node]?.report.content
     }
 
     func exchange(_ inquiry: Inquiry, with target: Certificate) async throws -> Reply {
@@ -83,12 +106,17 @@ package struct RemoteInquiries: Sendable {
             }
             try await Task.sleep(for: Self.pollInterval)
         }
-        if inquiry.topic == .releaseRights {
+        if inquiry.topic.isAction {
             // Overwrite the request with a read-only one, or it could take effect minutes later.
             let harmless = Inquiry(number: inquiry.number, .rights, subject: "")
             try await Inquiries(writer: writer).send(harmless, to: target)
         }
-        throw Problem(.unanswered, "\(name) did not respond within 10 s (run: meshctl why \(name))")
+        let remark: String =
+            try await report(of: target.node)?.hasFailedDisk == true
+            ? ", because its disk takes no writes"
+            : inquiry.topic == .restart ? ", but may still restart" : ""
+        throw Problem(
+            .unanswered, "\(name) did not respond within 10 s\(remark) (run: meshctl why \(name))")
     }
 
     /// Answers the centre's inquiries until the task is cancelled, at most four times a second.
@@ -102,24 +130,35 @@ package struct RemoteInquiries: Sendable {
             for (requester, inquiry) in store.attempt(
                 "read the centre's queries", { try Inquiries(writer: writer).pending() }) ?? []
             {
-                let (status, body) = await reply(to: inquiry.topic, inquiry.subject)
+                let (status, body) = await reply(to: inquiry)
                 let response = Inquiry.Response(number: inquiry.number, status: status, body: body)
                 await store.attempt("respond to the centre's query") {
                     try await Inquiries(writer: writer).respond(to: requester, with: response)
+                    finish(inquiry, status: status)
                 }
             }
             try? await Task.sleep(for: .milliseconds(250))
         }
     }
 
-    private func reply(to topic: Inquiry.Topic, _ subject: String) async -> Reply {
+    /// Does what has to wait for the response.
+    private func finish(_ inquiry: Inquiry, status: UInt16) {
+        if inquiry.topic == .restart, status == 200 { RemoteProcess(fleet).beginRestart() }
+    }
+
+    private func reply(to inquiry: Inquiry) async -> Reply {
+        let subject: String = inquiry.subject
+        let process: RemoteProcess = RemoteProcess(fleet)
         do {
             let body =
-                switch topic {
+                switch inquiry.topic {
                 case .status: try MeshJSON.encode(try await fleet.statusView())
                 case .why: try MeshJSON.encode(try await fleet.why(subject))
                 case .discovery: try MeshJSON.encode(try await fleet.discovery())
-                case .logs: try MeshJSON.encode(logLines)
+                case .logs: try MeshJSON.encode(try process.page(LogQuery()))
+                case .logPage: try MeshJSON.encode(try process.page(inquiry.decodeArguments()))
+                case .restart: try MeshJSON.encode(try await process.admitRestart())
+                case .pairing: try MeshJSON.encode(try RemotePairing(fleet).reply(to: inquiry))
                 case .settings: try MeshJSON.encode(try fleet.settings())
                 case .rights: try MeshJSON.encode(try await RightsService(writer: writer).site())
                 case .discarded: try MeshJSON.encode(try DiscardTransfer(fleet).chunk(for: subject))
@@ -141,17 +180,18 @@ package struct RemoteInquiries: Sendable {
             )
         }
     }
+}
 
-    /// As many of the last log lines as fit into a reply.
-    private var logLines: LogLinesView {
-        var (lines, bytesLeft) = ([String](), Record.bodyBytesMax / 2)
-        let tail = fleet.inquiryState.logTail.withLock { $0 }
-        for line in tail().reversed() {
-            bytesLeft -= line.utf8.count
-            guard bytesLeft > 0 else { break }
-            lines.append(line)
-        }
-        return LogLinesView(
-            node: store.fleetConfig.certificate.ticket.node, lines: lines.reversed())
+extension ServerReport.Content {
+    /// Whether the server knows only the first four topics.
+    var predatesNewTopics: Bool {
+        softwareVersion.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([
+            0, 4,
+        ])
+    }
+
+    /// Such a server can store neither a request nor its response.
+    var hasFailedDisk: Bool {
+        !Set(healthCodes).isDisjoint(with: [.diskFull, .diskStalled, .diskReadOnly])
     }
 }

@@ -38,14 +38,11 @@ package struct RemoteRights: Sendable {
 
     /// Prefers a server that can respond, which needs a working disk and version 0.4 or later.
     private func responder(among running: [NodeID]) async throws -> NodeID? {
-        let failing: Set<ServerReport.HealthCode> = [.diskFull, .diskStalled, .diskReadOnly]
         let reports: ReportTable = try await inquiries.fleet.healthSnapshot().fleet.engineState
             .reports
         let able: NodeID? = running.first { node in
             guard let report = reports.all[node]?.report.content else { return false }
-            let version: [Int] = report.softwareVersion.split(separator: ".").compactMap { Int($0) }
-            return failing.isDisjoint(with: report.healthCodes)
-                && !version.lexicographicallyPrecedes([0, 4])
+            return !report.hasFailedDisk && !report.predatesNewTopics
         }
         return able ?? running.first
     }

@@ -18,7 +18,7 @@ internal import Synchronization
 /// the browser may store the session. Responses hide the mark with `dropLast()`.
 package final class PairingService: Sendable {
     private static let defaultLinkSeconds: Int = 300
-    private static let linkSecondsMax: Int = 900
+    package static let linkSecondsMax: Int = 900
     private static let codeBytes: Int = 20
 
     private let writer: StoreWriter
@@ -34,12 +34,20 @@ package final class PairingService: Sendable {
 
     private var tokens: SiteTokens { SiteTokens(store: store) }
 
-    /// Creates a code. `links` builds the URLs that carry it, and `isPersistent` says whether the
-    /// device's browser may store the session.
-    package func createCode(
-        _ request: PairingRequest, by access: Access, isPersistent: Bool,
-        links: (String) throws -> [PairingView.Link]
-    ) throws -> PairingView {
+    package static func newCode() -> (code: String, hash: [UInt8]) {
+        let code: String = Base32.encode(Sodium.random(codeBytes))
+        return (code, Blake2b.hash(Array(code.utf8)).bytes.array)
+    }
+
+    /// Makes a code valid at this server. `origins` finds where a device can use it, and
+    /// `isPersistent` says whether the device's browser may store the session.
+    package func offer(
+        _ request: PairingRequest, codeHash: [UInt8], by access: Access, isPersistent: Bool,
+        origins: () throws -> [String]
+    ) throws -> PairingOffer {
+        guard let hash = Bytes32(codeHash) else {
+            throw MeshError(.badToken, "the code's hash is malformed")
+        }
         let terms = try SessionTerms(
             request, by: access, isPersistent: isPersistent, suffix: Hex.encode(Sodium.random(3)),
             now: store.nowMs)
@@ -48,20 +56,19 @@ package final class PairingService: Sendable {
             throw MeshError(.badTTL, "link_seconds must be 1 to \(Self.linkSecondsMax)")
         }
         try tokens.requireCapacityForSession()
-        let code: String = Base32.encode(Sodium.random(Self.codeBytes))
         let session = SessionView(
             name: terms.name, allow: terms.grants.dropLast().map(\.text), expiresMs: terms.expires,
             pairedBy: terms.parent?.name, persistent: isPersistent)
-        let view = PairingView(session: session, links: try links(code), linkSeconds: seconds)
+        let offer = PairingOffer(session: session, origins: try origins(), linkSeconds: seconds)
         let existingSessions: [SessionMark] = try validTokens(ofSite: nil).compactMap {
             SessionMark(of: $0)
         }
         try pendingLinks.withLock {
             try $0.add(
-                terms, as: Blake2b.hash(Array(code.utf8)), lasting: .seconds(seconds),
+                terms, as: Digest(hash), lasting: .seconds(seconds),
                 existingSessions: existingSessions, now: clock.uptime)
         }
-        return view
+        return offer
     }
 
     /// Starts the session of a code. The code stays valid if the session cannot be stored.

@@ -31,14 +31,6 @@ struct FleetResource: Sendable {
         try .json(try service.digests(of: call.pathValues.first) { call.access.mayRead($0) })
     }
 
-    func queryRemote(_ call: Call) async throws -> Response {
-        let reply = try await service.inquiries.ask(
-            try call.subject(),
-            topic: call.request.parameter("question") ?? "status",
-            subject: call.request.parameter("subject"))
-        return Response(relaying: reply)
-    }
-
     func server(_ call: Call) async throws -> Certificate {
         try await service.certificate(of: try call.subject())
     }
@@ -80,24 +72,6 @@ extension FleetResource {
             parameters: [.site],
             responses: [.ok(FleetSchemas.peers)],
             build: { try await $0.fleet.peers($1) }),
-        Route(
-            .POST, "/v1/ask/\(rest: .server)",
-            summary: "Get the diagnostics of another server.",
-            permission: .operatorGrant(.read), placement: .serverOrCentral,
-            disk: .respondsDespiteFailure,
-            traits: [.unaudited],
-            parameters: [
-                .query(
-                    "question", "The kind of report to request.",
-                    schema: [
-                        "type": "string", "default": "status",
-                        "enum": .strings(Inquiry.Topic.diagnostics.map(\.name)),
-                    ]),
-                .query(
-                    "subject", "The subject of `why`.", schema: ["type": "string", "maxLength": 60]),
-            ],
-            responses: [.ok(FleetSchemas.inquiryResult)],
-            handler: .task { try await $0.fleet.queryRemote($1) }),
         .polled(
             "/v1/sites",
             summary: "List the sites, the least healthy first.",

@@ -14,36 +14,61 @@ struct PairingResource: Sendable {
     }
 
     let service: PairingService
+    let remote: RemotePairing
     let activity: ActivityService
     let configuration: APIConfiguration
     /// A link avoids the site's shared address, because no other server knows its code.
     let sharedAddress: String?
 
-    func offer(_ call: Call) throws -> Response {
+    func create(_ call: Call) async throws -> Response {
         try call.refuseCookie()
-        let request: PairingRequest = try call.request.json(
+        var request: PairingRequest = try call.request.json(
             PairingRequest.self, members: ["name", "allow", "days", "link_seconds", "url"])
+        let secret: (code: String, hash: [UInt8]) = PairingService.newCode()
+        let offer: PairingOffer
+        if let site = try Call.site(call.site), remote.isRemote(site) {
+            guard call.access.isAdmin else {
+                throw Problem.forbidden("only the admin socket manages another site's sessions")
+            }
+            // Somebody still has to send the link to the shop.
+            request.linkSeconds = request.linkSeconds ?? PairingService.linkSecondsMax
+            offer = try await remote.offer(request, codeHash: secret.hash, at: site)
+        } else {
+            let page: String? = call.request.headers[.origin].flatMap {
+                $0.hasSuffix("://" + call.request.authority) ? $0 : nil
+            }
+            offer = try localOffer(request, codeHash: secret.hash, by: call.access, page: page)
+        }
+        let links: [PairingView.Link] = try offer.origins.prefix(PairingAddresses.countMax).map {
+            origin in
+            // Browsers send no fragment, so the code reaches no log, proxy or Referer. `/ui/`
+            // redirects to `/ui`, which has a different opener policy. A page that opens the
+            // link cannot match both, so it loses its reference to the tab.
+            let url: String = "\(origin)/ui/#pair=\(secret.code)"
+            guard let rows = QRCode.rows(of: url) else {
+                throw Problem(.badHost, "the address is too long for a QR code")
+            }
+            return PairingView.Link(url: url, qr: rows)
+        }
+        return try .json(
+            PairingView(session: offer.session, links: links, linkSeconds: offer.linkSeconds),
+            status: .created)
+    }
+
+    /// The centre acts as the admin, because it may create this site's tokens in any case.
+    func serveCentre() {
+        remote.serve { try localOffer($0, codeHash: $1, by: .admin, page: nil) }
+    }
+
+    private func localOffer(
+        _ request: PairingRequest, codeHash: [UInt8], by access: Access, page: String?
+    ) throws -> PairingOffer {
         let own = OwnAddresses(configuration: configuration, virtualIP: sharedAddress)
         let addresses = PairingAddresses(
             advertised: own.advertisedURLs, names: configuration.acceptedHosts)
-        let page: String? = call.request.headers[.origin].flatMap {
-            $0.hasSuffix("://" + call.request.authority) ? $0 : nil
-        }
-        let view: PairingView = try service.createCode(
-            request, by: call.access, isPersistent: !configuration.sharesOrigin
-        ) { code in
-            try addresses.origins(wanted: request.url, page: page).map { origin in
-                // Browsers send no fragment, so the code reaches no log, proxy or Referer. `/ui/`
-                // redirects to `/ui`, which has a different opener policy. A page that opens the
-                // link cannot match both, so it loses its reference to the tab.
-                let url: String = "\(origin)/ui/#pair=\(code)"
-                guard let rows = QRCode.rows(of: url) else {
-                    throw Problem(.badHost, "the address is too long for a QR code")
-                }
-                return PairingView.Link(url: url, qr: rows)
-            }
-        }
-        return try .json(view, status: .created)
+        return try service.offer(
+            request, codeHash: codeHash, by: access, isPersistent: !configuration.sharesOrigin
+        ) { try addresses.origins(wanted: request.url, page: page) }
     }
 
     func redeem(_ call: Call) async throws -> Response {
@@ -69,10 +94,11 @@ extension PairingResource {
         Route(
             .POST, "/v1/pairings",
             summary: "Create a single-use link that starts a read-only session on a phone.",
-            permission: .operatorGrant(.read), placement: .local,
+            permission: .operatorGrant(.read), placement: .site,
+            parameters: [.site],
             body: .json(PairingSchemas.request),
             responses: [.json(201, "The link and its QR code.", schema: PairingSchemas.pairing)],
-            handler: .task { try $0.pairings.offer($1) }),
+            handler: .task { try await $0.pairings.create($1) }),
         Route(
             .GET, "/v1/pairings",
             summary: "List the sessions that the caller may revoke.",

@@ -36,7 +36,7 @@ enum FleetSchemas {
                     "clock_offset_seconds": .real(
                         "How far the peers' clocks are ahead, at the median."),
                     "centre_reachable": .flag("Whether it is central or reaches a central server."),
-                    "issues": issues, "health": health,
+                    "issues": issues, "health": health, "last_exit": lastExit,
                 ]) { $1 }))
     }()
 
@@ -172,7 +172,20 @@ enum FleetSchemas {
 
     private static let logLines: Schema = .named(
         "LogLines",
-        .versioned(required: ["node": .text("The server."), "lines": .texts("Oldest first.")]))
+        .versioned(
+            required: ["node": .text("The server."), "lines": .texts("Oldest first.")],
+            optional: [
+                "earlier": .count("If there are earlier lines, the `before` that gets them."),
+                "not_saved": .text("Why the lines may not survive a restart."),
+            ]))
+
+    private static let lastExit: Schema = .named(
+        "LastExit",
+        .object(required: [
+            "reason": .text("Why the previous process ended, as a code."),
+            "detail": .text("The same as text."),
+            "time_ms": .count("When it ended, or when the next start noticed that."),
+        ]))
 
     static let leaveResult: Schema = .named(
         "Left",
