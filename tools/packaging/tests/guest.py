@@ -1,12 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """A QEMU guest with systemd as PID 1, reached by SSH over a bridge of the test's private network."""
 
+import shutil
 import subprocess
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import Self
 
+import images
 from host import TIMEOUT, Failure, run, wait_for
+
+NEEDS = ["qemu-system-x86", "e2fsprogs", "openssh-client"]
 
 
 class Guest:
@@ -25,7 +31,7 @@ class Guest:
         run("ip", "tuntap", "add", name, "mode", "tap")
         run("ip", "link", "set", name, "master", bridge, "up")
         mac = "52:54:" + bytes(map(int, address.split("."))).hex(":")
-        kernel = "root=/dev/vda rw console=ttyS0 net.ifnames=0 no_timer_check"
+        kernel = "root=/dev/vda rw console=ttyS0 net.ifnames=0 no_timer_check systemd.journald.forward_to_console"
         # For speed. With address randomisation, QEMU translates a program's code again each time it starts.
         kernel += " norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests"
         command = [
@@ -43,19 +49,22 @@ class Guest:
         return self
 
     def __exit__(self, error: object, *_: object) -> None:
-        try:
-            if error:
-                print(f"--- {self.name}\n{self._log()}")
-        finally:
-            self._disconnect()
-            self._qemu.kill()
-            self._qemu.wait()
+        self.power_off()
+        if error:
+            print(f"--- {self.name}\n{self.console()[-6000:]}")
 
-    def _log(self) -> str:
-        try:
-            return self.sh("journalctl -u holdfast -n 30")
-        except Failure:
-            return self._console.read_text(errors="replace")[-3000:]
+    def power_off(self) -> None:
+        self._disconnect()
+        self._qemu.kill()
+        self._qemu.wait()
+
+    def console(self) -> str:
+        """The serial console, which shows the journal."""
+        return self._console.read_text(errors="replace")
+
+    def end_logins(self) -> None:
+        self.sh("rm /root/.ssh/authorized_keys")
+        self._disconnect()
 
     def _disconnect(self) -> None:
         with suppress(Failure):
@@ -86,3 +95,19 @@ class Guest:
 
         wait_for(f"{self.name} to reboot", rebooted)
         self.wait_for_boot()
+
+
+def on_each(guests: Sequence[Guest], action: Callable[[Guest], object]) -> None:
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(action, guests))
+
+
+def make_media(folder: Path, package: Path) -> Path:
+    """Makes a disk of the folder, with the package as current.deb, and its dependencies."""
+    shutil.copy(package, folder / "current.deb")
+    (folder / "dependencies").mkdir()
+    for file in images.dependencies(package):
+        shutil.copy(file, folder / "dependencies")
+    disk = folder.with_suffix(".disk")
+    run("mkfs.ext4", "-q", "-d", folder, disk, "1G")
+    return disk

@@ -42,9 +42,9 @@ def expect(what: str, found: object, wanted: object) -> None:
         raise Failure(f"{what}: expected {wanted!r:.500}, found {found!r:.500}")
 
 
-def wait_for(what: str, probe: Callable[[], object], wanted: object = True) -> None:
+def wait_for(what: str, probe: Callable[[], object], wanted: object = True, seconds: int = TIMEOUT) -> None:
     """Polls until `probe` returns `wanted`. A timeout reports its last result or error."""
-    deadline = time.monotonic() + TIMEOUT
+    deadline = time.monotonic() + seconds
     while True:
         try:
             return expect("last result", probe(), wanted)

@@ -9,7 +9,7 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from host import TOP, run
+from host import TOP, Failure, run
 
 CACHE = Path(os.environ.get("HOLDFAST_IMAGES", TOP / ".build/images")).resolve()
 # A package depends on the libraries of the distribution that built it.
@@ -77,6 +77,8 @@ def minimal(suite: str) -> Path:
 
 def bootable() -> Path:
     """A folder with `disk`, the tree `root` it was made from, and the SSH `key` of its root user."""
+    if platform.machine() != "x86_64":
+        raise Failure("the guests need an amd64 host")
 
     def build(folder: Path) -> None:
         root = folder / "root"

@@ -8,15 +8,14 @@ import gzip
 import json
 import shutil
 import time
-from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
 import images
-from guest import Guest
-from host import TOP, Failure, add_bridge, expect, get, isolate, package_of, run, say, test_run, wait_for
+from guest import NEEDS, Guest, make_media, on_each
+from host import TOP, add_bridge, expect, get, isolate, package_of, run, say, test_run, wait_for
 
 DATA = TOP / "cluster/data"
 FLIGHT_KEY = ["year", "month", "day", "carrier", "flight", "origin", "sched_dep_time"]
@@ -26,11 +25,6 @@ HTTP = "http: {listen: 0.0.0.0:7373, plaintext: true}\n"
 WATCHDOG_SECONDS = 60
 # Under emulation a batch of records can outlast the default timeout.
 PATIENT = "--timeout 240"
-
-
-def on_each(guests: Sequence[Guest], action: Callable[[Guest], object]) -> None:
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(action, guests))
 
 
 def set_wan(*, up: bool) -> None:
@@ -123,6 +117,8 @@ def check_upgrades_and_watchdog(centre: Guest, edge: Guest, sealed: Guest) -> No
     say("the watchdog restarts the hung server and spares the locked one")
     wait_for("a restart", lambda: (centre.unit("NRestarts"), centre.unit("ActiveState")), ("1", "active"))
     centre.sh("journalctl -u holdfast | grep 'Watchdog timeout'; meshctl get notes hello")
+    status = json.loads(centre.sh("meshctl status -o json || [ $? -le 3 ]"))
+    expect("the reason for the last exit", status["last_exit"]["reason"], "watchdog")
     time.sleep(max(0, since + WATCHDOG_SECONDS + 5 - time.monotonic()))
     expect("the locked server", (sealed.unit("MainPID"), sealed.unit("StatusText")[:6]), (pid, "locked"))
     set_lan([edge, sealed], up=True)
@@ -216,19 +212,6 @@ def check_removal(centre: Guest, flights: list[str]) -> None:
     expect_flights(centre, flights)
 
 
-def make_media(work: Path, package: Path, previous: Path | None) -> Path:
-    folder = work / "media"
-    shutil.copytree(DATA, folder / "data")
-    shutil.copy(package, folder / "current.deb")
-    if previous:
-        shutil.copy(previous, folder / "previous.deb")
-    (folder / "dependencies").mkdir()
-    for file in images.dependencies(package):
-        shutil.copy(file, folder / "dependencies")
-    run("mkfs.ext4", "-q", "-d", folder, work / "media.disk", "1G")
-    return work / "media.disk"
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("package", type=Path, nargs="?", help="a .deb or a folder of programs; default: tools/package")
@@ -238,12 +221,13 @@ def main() -> None:
         parser.error(f"--previous: {arguments.previous} is not a file")
     flights = gzip.decompress((DATA / "flights-week.csv.gz").read_bytes()).decode().splitlines()
 
-    with test_run("systemd", ["qemu-system-x86", "e2fsprogs", "openssh-client"]) as work, ExitStack() as stack:
-        if run("dpkg", "--print-architecture").strip() != "amd64":
-            raise Failure("the guests need an amd64 host")
+    with test_run("systemd", NEEDS) as work, ExitStack() as stack:
         say("preparing the package and the guest image")
         package = package_of(arguments.package or Path(run(TOP / "tools/package", timeout=7200).strip()), work)
-        boot = partial(Guest, image=images.bootable(), media=make_media(work, package, arguments.previous))
+        shutil.copytree(DATA, work / "media/data")
+        if arguments.previous:
+            shutil.copy(arguments.previous, work / "media/previous.deb")
+        boot = partial(Guest, image=images.bootable(), media=make_media(work / "media", package))
         isolate()
         add_bridge("hq", "10.77.0.1")
         add_bridge("nyc", "10.77.1.1")
