@@ -43,9 +43,11 @@ def repack(package: Path, target: Path, *, starts: bool) -> None:
     run("dpkg-deb", "--raw-extract", package, root)
     control = root / "DEBIAN/control"
     control.write_text(re.sub(r"(?m)^Version: .*", rf"\g<0>+{target.stem}", control.read_text()))
+    # The console then shows what was installed, whatever the servers report.
+    with (root / "DEBIAN/postinst").open("a") as script:
+        script.write(f"logger configured-{target.stem}\n")
     if not starts:
-        for program in (root / "usr/bin").iterdir():
-            program.write_text("#!/bin/sh\nexit 1\n")
+        run("install", "/bin/false", root / "usr/bin/meshd")
     run("dpkg-deb", "-Znone", "--build", root, target)
     shutil.rmtree(root)
 
@@ -100,14 +102,14 @@ def wait_for_rollout(centre: Guest, outcome: list[str]) -> None:
 def check_upgrades(centre: Guest, shop: Sequence[Guest], version: str) -> None:
     say("an upgrade")
     roll_out(centre, "1", ["installed", "installed"])
-    expect("upgrades by dpkg", [f"Setting up holdfast ({version}+1)" in each.console() for each in shop], [True] * 2)
+    expect("upgrades by dpkg", ["configured-1" in each.console() for each in shop], [True] * 2)
     say("a package that does not start is taken back, and halts the rollout")
     roll_out(centre, "2", ["failed", "waiting"])
     expect("the report", f"restored {version}+1" in str(column(centre, "upgrade status", "detail")), True)
     wait_for("the halt", lambda: report(centre, "upgrade status")["is_halted"])
     on_each(shop, expect_metrics)
     roll_out(centre, "1", ["installed", "installed"])
-    expect("servers that tried it", sum(f"holdfast ({version}+2)" in each.console() for each in shop), 1)
+    expect("servers that tried it", sum("configured-2" in each.console() for each in shop), 1)
 
 
 def check_replacement(centre: Guest, spare: Guest, till: Till) -> None:
@@ -117,7 +119,7 @@ def check_replacement(centre: Guest, spare: Guest, till: Till) -> None:
     wait_for("the first order", partial(till.request, spare.address, "/v1/records/orders/000000"), '"000000"')
     till.addresses = [spare.address, *till.addresses]
     expect_metrics(spare)
-    wait_for("the spare's upgrade", lambda: "Setting up holdfast" in spare.console(), seconds=ROLLOUT_SECONDS)
+    wait_for("the spare's upgrade", lambda: "configured-1" in spare.console(), seconds=ROLLOUT_SECONDS)
     wait_for_rollout(centre, ["installed", "installed"])
 
 
