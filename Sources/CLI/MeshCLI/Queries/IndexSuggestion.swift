@@ -28,8 +28,7 @@ extension IndexCommand {
 
         func run() async throws {
             let client = try connection.client()
-            let known = try await client.indexes().indexes.first { $0.namespace == namespace }
-                .map(Self.definition)
+            let known: IndexDefinition? = try await client.indexDefinitions()[namespace]
             var index = known ?? IndexDefinition(fields: [])
             do throws(QueryError) {
                 if let missing = Query.Missing(
@@ -54,13 +53,6 @@ extension IndexCommand {
         }
 
         func validate() throws { try QueryCommand.validate(filters) }
-
-        private static func definition(_ view: IndexView) -> IndexDefinition {
-            IndexDefinition(
-                fields: view.fields.compactMap { .init($0) },
-                texts: view.text.compactMap { FieldPath($0) },
-                tokenizer: .init(rawValue: view.parts) ?? .words, locale: view.locale)
-        }
 
         private func uses() throws(QueryError) -> [FieldUse] {
             var uses: [FieldUse] = []

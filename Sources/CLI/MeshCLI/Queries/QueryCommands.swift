@@ -23,6 +23,9 @@ struct IndexCommand: AsyncParsableCommand {
                 quotes. Run this against a central server. Each server builds the index when it \
                 is first queried.
 
+                List every field that should stay. The command names those that it would remove, \
+                and asks for confirmation on a terminal. In a script it only warns.
+
                 Example:
                   meshctl index create menu cents:number name --text name
                 """)
@@ -35,6 +38,7 @@ struct IndexCommand: AsyncParsableCommand {
         var trigrams = false
         @Option(help: "Sort text by the rules of this language, such as sv or de-u-co-phonebk.")
         var locale: String?
+        @Option(repeating: "the namespace's name") var consent: Consent
         @OptionGroup var connection: Connection
 
         func run() async throws {
@@ -42,6 +46,16 @@ struct IndexCommand: AsyncParsableCommand {
             let parts = trigrams ? "trigrams" : "words"
             var index = IndexView(namespace: namespace, fields: fields, text: text, parts: parts)
             index.locale = locale
+            if let old = try await client.indexDefinitions()[namespace],
+                let lost = old.subtracting(IndexDefinition(index)).fieldList
+            {
+                Console.report(
+                    "! this removes \(lost) from the index of '\(namespace)'; queries that use them will fail"
+                )
+                if consent.isGiven || Console.isInteractive {
+                    try consent.require(namespace, to: "replace its index")
+                }
+            }
             _ = try await client.defineIndex(index)
             // Ignore a failure: a large index is not built yet, and queries repeat its warnings.
             QueryOutput.report(try? await client.quiet.index(of: namespace).warnings)
@@ -80,7 +94,12 @@ struct IndexCommand: AsyncParsableCommand {
         @Argument(help: "The namespace.") var namespace: String
         @OptionGroup var connection: Connection
 
-        func run() async throws { try await connection.client().removeIndex(of: namespace) }
+        func run() async throws {
+            let client: NodeClient = try connection.client()
+            let lost: String? = try await client.indexDefinitions()[namespace]?.fieldList
+            try await client.removeIndex(of: namespace)
+            if let lost { Console.report("removed the index of '\(namespace)', with \(lost)") }
+        }
     }
 }
 
