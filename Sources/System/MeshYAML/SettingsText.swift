@@ -14,6 +14,8 @@ package enum SettingsText {
         ("```", "remove the Markdown fence"),
         (" // ", "comments start with #"),
         (": [::", "put an IPv6 address in quotes"),
+        ("[*", "put * in quotes"),
+        ("[].", "put a path that contains [] in quotes"),
     ]
 
     /// Decodes UTF-8, or UTF-16 with a byte order mark, into YAML.

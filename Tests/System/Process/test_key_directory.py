@@ -101,9 +101,13 @@ class OutdatedCopy(Keys):
         put_all(self.centre, "menu", ["soup"])
         self.copy()
         self.rotate("enrol")
+        (self.sandbox.path / "fleet.yaml").write_text("{}")
         refused = {
             "approve": "aaaa",
             "erase": "menu soup --yes",
+            "fleet apply": "",
+            "fleet diff": "",
+            "fleet export": "",
             "group add": "north s1 --force",
             "group remove": "north s1 --force",
             "namespace create": "new --audience=all --writers=any --merge=log",

@@ -73,4 +73,14 @@ extension FleetChangesView.Server {
 
 extension [FleetChangesView.Server] {
     var names: String { map(\.name).joined(separator: ", ") }
+
+    /// Why adding a site to a group would make old servers fall behind; nil if it would not.
+    func objection(toGrowing group: String, whoseSitesWrite namespace: String) -> String? {
+        let old: Self = filter {
+            !$0.supported && ($0.isCentral || $0.ticketGroups.contains(group))
+        }
+        if old.isEmpty { return nil }
+        return
+            "until they are upgraded, \(old.names) would reject the new sites' writes to '\(namespace)' and all that depend on them"
+    }
 }

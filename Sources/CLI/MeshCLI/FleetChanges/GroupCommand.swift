@@ -36,8 +36,9 @@ struct GroupCommand: AsyncParsableCommand {
                 let isKnown = fleet.state.groups(of: site)[group] == isMember
                 let setting: FleetChange.Setting = .membership(
                     group: group, site: site, isMember: isMember)
-                if !isKnown || fleet.state.isContested(setting) {
-                    try await folder.submit(setting, after: fleet.state, to: client)
+                if !fleet.state.isSettled(at: setting) {
+                    try await FleetSigner(folder: folder).submit(
+                        setting, after: fleet.state, to: client)
                 }
                 let change = "\(isMember ? "added to" : "removed from") group \(group)"
                 Console.report("\(site) was \(isKnown ? "already " : "")\(change)")
@@ -94,13 +95,8 @@ struct GroupCommand: AsyncParsableCommand {
             else {
                 return "no site or namespace has the group '\(group)' (run: meshctl group list)"
             }
-            let old = fleet.servers.filter {
-                !$0.supported && ($0.isCentral || $0.ticketGroups.contains(group))
-            }
-            guard !old.isEmpty, let shared = namespaces.first(where: { $0.writers == "site" })
-            else { return nil }
-            return
-                "until they are upgraded, \(old.names) would reject the new sites' writes to '\(shared.name)' and all that depend on them"
+            return namespaces.first { $0.writers == "site" }
+                .flatMap { fleet.servers.objection(toGrowing: group, whoseSitesWrite: $0.name) }
         }
     }
 

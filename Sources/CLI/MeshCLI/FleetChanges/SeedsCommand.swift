@@ -11,6 +11,19 @@ struct SeedsCommand: AsyncParsableCommand {
         commandName: "seeds", abstract: "Change the addresses at which sites reach the centre.",
         subcommands: [SetAll.self, Show.self])
 
+    static func addresses(_ seeds: [String]) throws -> [Address] {
+        let addresses = try seeds.map { text in
+            guard let address = Address(text) else {
+                throw ValidationError("'\(text)' is not HOST:PORT")
+            }
+            return address
+        }
+        guard Set(addresses).count <= TicketFile.seedsMax else {
+            throw ValidationError("give at most \(TicketFile.seedsMax) seeds")
+        }
+        return Set(addresses).sorted()
+    }
+
     struct SetAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Replace the seeds of every server.",
@@ -28,30 +41,17 @@ struct SeedsCommand: AsyncParsableCommand {
         @OptionGroup var keys: KeysOption
         @OptionGroup var connection: Connection
 
-        func validate() throws { _ = try addresses() }
-
-        private func addresses() throws -> [Address] {
-            let addresses = try seeds.map { text in
-                guard let address = Address(text) else {
-                    throw ValidationError("'\(text)' is not HOST:PORT")
-                }
-                return address
-            }
-            guard Set(addresses).count <= TicketFile.seedsMax else {
-                throw ValidationError("give at most \(TicketFile.seedsMax) seeds")
-            }
-            return Set(addresses).sorted()
-        }
+        func validate() throws { _ = try SeedsCommand.addresses(seeds) }
 
         func run() async throws {
             let (client, folder) = (try connection.client(), try keys.folder(for: connection))
             let fleet = try await FleetOverview(client.acceptingPartial, root: try folder.root())
-            let addresses = try addresses()
-            guard addresses != fleet.state.seeds || fleet.state.isContested(.seeds(addresses))
-            else {
+            let addresses = try SeedsCommand.addresses(seeds)
+            guard !fleet.state.isSettled(at: .seeds(addresses)) else {
                 return Console.report("these are already the fleet's seeds; nothing was signed")
             }
-            try await folder.submit(.seeds(addresses), after: fleet.state, to: client)
+            try await FleetSigner(folder: folder).submit(
+                .seeds(addresses), after: fleet.state, to: client)
             Console.report("set the seeds; to see where they work, run: meshctl seeds show")
             FleetOverview.warnOfOld(fleet.servers)
         }

@@ -8,7 +8,7 @@ protocol FleetSection {
     /// Reads the present state. Returns nil if that needs a centre, and the mesh has none yet.
     init?(observing mesh: ManagedMesh) async throws
 
-    /// Adds what exists to a file that earlier sections have filled.
+    /// Adds what exists to a file that has the servers, and the entries of earlier sections.
     func export(into file: inout FleetFile) async throws
 
     /// Plans without changing anything. Throws `FleetFileError` if an entry cannot be applied.

@@ -1,13 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshAPI
 import MeshClient
+import MeshCrypto
 import MeshTrust
 
 /// The mesh that a fleet file is compared with: its key directory, and its centre if it has one.
 final class ManagedMesh {
     /// The kinds of things in a fleet file. Each may depend on those before it.
-    static var sections: [any FleetSection.Type] {
-        [ServerSection.self, ChannelSection.self, TokenSection.self, CertificateSection.self]
+    private static var sections: [any FleetSection.Type] {
+        [
+            DeclarationSection.self, SeedSection.self, GroupSection.self, ServerSection.self,
+            CertificateSection.self, NamespaceSection.self, IndexSection.self, SchemaSection.self,
+            StatementSection.self, ChannelSection.self, TokenSection.self,
+        ]
     }
 
     let keys: KeyDirectory
@@ -15,16 +21,112 @@ final class ManagedMesh {
     let client: NodeClient?
     /// The directory that receives the folders `tickets` and `tokens`.
     let out: String
+    /// Whether the steps that remove will run too.
+    let prunes: Bool
     /// The servers that have joined.
-    let servers: [FleetOverview.Server]
+    private(set) var servers: [FleetOverview.Server] = []
     /// The signed changes, including those of the steps that have run.
-    private(set) var state: FleetState
+    private(set) var state: FleetState = FleetState()
+    /// The changes in `state` that the centre lacks.
+    private var backlog: [FleetChange] = []
 
-    init(keys: KeyDirectory, client: NodeClient?, out: String, overview: FleetOverview?) {
+    private var unsent: UnsentChanges { UnsentChanges(folder: keys) }
+
+    init(
+        _ keys: KeyDirectory, at connection: Connection, for use: KeyUse = .signature(by: .enrol),
+        out: String = ".", prunes: Bool = true
+    ) async throws {
+        try Sodium.start()
         self.keys = keys
-        self.client = client
         self.out = out
-        servers = overview?.servers ?? []
-        state = overview?.state ?? FleetState()
+        self.prunes = prunes
+        client = try await Self.centre(of: keys, at: connection)
+        if let client {
+            try await KeyCheck(use, of: keys, at: client).run()
+            let overview: FleetOverview = try await FleetOverview(client, root: try keys.root())
+            guard !overview.isPartial else {
+                throw Failure(
+                    "a shard is unreachable; nothing was done (run: meshctl partition list)")
+            }
+            servers = overview.servers
+            state = overview.state
+        }
+        for change in try unsent.all() where state.succession(of: change.setting).admits(change) {
+            if state.insert(change) { backlog.append(change) }
+        }
+    }
+
+    /// Returns nil only for a new mesh. For any other, a plan without the centre would be wrong.
+    private static func centre(of keys: KeyDirectory, at connection: Connection) async throws
+        -> NodeClient?
+    {
+        let root: RootDocument = try keys.root()
+        let isNew: Bool = try UnsentChanges(folder: keys).exists || keys.issuedTickets().isEmpty
+        let flags: [String?] = [
+            connection.url, connection.socket, connection.data, connection.context,
+        ]
+        let client: NodeClient
+        do {
+            client = try connection.client()
+            if case .unrelated(let reason) = RootComparison(root, try await client.minimalRoot()) {
+                throw Failure("\(reason); nothing was done")
+            }
+        } catch  where isNew && flags.allSatisfy({ $0 == nil }) {
+            Console.notice(
+                "found no server of '\(root.name)', so this covers only tickets, seeds, groups and settings"
+            )
+            return nil
+        }
+        guard try await connection.reachesAdminSocket(client),
+            try await client.status().role == "central"
+        else {
+            throw Failure(
+                "this command needs the admin socket of a central server; run it there, or use a context with --ssh"
+            )
+        }
+        return client
+    }
+
+    func observe() async throws -> [any FleetSection] {
+        var observed: [any FleetSection] = []
+        for kind in Self.sections {
+            if let section = try await kind.init(observing: self) { observed.append(section) }
+        }
+        return observed
+    }
+
+    /// Sends the centre what was signed before it ran; nil if it has all of that.
+    var catchUp: FleetStep? {
+        guard let client, !backlog.isEmpty else { return nil }
+        let subject: String =
+            "\(Console.count(backlog.count, "change")) signed before the centre ran"
+        return FleetStep(.add, [subject]) { [backlog, unsent] in
+            for change in backlog { try await client.send(change) }
+            try unsent.remove()
+        }
+    }
+
+    /// Runs steps, and records whether the mesh still counts as new.
+    func perform(_ steps: [FleetStep]) async throws {
+        if client == nil, !unsent.exists { try unsent.append([]) }
+        if client != nil, backlog.isEmpty { try unsent.remove() }
+        for step in steps { try await step.perform() }
+        // 'ticket create' has no connection, and takes the settings from this record.
+        var declared: DeclaredSites = try DeclaredSites(in: keys, merging: state)
+        try declared.record([], in: keys)
+    }
+
+    /// Signs the settings that are not in force. Without a centre, the key directory keeps them.
+    func sign(_ settings: [FleetChange.Setting]) async throws {
+        let new: [FleetChange.Setting] = settings.filter { !state.isSettled(at: $0) }
+        guard !new.isEmpty else { return }
+        let changes: [FleetChange] = try FleetSigner(folder: keys).sign(new, after: state).filter {
+            client != nil || !$0.isClaim
+        }
+        if client == nil { try unsent.append(changes) }
+        for change in changes {
+            try await client?.send(change)
+            state.insert(change)
+        }
     }
 }

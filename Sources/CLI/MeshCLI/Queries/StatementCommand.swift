@@ -166,34 +166,11 @@ extension NamespaceCommand {
             do throws(QueryError) { schema = try ValueSchema(decoding: bytes) } catch {
                 throw Failure(error.description)
             }
-            try await checkRecords(schema, client)
-        }
-
-        private func violation(_ schema: ValueSchema, _ record: RecordView) -> String? {
-            guard ValueSchema.isJSON(record.contentType), let text = record.text
-            else { return "the value is \(record.contentType), not JSON" }
-            do throws(ValueSchema.Violation) { try schema.check(Array(text.utf8)) } catch {
-                return error.description
+            let trial: SchemaTrial = try await SchemaTrial(schema, of: name, at: client) {
+                Console.line($0)
             }
-            return nil
-        }
-
-        /// Lists the existing records, at all sites, that the schema would reject.
-        private func checkRecords(_ schema: ValueSchema, _ client: NodeClient) async throws {
-            var (count, refused) = (0, 0)
-            for scope in try await NamespaceScopes.all(of: name, client).scopes {
-                try await client.forEachPage(of: name, prefix: "", site: scope.siteName) {
-                    records in
-                    for record in records where !record.deleted {
-                        count += 1
-                        guard let why = violation(schema, record) else { continue }
-                        refused += 1
-                        Console.line("\(scope) \(record.key): \(why)")
-                    }
-                }
-            }
-            Console.report("\(refused) of \(count) records would be rejected")
-            if refused > 0 { throw ExitCode(2) }
+            Console.report(trial.summary)
+            if trial.rejectedCount > 0 { throw ExitCode(2) }
         }
     }
 }

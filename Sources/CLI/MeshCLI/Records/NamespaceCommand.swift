@@ -34,9 +34,7 @@ struct NamespaceCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func validate() throws {
-            guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
-                throw ValidationError("'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
-            }
+            try NamespaceCommand.check(name: name)
             if !change { _ = try options.initialSettings() }
         }
 
@@ -91,6 +89,12 @@ struct NamespaceCommand: AsyncParsableCommand {
                     "unknown namespace '\(name)'; list them with 'meshctl namespace list'", code: 4)
             }
             try NamespaceCommand.show(view, output)
+        }
+    }
+
+    static func check(name: String) throws {
+        guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
+            throw ValidationError("'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
         }
     }
 

@@ -43,13 +43,13 @@ struct PolicyEditor {
 
     func create(_ settings: PolicySettings) async throws {
         if confirmation.dryRun { return Console.line("'\(name)' would have \(settings.summary)") }
-        try await submit(settings, replacing: [], signedIn: try folder())
+        try await Self.submit(settings, of: name, replacing: [], signedIn: folder(), to: client)
     }
 
     func change(_ old: PolicyDocument, by options: PolicyOptions) async throws {
         let new: PolicySettings = try options.applied(to: old.settings)
         let heads: [PolicyDocument] = try await client.policyHeads(of: name)
-        guard heads.first == old else { throw overtaken }
+        guard heads.first == old else { throw Self.overtaken(name) }
         // An omitted option has no value to keep if concurrent policies disagree about it.
         guard heads.allSatisfy({ (try? options.applied(to: $0.settings)) == new }) else {
             throw Self.conflict(of: name, heads)
@@ -81,10 +81,7 @@ struct PolicyEditor {
         let folder: KeyDirectory = try folder()
         let root: RootDocument = try folder.root()
         // The omitted options come from this document, so a server must not be able to invent it.
-        do { _ = try PolicyDocument(decoding: old.encoded, root: root) } catch {
-            throw Failure(
-                "the server's policy of '\(name)' failed verification: \(error); nothing was done")
-        }
+        try Self.verify(old, under: root)
         // A retired key may be stolen, so inherit no option from a policy that it has signed.
         guard old.isValid(under: root) || (try? options.initialSettings()) == new else {
             throw Failure(
@@ -95,13 +92,19 @@ struct PolicyEditor {
         if confirmation.consent.isGiven || (!warnings.isEmpty && Console.isInteractive) {
             try confirmation.consent.require(name, to: "change its policy")
         }
-        // A server up to 0.3.0 does not check the predecessors itself.
-        guard try await current() == old else { throw overtaken }
-        try await submit(new, replacing: heads, signedIn: folder)
+        try await Self.submit(new, of: name, replacing: heads, signedIn: folder, to: client)
         Console.report("'\(name)' now has \(summary)")
     }
 
-    private var overtaken: Failure {
+    static func verify(_ document: PolicyDocument, under root: RootDocument) throws {
+        do { _ = try PolicyDocument(decoding: document.encoded, root: root) } catch {
+            throw Failure(
+                "the server's policy of '\(document.namespace)' failed verification: \(error); nothing was done"
+            )
+        }
+    }
+
+    private static func overtaken(_ name: String) -> Failure {
         Failure(
             "the policy of '\(name)' has just changed; nothing was done, so run the command again")
     }
@@ -113,9 +116,17 @@ struct PolicyEditor {
         )
     }
 
-    private func submit(
-        _ settings: PolicySettings, replacing heads: [PolicyDocument], signedIn folder: KeyDirectory
+    /// Signs and submits a policy, unless another has replaced `heads` meanwhile.
+    static func submit(
+        _ settings: PolicySettings, of name: String, replacing heads: [PolicyDocument],
+        signedIn folder: KeyDirectory, to client: NodeClient
     ) async throws {
+        // A server up to 0.3.0 does not check the predecessors itself.
+        if let current = try await client.currentPolicy(of: name), current != heads.first,
+            current.settings != settings
+        {
+            throw overtaken(name)
+        }
         let document: PolicyDocument = try folder.signPolicy(
             name, settings.policy, acknowledged: settings.ack, retention: settings.retention,
             replacing: heads)

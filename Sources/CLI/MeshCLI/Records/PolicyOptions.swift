@@ -5,11 +5,15 @@ import MeshReplication
 
 /// Everything that an operator sets for a namespace.
 struct PolicySettings: Equatable {
+    static let placeholder: PolicySettings = PolicySettings(
+        policy: NamespacePolicy(audience: .all, writers: .any, merge: .log))
+    static let optionNames: [String] = placeholder.options.map(\.name)
+
     var policy: NamespacePolicy
     var ack: AckLevel = .local
     var retention: Retention = .forever
 
-    private var options: [(name: String, value: String)] {
+    var options: [(name: String, value: String)] {
         [
             ("audience", policy.audience.name), ("writers", policy.writers.name),
             ("merge", policy.merge.name), ("ack", ack.name),
@@ -27,6 +31,43 @@ struct PolicySettings: Equatable {
         zip(options, old.options).map { new, old in
             "\(new.name) \(new.value)" + (new.value == old.value ? "" : " (was \(old.value))")
         }.joined(separator: ", ")
+    }
+
+    /// Replaces the named options. An error puts `prefix` before the name.
+    func applying(_ options: [String: String], prefix: String) throws -> PolicySettings {
+        let policy: NamespacePolicy = NamespacePolicy(
+            audience: try Self.parse(
+                options["audience"], "\(prefix)audience must be all, site or group:NAME",
+                with: NamespacePolicy.AudienceRule.init(name:)) ?? self.policy.audience,
+            writers: try Self.parse(
+                options["writers"], "\(prefix)writers must be central, site or any",
+                with: NamespacePolicy.Writers.init(name:)) ?? self.policy.writers,
+            merge: try Self.parse(
+                options["merge"], "\(prefix)merge must be register, log, counter or fields"
+            ) {
+                MergeKind(name: $0)
+            } ?? self.policy.merge)
+        let level: AckLevel? = try Self.parse(
+            options["ack"], "\(prefix)ack must be local, central, or site:1 to site:16"
+        ) { AckLevel(name: $0) }
+        let retention: Retention? = try Self.parse(
+            options["retain"],
+            "\(prefix)retain must be 'forever' or 1s to 49710d, with the unit d, h, m or s"
+        ) { $0 == "forever" ? Retention.forever : RetentionPeriod($0).map(Retention.period) }
+        guard retention?.period == nil || policy.merge != .counter else {
+            throw ValidationError(
+                "\(prefix)retain does not apply to counters, which have no old records")
+        }
+        return PolicySettings(
+            policy: policy, ack: level ?? self.ack, retention: retention ?? self.retention)
+    }
+
+    private static func parse<Value>(
+        _ text: String?, _ rule: String, with parser: (String) -> Value?
+    ) throws -> Value? {
+        guard let text else { return nil }
+        guard let value = parser(text) else { throw ValidationError("\(rule), not '\(text)'") }
+        return value
     }
 }
 
@@ -54,12 +95,9 @@ struct PolicyOptions: ParsableArguments {
     )
     var retain: String?
 
-    private static let placeholder: PolicySettings = PolicySettings(
-        policy: NamespacePolicy(audience: .all, writers: .any, merge: .log))
-
     var isEmpty: Bool { [audience, writers, merge, ack, retain].allSatisfy { $0 == nil } }
 
-    func validate() throws { _ = try applied(to: Self.placeholder) }
+    func validate() throws { _ = try applied(to: .placeholder) }
 
     func initialSettings() throws -> PolicySettings {
         let required: [(String, String?)] = [
@@ -69,38 +107,13 @@ struct PolicyOptions: ParsableArguments {
         guard missing.isEmpty else {
             throw ValidationError("a new namespace needs \(missing.joined(separator: ", "))")
         }
-        return try applied(to: Self.placeholder)
+        return try applied(to: .placeholder)
     }
 
     func applied(to old: PolicySettings) throws -> PolicySettings {
-        let policy: NamespacePolicy = NamespacePolicy(
-            audience: try Self.parse(
-                audience, "--audience must be all, site or group:NAME",
-                with: NamespacePolicy.AudienceRule.init(name:)) ?? old.policy.audience,
-            writers: try Self.parse(
-                writers, "--writers must be central, site or any",
-                with: NamespacePolicy.Writers.init(name:)) ?? old.policy.writers,
-            merge: try Self.parse(merge, "--merge must be register, log, counter or fields") {
-                MergeKind(name: $0)
-            } ?? old.policy.merge)
-        let level: AckLevel? = try Self.parse(
-            ack, "--ack must be local, central, or site:1 to site:16"
-        ) { AckLevel(name: $0) }
-        let retention: Retention? = try Self.parse(
-            retain, "--retain must be 'forever' or 1s to 49710d, with the unit d, h, m or s"
-        ) { $0 == "forever" ? Retention.forever : RetentionPeriod($0).map(Retention.period) }
-        guard retention?.period == nil || policy.merge != .counter else {
-            throw ValidationError("--retain does not apply to counters, which have no old records")
-        }
-        return PolicySettings(
-            policy: policy, ack: level ?? old.ack, retention: retention ?? old.retention)
-    }
-
-    private static func parse<Value>(
-        _ text: String?, _ rule: String, with parser: (String) -> Value?
-    ) throws -> Value? {
-        guard let text else { return nil }
-        guard let value = parser(text) else { throw ValidationError("\(rule), not '\(text)'") }
-        return value
+        let given: [String: String?] = Dictionary(
+            uniqueKeysWithValues: zip(
+                PolicySettings.optionNames, [audience, writers, merge, ack, retain]))
+        return try old.applying(given.compactMapValues { $0 }, prefix: "--")
     }
 }

@@ -26,6 +26,13 @@ struct KeyCheck: Sendable {
         client = try command.connection.client()
     }
 
+    init(_ use: KeyUse, of folder: KeyDirectory, at client: NodeClient) throws {
+        self.use = use
+        self.folder = folder
+        self.client = client
+        root = try folder.root()
+    }
+
     /// Throws if the command must not run, and warns of any other difference.
     func run() async throws {
         guard let view = try await servedRoot() else { return }

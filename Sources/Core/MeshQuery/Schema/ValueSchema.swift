@@ -38,6 +38,11 @@ package struct ValueSchema: Sendable {
         }
     }
 
+    /// Whether two documents differ at most in layout, order of members and spelling of numbers.
+    package static func areEqual(_ first: [UInt8], _ second: [UInt8]) throws(QueryError) -> Bool {
+        try document(first) == document(second)
+    }
+
     private static func document(_ bytes: [UInt8]) throws(QueryError) -> SchemaValue {
         do { return try SchemaValue(parsing: bytes) } catch {
             throw QueryError("byte \(error.offset): \(error.reason)")

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+
+struct FleetDiff: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "diff", abstract: "Show how the mesh differs from a fleet file.",
+        discussion: """
+            Marks what 'meshctl fleet apply' would add (+), change (~) and, with --prune, remove \
+            (-). Exits with 2 if anything differs.
+            """)
+
+    @OptionGroup var input: FleetFileArgument
+    @OptionGroup var output: Output
+    @OptionGroup var keys: KeysOption
+    @OptionGroup var connection: Connection
+
+    func run() async throws {
+        try await output.show {
+            let (plan, _): (FleetPlan, ManagedMesh) = try await input.plan {
+                try await ManagedMesh(try keys.unlockedFolder(for: connection), at: connection)
+            }
+            let report: FleetPlan.Report = plan.report
+            try output.list(report.differences, json: report, name: \.subject, table: plan.show)
+            return report.differences.isEmpty ? .success : ExitCode(2)
+        }
+    }
+}

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshCore
+import MeshReplication
+import MeshTrust
+
+/// The groups of each site: those of its tickets, unless a signed change overrides them.
+struct GroupSection: FleetSection {
+    private typealias Membership = (group: String, site: String)
+
+    private let mesh: ManagedMesh
+    /// By site, then by server.
+    private var ticketGroups: [String: [String: [String]]] = [:]
+
+    init(observing mesh: ManagedMesh) throws {
+        self.mesh = mesh
+        for server in mesh.servers where !server.isCentral {
+            ticketGroups[server.site, default: [:]][server.node] = server.ticketGroups
+        }
+        let joined: Set<String> = Set(ticketGroups.keys)
+        // A serial begins with its time, so the newest ticket of a name comes last.
+        let tickets: [Ticket] = try TicketBodies(folder: mesh.keys).bySerial().values
+            .sorted { $0.serial.lexicographicallyPrecedes($1.serial) }
+        for ticket in tickets where !ticket.isCentral && !joined.contains(ticket.site) {
+            ticketGroups[ticket.site, default: [:]][ticket.node] = ticket.groups
+        }
+    }
+
+    private func groups(of site: String) -> Set<String> {
+        let overrides: [String: Bool] = mesh.state.groups(of: site)
+        return Set(ticketGroups[site, default: [:]].values.joined()).union(overrides.keys)
+            .filter { overrides[$0] != false }
+    }
+
+    func export(into file: inout FleetFile) {
+        for site in Array(file.sites.keys) {
+            let groups: [String] = groups(of: site).sorted()
+            file.sites[site]?.groups = groups
+            for group in groups where file.groups[group] == nil { file.groups[group] = .init() }
+        }
+    }
+
+    func steps(toward file: FleetFile) throws -> [FleetStep] {
+        var added: [Membership] = []
+        var removed: [Membership] = []
+        for (name, site) in file.sites.sortedByKey {
+            let present: Set<String> = groups(of: name)
+            if site.isCentral, ticketGroups[name] == nil, !present.isSuperset(of: site.groups) {
+                throw FleetFileError(
+                    "site '\(name)' has only central servers, which hold every group",
+                    line: site.level.line)
+            }
+            let contested: [String] = mesh.state.groups(of: name).keys.filter {
+                mesh.state.isContested(.membership(group: $0, site: name, isMember: true))
+            }
+            added += Set(site.groups).subtracting(present.subtracting(contested)).sorted().map {
+                ($0, name)
+            }
+            removed += present.union(contested).subtracting(site.groups).sorted().map { ($0, name) }
+        }
+        let warnings: [String] = objections(toGrowing: Set(added.map(\.group)), in: file)
+        return [step(.add, added, warnings: warnings), step(.remove, removed, warnings: [])]
+    }
+
+    private func objections(toGrowing groups: Set<String>, in file: FleetFile) -> [String] {
+        file.namespaces.sortedByKey.compactMap { name, namespace in
+            let policy: NamespacePolicy = namespace.policy.policy
+            guard case .group(let group) = policy.audience, policy.writers == .site,
+                groups.contains(group)
+            else { return nil }
+            return mesh.servers.objection(toGrowing: group, whoseSitesWrite: name)
+        }
+    }
+
+    private func step(_ action: FleetStep.Action, _ all: [Membership], warnings: [String])
+        -> FleetStep
+    {
+        FleetStep(action, all.map { "group \($0.group): site \($0.site)" }, warnings: warnings) {
+            try await mesh.sign(
+                all.map { .membership(group: $0.group, site: $0.site, isMember: action == .add) })
+            let sites: Set<String> = Set(all.map(\.site))
+            FleetOverview.warnOfOld(mesh.servers.filter { $0.isCentral || sites.contains($0.site) })
+        }
+    }
+}

@@ -1,0 +1,270 @@
+# SPDX-License-Identifier: Apache-2.0
+"""'meshctl fleet export', 'diff' and 'apply', on the example of the manual."""
+
+import itertools
+import json
+import os
+import pty
+import re
+import select
+import socket
+import subprocess
+from contextlib import ExitStack
+
+import pytest
+import yaml
+from harness import TOP, Mesh, Sandbox, Server, eventually
+from jsonschema import Draft202012Validator
+from partitions.fleet import Fleet
+
+MANUAL = (TOP / "Sources/Documentation/Reference/FleetFile.md").read_text()
+EXAMPLE = re.findall(r"```yaml\n(.*?)```", MANUAL, re.S)[0]
+SCHEMA = Draft202012Validator(json.loads((TOP / "tools/packaging/fleet.schema.json").read_text()))
+PRUNE = ("--prune", "--confirm=test")
+
+
+def example(centre):
+    return EXAMPLE.replace("centre.example:7374", centre.address)
+
+
+def without_settings(centre):
+    """The example without the settings that would restart a running centre."""
+    return example(centre).replace("settings: {content.open: true}\n", "")
+
+
+def fleet(centre, command, text, *flags, status=0):
+    (centre.sandbox.path / "fleet.yaml").write_text(text)
+    result = centre.ctl("fleet", command, *flags, check=False)
+    assert result.returncode == status, result.stdout + result.stderr
+    return result
+
+
+def export(centre):
+    """Every export must satisfy the schema, and leave no difference."""
+    text = centre.ctl("fleet", "export").stdout
+    SCHEMA.validate(yaml.safe_load(text))
+    assert fleet(centre, "diff", text).stdout == ""
+    return text
+
+
+def files(sandbox):
+    folders = [sandbox.path / name for name in ("keys", "tickets", "tokens")]
+    return {file: file.read_bytes() for folder in folders for file in folder.rglob("*") if file.is_file()}
+
+
+def start_from_ticket(centre):
+    centre.ctl("join", "tickets/hq/centre.ticket", f"--data={centre.data}")
+    centre.start()
+
+
+@pytest.fixture
+def centre(mesh):
+    server = mesh.join("centre")
+    server.start()
+    return server
+
+
+def test_a_mesh_is_made_from_nothing_and_a_second_apply_changes_nothing(sandbox, mesh):
+    centre = Server(sandbox, "centre")
+    text = example(centre)
+
+    def apply_twice():
+        plan = fleet(centre, "apply", text).stdout
+        before = files(sandbox)
+        assert fleet(centre, "apply", text).stdout == ""
+        assert files(sandbox) == before
+        return plan
+
+    assert apply_twice().count("+ server ") == 5
+    start_from_ticket(centre)
+    plan = apply_twice()
+    assert "signed before the centre ran" in plan
+    assert "settings of" not in plan
+    exported, wanted = yaml.safe_load(export(centre)), yaml.safe_load(text)
+    for document in (exported, wanted):
+        document["tokens"]["till"]["allow"].sort()
+    assert exported == wanted
+
+    # Signing without the centre could now undo changes that only the centre knows.
+    centre.stop()
+    fleet(centre, "apply", text, status=69)
+
+
+def test_a_mesh_of_single_commands_is_exported_to_staging(sandbox, mesh, centre):
+    schema = {"properties": {"no": {"enum": ["no", "007", None, 1.5, "a\u00a0b\n#"], "maximum": 2**70}}}
+    (sandbox.path / "schema.json").write_text(json.dumps(schema, indent=1))
+    for name in ("menu", "retired", "dropped"):
+        mesh.namespace(centre, name, "register")
+    for command in [
+        "ticket create --site=007 --node=no --group=north --group=south --out=ticket",
+        "group remove south 007 --force",
+        "index create menu variants[].size:number --text=name --trigrams --locale=sv",
+        "index create dropped name",
+        "namespace schema menu schema.json",
+        "namespace set menu --ack=site:2 --retain=36h",
+        "namespace retire retired --confirm=retired",
+        "namespace drop dropped --confirm=dropped",
+        "token create --site=007 --allow=menu:r --out=till",
+    ]:
+        centre.ctl(*command.split())
+    centre.ctl("statement", "create", "all", "SELECT 'a: b', \"name\"\n\tFROM menu ")
+
+    text = export(centre)
+    document = yaml.safe_load(text)
+    assert document["sites"]["007"] == {"servers": ["no"], "groups": ["north"]}
+    assert list(document["namespaces"]) == ["menu", "retired"]
+    assert document["namespaces"]["menu"]["schema"] == schema
+    assert (sandbox.path / "till").read_text().strip() not in text
+
+    with Sandbox() as elsewhere:
+        Mesh(elsewhere, "staging")
+        staging = Server(elsewhere, "centre")
+        assert "another mesh" in fleet(staging, "apply", text, f"--data={centre.data}", status=1).stderr
+        fleet(staging, "apply", text)
+        start_from_ticket(staging)
+        fleet(staging, "apply", text)
+        assert export(staging) == text
+
+
+def test_only_prune_removes_and_risks_need_consent(sandbox, centre):
+    text = without_settings(centre)
+    fleet(centre, "apply", text)
+    centre.ctl("put", "menu", "soup", '{"cents":450}')
+    centre.ctl("put", "orders", "1", "{}")
+
+    before = files(sandbox)
+    for old, new, message in [
+        ("retain: 400d", "retain: 1h", "older than 1h will be removed"),
+        ("required: [cents]", "required: [name]", "1 of 1 records would be rejected"),
+        ("merge: log", "merge: fields", "fleet.yaml:13: the new audience or merge kind would strand 1 record"),
+    ]:
+        result = fleet(centre, "apply", text.replace(old, new).replace("[a, b]", "[a, b, c]"), status=1)
+        assert message in result.stdout + result.stderr
+    assert files(sandbox) == before
+
+    less = re.sub(r"(?m)^ +(orders|schema|cheap):.*\n|, groups: \[north\]", "", text)
+    less = less.replace('"cents:number"', "ean").replace("mesh.metered: true", "content.keep: 3")
+    assert "skipped 6 removals" in fleet(centre, "apply", less).stderr
+    assert "not confirmed" in fleet(centre, "apply", less, "--prune", status=1).stderr
+    assert fleet(centre, "diff", less, status=2).stdout.splitlines() == [
+        "- statement cheap",
+        "- schema menu",
+        "- index menu: cents:number",
+        "- namespace orders: retire it, and keep its records",
+        "- group north: site york",
+        "- settings of group north: mesh.metered true",
+    ]
+    fleet(centre, "apply", less, *PRUNE)
+    assert fleet(centre, "diff", less).stdout == ""
+    assert centre.ctl("get", "orders", "1").stdout.strip() == "{}"
+
+
+def apply_until(centre, writes):
+    """Run apply through a relay, and kill it when the server has made that many writes. Returns its exit status."""
+    path = centre.sandbox.path / "relay.sock"
+    path.unlink(missing_ok=True)
+    with ExitStack() as stack:
+        listener = stack.enter_context(socket.create_server(str(path), family=socket.AF_UNIX))
+        process = centre.sandbox.spawn("meshctl", "fleet", "apply", f"--socket={path}", log=path.with_suffix(".log"))
+        peers, servers = {}, set()
+        while process.poll() is None:
+            for ready in select.select([listener, *peers], [], [], 0.05)[0][:1]:
+                if ready is listener:
+                    client, server = map(stack.enter_context, (listener.accept()[0], socket.socket(socket.AF_UNIX)))
+                    server.connect(str(centre.data / "admin.sock"))
+                    peers |= {client: server, server: client}
+                    servers.add(server)
+                elif not (data := ready.recv(1 << 16)):
+                    peers[ready].close()
+                    del peers[peers.pop(ready)]
+                elif ready in servers and writes == 0:
+                    process.kill()
+                    process.wait()
+                else:
+                    writes -= data.startswith((b"PUT ", b"POST "))
+                    peers[ready].sendall(data)
+        return process.returncode
+
+
+def test_a_killed_apply_resumes(sandbox, centre):
+    text = without_settings(centre)
+    (sandbox.path / "fleet.yaml").write_text(text)
+    limits = itertools.islice(itertools.cycle([1, 2]), 30)
+    kills = list(itertools.takewhile(lambda limit: apply_until(centre, limit) == -9, limits))
+    assert 7 <= len(kills) < 30
+    assert fleet(centre, "diff", text).stdout == ""
+    assert len((sandbox.path / "keys/tickets").read_text().splitlines()) == 5
+    assert sorted(file.parent.name for file in sandbox.path.glob("tokens/*/till.token")) == ["leeds", "york"]
+
+
+def test_the_reader_and_the_schema_refuse_the_same_mistakes(sandbox, mesh):
+    SCHEMA.check_schema(SCHEMA.schema)
+    SCHEMA.validate(yaml.safe_load(EXAMPLE))
+    centre, before = Server(sandbox, "centre"), files(sandbox)
+    for old, new in [
+        (":7374", ""),
+        ("content.open: true", "content.probe: reboot"),
+        ("02:00-05:00", "nights"),
+        ("priority: 9", "priority: 256"),
+        ("servers: [a, b], ", ""),
+        ("[a, b]", "[a, a]"),
+        ("york:", "new york:"),
+        ("central: true", "central: maybe"),
+        ("10.2.0.0/16", "10.2.0.0"),
+        ("merge: register", "merge: last"),
+        ("400d", "400"),
+        ("orders: {", "Orders: {"),
+        ("text: [name]", "text: name"),
+        ("[max]", "[max, max]"),
+        ("orders:a", "orders:x"),
+        ("days: 365", "days: 0"),
+    ]:
+        text = EXAMPLE.replace(old, new)
+        line = EXAMPLE[: EXAMPLE.index(old)].count("\n") + 1
+        assert f"fleet.yaml:{line}: " in fleet(centre, "apply", text, status=1).stderr
+        assert not SCHEMA.is_valid(yaml.safe_load(text)), new
+    assert files(sandbox) == before
+
+
+def test_the_schema_has_the_members_of_the_reader(sandbox, mesh):
+    centre = Server(sandbox, "centre")
+    for start in ("seeds:", "hours:", "central:", "retain:", "fields:", "days:", "settings: {mesh"):
+        text = EXAMPLE.replace(start, ("typo: 1\n" if start == "seeds:" else "typo: 1, ") + start)
+        members = fleet(centre, "diff", text, status=1).stderr.strip().partition("unknown member; use ")[2]
+        (error,) = SCHEMA.iter_errors(yaml.safe_load(text))
+        assert set(members.split(", ")) == set((error.context or [error])[0].schema["properties"])
+
+
+def test_index_commands_name_the_fields_that_they_remove(sandbox, mesh, centre):
+    mesh.namespace(centre, "menu", "register")
+    centre.ctl("index", "create", "menu", "price", "--text=name")
+    assert centre.ctl("index", "create", "menu", "price:number", "ean", "--text=name").stderr == ""
+
+    keyboard, terminal = pty.openpty()
+    with open(keyboard, "wb"), open(terminal, "rb"):
+        os.write(keyboard, b"no\n")
+        command = [sandbox.programs / "meshctl", "index", "create", "menu", "ean", f"--data={centre.data}"]
+        assert b"not confirmed" in subprocess.run(command, stdin=terminal, capture_output=True).stderr
+    assert "removes price:number, name (full text) from" in centre.ctl("index", "create", "menu", "ean").stderr
+    assert "with ean" in centre.ctl("index", "remove", "menu").stderr
+
+
+@pytest.mark.release
+def test_any_shard_applies_the_whole_file(sandbox):
+    sharded = Fleet(sandbox)
+    for site in ("shop0", "shop1", "shop2"):
+        sharded.add_shop(site, sharded.centres["hq"])
+    eventually(lambda: len(sharded.centres["hq"].admin("GET", "/v1/fleet-changes").json()["servers"]) == 4, "shops")
+    sharded.begin_split("hq", ["p1", "p2"])
+    sharded.finish_split("hq")
+    first, second = sharded.centres.values()
+    document = yaml.safe_load(without_settings(first))
+    del document["sites"]["hq"]
+    document["sites"] |= yaml.safe_load(export(first))["sites"]
+    text = yaml.safe_dump(document)
+    assert fleet(first, "apply", text).stdout.count("+ token ") == 5
+    eventually(lambda: second.ctl("fleet", "diff", check=False).returncode == 0, "the other shard")
+    assert export(second) == export(first)
+
+    second.stop()
+    assert "a shard is unreachable" in fleet(first, "apply", text, *PRUNE, status=1).stderr
