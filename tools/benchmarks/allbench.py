@@ -25,7 +25,7 @@ from harness import TOP
 from peers import nats_program
 
 PROGRAMS = ["meshd", "meshctl", "meshbench", "meshbridge", "meshsim"]
-PLAIN = "deltas query backup idle start fleet fill feeds bridge console centre mesh membership files".split()
+PLAIN = "deltas query backup idle start fleet fill feeds bridge console centre mesh membership files apply".split()
 TEN_YEARS = 'nice -n 19 "$BENCH_BIN/meshsim" --years 10'
 
 # These measure time, and run one after another.
