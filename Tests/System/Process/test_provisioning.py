@@ -227,13 +227,14 @@ def test_an_old_authority_certifies_the_listed_hosts_until_it_is_reissued(sandbo
 
 def test_only_the_tickets_of_declared_sites_bring_tls_and_plaintext_turns_it_off(chain):
     chain.apply()
+    chain.apply(settings={"http.loopback": "token"})
     boxes = {}
     for site in ("york", "leeds"):
         chain.ctl("ticket", "create", f"--site={site}", "--node=b", "--out=ticket")
         boxes[site] = chain.box(site, "ticket")
     assert [site for site, box in boxes.items() if (box.data / "ticket-tls.pem").exists()] == ["york"]
     boxes["york"].start("--http-plaintext")
-    assert boxes["york"].http("GET", "/livez").status == 200
+    assert boxes["york"].http("GET", "/v1/namespaces").status == 401
 
 
 def test_a_site_certificate_suits_slow_clocks_and_apple(chain):

@@ -31,7 +31,7 @@ class Case(unittest.TestCase):
     def issue(self, site, days_left, env=None):
         """Issues a certificate in the past, by setting back the clock of openssl."""
         wrapper = self.sandbox.path / "openssl"
-        clock = f"LD_PRELOAD={FAKETIME} FAKETIME={days_left - 820}d"
+        clock = f"LD_PRELOAD={FAKETIME} FAKETIME={days_left - 820:+}d"
         wrapper.write_text(f'#!/bin/sh\n{clock} {shutil.which("openssl")} "$@"\n')
         wrapper.chmod(0o700)
         env = {"PATH": str(wrapper.parent)} | (env or {})

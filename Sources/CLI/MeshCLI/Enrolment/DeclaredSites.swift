@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshCore
+import MeshReplication
 import MeshTrust
 
 /// The sites of a fleet file and their signed changes, as a key directory last saw them. With
@@ -56,7 +57,7 @@ struct DeclaredSites {
         }
         let settings: [FleetChange.Setting] = Declaration.Subject.including(
             site: ticket.site, node: ticket.node, groups: groups
-        ).map { .declaration(Declaration(topic: "settings", subject: $0, values: [:])) }
+        ).map { .declaration(Declaration(topic: RemoteSettings.topic, subject: $0, values: [:])) }
         return (memberships + settings).compactMap(state.latest(of:))
     }
 }

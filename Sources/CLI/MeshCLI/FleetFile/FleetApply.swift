@@ -42,6 +42,8 @@ struct FleetApply: AsyncParsableCommand {
             Console.report("the plan was not completed; run the command again to apply the rest")
             throw error
         }
+        var declared = try DeclaredSites(in: mesh.keys, merging: mesh.state)
+        try declared.record(plan.sites, in: mesh.keys)
         Console.report(
             steps.isEmpty ? "nothing was changed" : "applied \(Self.count(steps, "change"))")
         if !prune, !plan.removals.isEmpty {

@@ -12,10 +12,13 @@ struct FleetPlan {
         let warnings: [String]
     }
 
+    /// The sites that the file declares.
+    let sites: [String]
     private(set) var updates: [FleetStep] = []
     private(set) var removals: [FleetStep] = []
 
     init(from mesh: ManagedMesh, to file: FleetFile) async throws {
+        sites = Array(file.sites.keys)
         if let step = mesh.catchUp { updates.append(step) }
         for section in try await mesh.observe() {
             let steps: [FleetStep] = try await section.steps(toward: file).filter {
