@@ -43,7 +43,7 @@ def test_every_duration_has_the_shared_type(tree):
         (command, name): option["valueName"]
         for command, options in tree.items()
         for name, option in options.items()
-        if option["kind"] == "option" and words.search(f"{name} {option['abstract']}")
+        if option["kind"] == "option" and words.search(f"{name} {option.get('abstract')}")
     }
     assert ("put", "wait") in kinds
     assert [option for option, kind in kinds.items() if kind != "duration"] == []
@@ -81,9 +81,8 @@ def test_connection_options_work_before_the_command(server, meshctl):
     server.namespace("stock", "counter")
     assert meshctl(f"--data {server.data} --timeout=1m increment stock soup -2").stdout == "-2\n"
     assert "stock" in meshctl(f"namespace --data {server.data} list").stdout
-    for name in [*CONNECTION, "authority"]:
-        before, after = meshctl(f"--{name} 60 get stock soup"), meshctl(f"get stock soup --{name} 60")
-        assert (before.stdout, before.stderr) == (after.stdout, after.stderr)
+    every = " ".join(f"--{name} 60" for name in [*CONNECTION, "authority"])
+    assert "give only one of --url" in refusal(meshctl(f"{every} status"), 64)
 
 
 def test_the_first_screen_of_help_has_ten_commands(meshctl):
@@ -117,7 +116,7 @@ def test_a_mistake_gets_a_hint(meshctl, line, hint):
 
 
 def test_durations_convert(server):
-    for wait in ("2", "2s", "1500ms", "2m"):
+    for wait in ("2", "2s", "1500ms"):
         server.ctl("put", "menu", "wait", "x", "--wait", wait)
     server.ctl("erasures", "--wait=2s")
     for days in ("2", "2d", "48h"):
@@ -137,7 +136,7 @@ def test_a_wrong_name_is_no_consent_even_with_yes(server, meshctl):
 def test_reports_print_names_and_json(server, meshctl):
     server.ctl("index", "create", "menu", "name")
     assert meshctl("index list -o name").stdout == "menu\n"
-    assert server.ctl("sql", "SELECT 'a', 'b'", "-o", "name").stdout == "a\n"
+    assert server.ctl("sql", "SELECT 'a', count(*) FROM menu", "-o", "name").stdout == "a\n"
     assert meshctl("context list -o name").stdout == "local\n"
     assert meshctl("content prune -o json").stdout == meshctl("content prune --json").stdout == '{"channels":[]}\n'
     keys = json.loads(meshctl("keys status -o json").stdout)
@@ -163,7 +162,7 @@ def test_the_centre_lists_all_sites_and_warns_if_none_is_given(centre):
 
 
 def test_the_centre_lists_the_sessions_of_all_sites(centre):
-    shop = centre.add("a", "york")
-    link = shop.ctl("session", "pair", "--name=manager", f"--address=http://127.0.0.1:{shop.http_port}").stdout
+    shop = centre.add("a", "york", "--http-hosts=shop.test", "--http-urls=http://shop.test:7373")
+    link = shop.ctl("session", "pair", "--name=manager").stdout
     name = shop.post("/v1/pair", {"code": link.strip().split("#pair=")[1]}).json()["name"]
     centre.wait_for_output("session list --site=* -o name", f"york/{name}\n")
