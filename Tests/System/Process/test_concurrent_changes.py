@@ -24,7 +24,9 @@ def root(server):
 
 
 def issues(server):
-    return {issue["code"]: issue["message"] for issue in server.admin("GET", "/v1/status").json().get("issues", [])}
+    """The first message of each code. A server lists its own issues before those of its neighbours."""
+    found = server.admin("GET", "/v1/status").json().get("issues", [])
+    return {issue["code"]: issue["message"] for issue in reversed(found)}
 
 
 class Operators(unittest.TestCase):
@@ -54,12 +56,12 @@ class Operators(unittest.TestCase):
 
     def declare(self, site, value):
         """Submit a site's first declaration, encoded from the article FleetChangeFormat alone."""
-        setting = b"\3\4note\2" + bytes([len(site)]) + site.encode() + b"\1\1k\0\1" + value.encode()
-        body = b"\2" + (1).to_bytes(8) + setting + b"\0"
+        setting = b"\3\4note\2" + bytes([len(site)]) + site.encode() + b"\1\1k\1\0" + value.encode()
+        body = b"\2" + (1).to_bytes(8, "little") + setting + b"\0"
         key = SigningKey((self.mesh.keys / "enrol.key").read_bytes())
         prefix = b"MESH1 fleet".ljust(32, b"\0") + bytes.fromhex(root(self.one)["mesh_id"])
         signature = key.sign(prefix + len(body).to_bytes(8, "little") + body).signature
-        document = len(body).to_bytes(2) + body + bytes(key.verify_key) + signature
+        document = len(body).to_bytes(2, "little") + body + bytes(key.verify_key) + signature
         return self.one.admin("POST", "/v1/fleet-changes", document)
 
 
