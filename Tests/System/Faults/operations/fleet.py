@@ -110,23 +110,23 @@ class Fleet:
             case "token-create":
                 secret = self.sandbox.path / f"{token}.token"
                 options = [f"--site={operation['SITE']}", f"--allow={TILL_NAMESPACE}:a", f"--out={secret}"]
-                self._ctl(name, "token", "create", f"--name={token}", *options)
+                self.ctl(name, "token", "create", f"--name={token}", *options)
                 self.secrets[token] = secret.read_text().strip()
             case "token-revoke":
-                self._ctl(name, "token", "revoke", token, f"--site={self.model.tokens[token].scope.site}")
+                self.ctl(name, "token", "revoke", token, f"--site={self.model.tokens[token].scope.site}")
             case "group-add" | "group-remove":
-                self._ctl(name, *operation.kind.split("-"), GROUP, operation["SHOP"])
+                self.ctl(name, *operation.kind.split("-"), GROUP, operation["SHOP"])
             case "retain":
                 self._define(name, namespace, "--change", f"--retain={PERIODS[operation['PERIOD']]}")
             case "drop":
-                self._ctl(name, "namespace", "drop", namespace, f"--confirm={namespace}")
+                self.ctl(name, "namespace", "drop", namespace, f"--confirm={namespace}")
             case "erase":
                 scope = self.model.records[key].scope
                 site = [f"--site={scope.site}"] if scope.site else []
-                output = self._ctl(name, "erase", scope.namespace, stored_key(key), "--yes", *site)
+                output = self.ctl(name, "erase", scope.namespace, stored_key(key), "--yes", *site)
                 [self.erasures[key]] = [line.split()[1] for line in output.splitlines() if line.startswith("erasure ")]
             case "backup":
-                self._ctl(name, "backup", f"{name}.backup")
+                self.ctl(name, "backup", f"{name}.backup")
             case "dump":
                 self._on_postgres(name).dump()
             case "split":
@@ -134,7 +134,7 @@ class Fleet:
             case "partition-add":
                 second = f"{SERVERS[name]}b"
                 place = f"{SERVERS[name]}/{second}={self._add_node(second).addresses}"
-                self._ctl(name, "partition", "add", place, f"--out={second}.ticket")
+                self.ctl(name, "partition", "add", place, f"--out={second}.ticket")
                 self._join(second)
             case "rotate":
                 self._rotate(name, operation["ROLE"])
@@ -151,7 +151,7 @@ class Fleet:
                 self._on_postgres(name).take_over(operation["CAUSE"])
             case "restore":
                 node.wipe()
-                self._ctl(name, "restore", f"{name}.backup", f"--data={node.hosts[0].data}")
+                self.ctl(name, "restore", f"{name}.backup", f"--data={node.hosts[0].data}")
                 self._start(name)
             case "restore-dump":
                 self._on_postgres(name).restore_dump()
@@ -163,7 +163,7 @@ class Fleet:
                 self.former[self.model.servers[name]] = node
                 for new, old in zip(self._add_node(name).hosts, node.hosts, strict=True):
                     new.address = old.address
-                self._ctl(operation["SERVER"], "replace", subject, f"--confirm={name}", f"--out={name}.ticket")
+                self.ctl(operation["SERVER"], "replace", subject, f"--confirm={name}", f"--out={name}.ticket")
                 self._join(name)
             case "steal":
                 # --since takes whole seconds, and no write of the target may share that second with the theft.
@@ -190,7 +190,7 @@ class Fleet:
         server, disk = self.model.servers[name], self.model.servers[target]
         is_reused = any(old.name == target for old in self.model.former)
         if is_reused and (disk.revoked or not self.model.knows(server, disk)):
-            tickets = json.loads(self._ctl(name, "ticket", "list", "--output=json"))
+            tickets = json.loads(self.ctl(name, "ticket", "list", "--output=json"))
             return str([one["ticket"] for one in tickets if one["node"] == target][-1])
         return f"{disk.site}/{target}"
 
@@ -198,7 +198,7 @@ class Fleet:
         options = [f"--confirm={target}", "--erase", *([f"--since={self._thefts[target]}"] if since else [])]
         is_known = self.model.knows(self.model.servers[name], self.model.servers[target])
         partial = None if is_known else "--since was not applied"
-        self._ctl(name, "revoke", self._subject(name, target), *options, partial_if=partial)
+        self.ctl(name, "revoke", self._subject(name, target), *options, partial_if=partial)
 
     def _rotate(self, name: str, role: str) -> None:
         def generation() -> int:
@@ -207,7 +207,7 @@ class Fleet:
 
         kept = self._keep_unknown_servers(name) if role == "enrol" else []
         before = eventually(generation, f"the keys of {name}", self.patience)
-        self._ctl(name, "keys", "rotate", role, "--confirm=test", *kept)
+        self.ctl(name, "keys", "rotate", role, "--confirm=test", *kept)
         eventually(lambda: generation() > before, f"{name} to use the new key", self.patience)
 
     def _keep_unknown_servers(self, name: str) -> list[str]:
@@ -215,7 +215,7 @@ class Fleet:
         disks = (*self.model.servers.values(), *self.model.former)
         if all(self.model.knows(self.model.servers[name], disk) for disk in disks):
             return []
-        return [f"--include={one}" for one in self._ctl(name, "ticket", "list", "--unused", "--output=name").split()]
+        return [f"--include={one}" for one in self.ctl(name, "ticket", "list", "--unused", "--output=name").split()]
 
     def _split(self, name: str, partitions: list[str]) -> None:
         site = SERVERS[name]
@@ -224,19 +224,19 @@ class Fleet:
         self._revoke_predecessors(name)
         split = ("partition", "split", site, *into, *seeds, "--out-dir=.")
         try:
-            self._ctl(name, *split, again_if="never reported")
+            self.ctl(name, *split, again_if="never reported")
         except Failure as refusal:
             advice = re.findall(r"# (\w+)\s+meshctl revoke (\w+)", str(refusal))
             if not advice or not all(self.model.servers[old].revoked for old, _ in advice):
                 raise
             for old, identity in advice:
-                self._ctl(name, "revoke", identity, f"--confirm={old}", "--erase")
-            self._ctl(name, *split)
+                self.ctl(name, "revoke", identity, f"--confirm={old}", "--erase")
+            self.ctl(name, *split)
         for new in partitions:
             self._join(new)
         for disk in self.model.members(site):
             self._await_partitions(disk.name, partitions)
-            self._ctl(disk.name, "leave", again_if="try again")
+            self.ctl(disk.name, "leave", again_if="try again")
             for host in self.nodes[disk.name].hosts:
                 host.process.wait(self.patience)
         for disk in self.model.servers.values():
@@ -251,7 +251,7 @@ class Fleet:
                 with self.reach(name) as server:
                     outdated = server.admin("GET", "/v1/partitions").json()["outdated"]
                 if any(one["server"] == qualified for one in outdated):
-                    self._ctl(name, "revoke", qualified, f"--confirm={old.name}", "--erase")
+                    self.ctl(name, "revoke", qualified, f"--confirm={old.name}", "--erase")
 
     def _await_partitions(self, name: str, partitions: list[str]) -> None:
         def are_filling() -> bool:
@@ -274,7 +274,7 @@ class Fleet:
         return node
 
     def _join(self, name: str) -> None:
-        self._ctl(name, "join", f"{name}.ticket", f"--data={self.nodes[name].hosts[0].data}")
+        self.ctl(name, "join", f"{name}.ticket", f"--data={self.nodes[name].hosts[0].data}")
         self._start(name)
 
     def _put_as_admin(self, name: str, path: str, body: object) -> None:
@@ -285,9 +285,9 @@ class Fleet:
     def _define(self, name: str, namespace: str, *options: str) -> None:
         policy = NAMESPACES[namespace]
         rules = [f"--audience={policy.audience}", "--writers=any", f"--merge={policy.merge}"]
-        self._ctl(name, "namespace", "create", namespace, *rules, *options)
+        self.ctl(name, "namespace", "create", namespace, *rules, *options)
 
-    def _ctl(self, name: str, *arguments: str, again_if: str | None = None, partial_if: str | None = None) -> str:
+    def ctl(self, name: str, *arguments: str, again_if: str | None = None, partial_if: str | None = None) -> str:
         """Repeat the command while no server responds, or while its error contains `again_if`.
 
         It must succeed, or else report an incomplete result with the message `partial_if`.

@@ -25,6 +25,7 @@ WEIGHTS = dict.fromkeys(SIGNATURES, 2.0) | {
     "takeover": 4,
     "restore-dump": 4,
     "partition-add": 3,
+    "race": 5,
 }
 # Most fleets on SQLite stay whole, so that they keep two central servers to stop and revoke.
 SQLITE_WEIGHTS = WEIGHTS | {"split": 0.5}

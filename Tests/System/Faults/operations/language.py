@@ -30,6 +30,8 @@ NAMESPACES = {
 }
 INDEXED_NAMESPACES = ("customers", "menu")
 
+RACING_COMMANDS = ("apply", "set", "ticket", "token", "publish")
+
 # The values of each kind of argument. KEY and TOKEN are free names.
 CHOICES: Mapping[str, Collection[str]] = {
     "SERVER": SERVERS,
@@ -41,6 +43,8 @@ CHOICES: Mapping[str, Collection[str]] = {
     "ROLE": ("enrol", "revoke", "root", "secret"),
     "CAUSE": ("stop", "crash", "freeze"),
     "PARTS": ("2", "3"),
+    "FIRST": RACING_COMMANDS,
+    "SECOND": RACING_COMMANDS,
 }
 
 # SERVER receives the command. TARGET is the server that the operation stops, copies or removes.
@@ -68,6 +72,7 @@ SIGNATURES = {
     "takeover": ("TARGET", "CAUSE"),
     "dump": ("SERVER",),
     "restore-dump": ("TARGET",),
+    "race": ("SERVER", "FIRST", "SECOND"),
 }
 POSTGRES_HEADER = "postgres"
 

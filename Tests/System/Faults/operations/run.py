@@ -17,6 +17,7 @@ from .language import NAMESPACES, OPENING, SERVERS, TILL_NAMESPACE, Operation
 from .model import Expect, Model, Scope, client_site, scope_at
 from .nodes import PostgresNode
 from .observer import observe, observe_progress, remaining_holds, residue
+from .race import Race
 from .values import HOLD_NAMESPACE
 
 # The tills slow down during a long operation, so that a busy machine does not get ever more to do.
@@ -56,7 +57,7 @@ class Run:
         with ThreadPoolExecutor(1) as pool:
             tills = pool.submit(self._sell_until, finished, others)
             try:
-                self.fleet.perform(operation)
+                self._perform(operation)
             finally:
                 finished.set()
             orders = tills.result()
@@ -81,6 +82,13 @@ class Run:
             self._box_office.close()
         self._is_finished = True
         self._settle()
+
+    def _perform(self, operation: Operation) -> None:
+        if operation.kind == "race":
+            race = Race(self.fleet, operation["SERVER"], f"race{next(self._numbers)}")
+            race.run(operation["FIRST"], operation["SECOND"])
+        else:
+            self.fleet.perform(operation)
 
     def _hold(self, name: str) -> None:
         """Write a record that is due to expire while the operation affects its server."""
