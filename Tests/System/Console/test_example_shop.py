@@ -79,6 +79,7 @@ class ExampleShop(ConsoleTest):
         self.start(dev)
         self.see("Here\t0\t4\t4", within="#coat-navy")
         self.see_pictures(13)
+        (self.sandbox.path / "kept/page/offer.txt").write_text("Sale")
         self.assertIn("shop 1.4", self.sandbox.run("meshctl", "content", "publish", "shop", "kept/page").stdout)
 
     def check_access(self):

@@ -92,6 +92,7 @@ def test_a_token_in_use_is_reported_before_it_expires(centre):
     start_shifted(centre, 345 * 24)
     (issue,) = wait_for(centre, ("token_expiring", None), traffic=lambda: centre.get("menu", till)).values()
     assert issue["message"] == "the token till, which clients of hq/centre use, expires in 20 days"
+    assert issue["advice"] == "run: meshctl token extend till --site hq --days 365"
     centre.ctl("token", "revoke", "till")
     wait_for(centre)
 

@@ -100,6 +100,7 @@ def test_release_numbers_rise_through_rollbacks_and_a_key_rotation(sandbox, mesh
     assert centre.ctl("content", "rollback", "web", "1.4", "--keys=keys").stdout == "web 1.6\n"
     centre.wait_for_body(HOME, b"two")
     shutil.copytree(mesh.keys, sandbox.path / "other", ignore=shutil.ignore_patterns("publish-*", "charter-*"))
+    (sandbox.path / "web/index.html").write_text("three")
     assert "must" in refusal(centre.attempt("content", "publish", "web", "web", "--keys=other"))
     assert centre.ctl("content", "rotate", "web", "--keys=keys").stdout == "web epoch 2\n"
     assert publish_page(centre, b"three", at=[centre]) == "web 2.2\n"

@@ -141,10 +141,10 @@ class Publishing(Content):
             return subprocess.run(command, stdin=terminal, capture_output=True, timeout=60, **place).stdout
 
         self.assertEqual((answer(b"no\n"), answer(b"web\n")), (b"", b"web 1.4\n"))
-        script = self.try_publish()
+        script = self.try_publish("--message=from a script")
         self.assertEqual(script.stdout, "web 1.6\n")
         self.assertRegex(script.stderr, "warning: .*no files.*--allow-empty")
-        silenced = self.try_publish("--allow-empty")
+        silenced = self.try_publish("--allow-empty", "--message=on purpose")
         self.assertEqual((silenced.stdout, "warning" in silenced.stderr), ("web 1.8\n", False))
 
 

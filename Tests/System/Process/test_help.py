@@ -74,7 +74,8 @@ class Help(unittest.TestCase):
         shop.start("--join-ticket=ticket")
         eventually(lambda: "server1" in centre.ctl("peers", "-o", "name", check=False).stdout, "the link")
         self.assertIn("will be kept", self.run_examples(centre, "revoke"))
-        self.run_examples(centre, "token create", "token revoke", "trust export", "trust import", "ticket cancel")
+        self.run_examples(centre, "token create", "token extend", "token revoke")
+        self.run_examples(centre, "trust export", "trust import", "ticket cancel")
         self.run_examples(centre, "keys status", "keys refresh", "keys rotate", "site certificate")
         self.assertIn("ssh root@hq1", self.run_examples(centre, "context"))
 
