@@ -107,7 +107,7 @@ def test_a_fleet_file_issues_once_and_then_keeps_the_secrets(sandbox, mesh, cent
             f"seeds: ['{centre.address}']\n"
             f"sites: {{hq: {{central: true, servers: [centre]}}, s1: {{servers: [{servers}]}}}}\n"
             "namespaces: {menu: {audience: all, writers: any, merge: register}}\n"
-            "channels: {web: {}}\n"
+            "channels: {web: {}}\nupgrades: {hours: '02:00-05:00'}\n"
             f"tokens: {{till: {{sites: [hq, '*'], allow: ['{allow}'], days: 90}}}}\n"
         )
         return centre.attempt("fleet", command, *flags)
@@ -116,6 +116,7 @@ def test_a_fleet_file_issues_once_and_then_keeps_the_secrets(sandbox, mesh, cent
     other = create(centre, "hq", 5, "other")
     refusal(fleet("apply"), 0)
     assert days_left(centre) == [("hq", 5), ("hq", 90), ("s1", 90)]
+    assert (mesh.keys / "charter-holdfast.upgrade").exists()
     for folder in ("keys", "tickets", "tokens"):
         assert (sandbox.path / folder / ".gitignore").read_text() == "*\n"
 

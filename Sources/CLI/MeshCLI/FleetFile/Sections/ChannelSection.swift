@@ -27,7 +27,7 @@ struct ChannelSection: FleetSection {
     }
 
     func steps(toward file: FleetFile) throws -> [FleetStep] {
-        try file.channels.sortedByKey.compactMap { name, channel in
+        try channels(in: file).sortedByKey.compactMap { name, channel in
             guard let count = delegations[name]?.keys.count else {
                 return try creation(of: name, channel)
             }
@@ -38,12 +38,22 @@ struct ChannelSection: FleetSection {
         }
     }
 
+    /// A file that plans upgrades implies their channel, so that the root keys can go offline.
+    private func channels(in file: FleetFile) -> [String: FleetFile.Channel] {
+        var levels: [FleetFile.Level] = [file.level] + file.groups.values
+        for site in file.sites.values { levels += [site.level] + site.servers.values }
+        guard delegations[UpgradeGate.channel] == nil,
+            let line = levels.filter({ !$0.upgrades.isEmpty }).map(\.line).min()
+        else { return file.channels }
+        return file.channels.merging([UpgradeGate.channel: .init(line: line)]) { own, _ in own }
+    }
+
     private func creation(of name: String, _ channel: FleetFile.Channel) throws -> FleetStep {
         // The files are only counted, so that a plan needs no passphrase.
         let needed: Int = Int(try keys.root().current.threshold)
         guard try keys.keyFiles(startingWith: "root-").count >= needed else {
             throw FleetFileError(
-                "a new channel needs \(Console.count(needed, "root key")); copy root-*.key to \(keys.path), and remove them afterwards",
+                "the new channel '\(name)' needs \(Console.count(needed, "root key")); copy root-*.key to \(keys.path), and remove them afterwards",
                 line: channel.line)
         }
         return FleetStep(.add, ["channel \(name)"]) {
