@@ -18,6 +18,7 @@ const report = (status) =>
     ["Gateway", known(status.gateway, String)],
     ["Database", [bytes(status.disk_bytes), muted(`, ${bytes(status.disk_free_bytes)} free`)]],
     ["Running for", duration(status.uptime_seconds)],
+    ["Last exit", known(status.last_exit?.detail, String)],
     ["Version", status.version],
   ]);
 

@@ -44,6 +44,7 @@ interface Status {
   role: "central" | "edge";
   version: string;
   uptime_seconds: number;
+  last_exit?: { detail: string };
   linked: number;
   gateway?: string;
   centre_reachable?: boolean;
