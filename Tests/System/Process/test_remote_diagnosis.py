@@ -3,6 +3,7 @@
 
 import base64
 import json
+import os
 import re
 import shutil
 import signal
@@ -12,6 +13,8 @@ import subprocess
 import pytest
 from faults.disk import frozen
 from harness import TOP, Mesh, Sandbox, Server, eventually, old_programs
+from partitions.checker import slot
+from partitions.fleet import Fleet
 
 from .node import Node, problem, refusal
 from .test_failed_disk import Disk
@@ -90,13 +93,14 @@ def test_a_full_disk_loses_no_line(on_own_disk):
     node, disk, act = on_own_disk
     node.start()
     eventually(act, "the token")
-    for size in (1 << 24, 1 << 18, 1 << 12):
-        for number in range(64):
-            if subprocess.run(["fallocate", f"-l{size}", disk.path / f"{size}-{number}"], check=False).returncode:
-                break
-    assert shutil.disk_usage(disk.path).free < 1 << 14
+    allocated = (node.data / "log.ring").stat().st_blocks
+    with (disk.path / "filler").open("wb") as filler, pytest.raises(OSError, match="No space"):
+        os.posix_fallocate(filler.fileno(), 0, 1 << 30)
+    assert shutil.disk_usage(disk.path).free < 1 << 20
     assert all(act() for _ in range(99))
     eventually(lambda: (node.data / "log.ring").read_bytes().count(b"/v1/sync") == 100, "the lines in the file")
+    # The database may have freed a few blocks meanwhile, but the log has needed none.
+    assert (node.data / "log.ring").stat().st_blocks == allocated
 
 
 @pytest.mark.root
@@ -157,7 +161,8 @@ def test_the_centre_restarts_a_server_but_cannot_keep_it_restarting(fleet):
     assert centre.post("/v1/restarts/york/b", None, centre.token("viewer", "_operator:r")).status == 403
     centre.ctl("restart", "york/b")
     centre.wait_for_output("ask york/b status -o json", '"reason":"restart"')
-    assert "less than ten minutes ago" in refusal(centre.attempt("restart", "york/b"))
+    again = centre.admin("POST", "/v1/restarts/york/b")
+    assert again.status == 412 and b"less than ten minutes ago" in again.body
     assert [node.log.read_text().count("meshd: ready") for node in fleet] == [1, 1, 2]
 
 
@@ -192,6 +197,20 @@ def test_a_bundle_and_the_stored_log_hold_no_secret_key_or_value(sandbox, mesh, 
     for contents in (bundle.encode(), (shop.data / "log.ring").read_bytes()):
         assert [secret for secret in secrets if secret in contents] == []
     refusal(centre.attempt("support-bundle", "--site=yrok"), 4)
+
+
+@pytest.mark.release
+def test_an_encrypted_server_restarts_through_another_shard_and_stays_unlocked(sandbox):
+    shards = Fleet(sandbox)
+    shards.begin_split("hq", ["p1", "p2"])
+    shards.finish_split("hq")
+    owner, other = (shards.centres[name] for name in (("p2", "p1") if slot("york") >> 15 else ("p1", "p2")))
+    shop = shards.mesh.join("a", "york", sealed=True)
+    shop.start(f"--mesh-seeds={owner.address}")
+    eventually(lambda: other.ctl("ask", "york/a", check=False).returncode == 0, "a healthy shop")
+    other.ctl("restart", "york/a")
+    shop.wait_for_log("meshd: ready", 2)
+    eventually(lambda: "reason=restart" in other.ctl("ask", "york/a", "logs", "--since=1h", check=False).stdout, "log")
 
 
 @pytest.mark.release

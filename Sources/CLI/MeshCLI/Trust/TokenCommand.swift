@@ -34,7 +34,7 @@ struct TokenCommand: AsyncParsableCommand {
                 it to keys with that prefix. The namespace * matches every application namespace. \
                 _mesh:r allows reading peers, status and metrics, and _mesh:w allows submitting \
                 signed policies. _operator:r allows viewing health and diagnostics in the console, \
-                and _operator:w also allows rollback, verification and sync.
+                and _operator:w also allows rollback, verification, sync and restarts.
 
                 Example:
                   meshctl token create --allow orders:a --allow menu:r --out pos.token

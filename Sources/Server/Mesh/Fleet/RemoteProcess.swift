@@ -69,8 +69,9 @@ package struct RemoteProcess: Sendable {
         guard let host else { throw embedded }
         let wait: Duration = Self.restartInterval - fleet.sources.clock.uptime
         if lastExit?.reason == ExitReason.restart.rawValue, wait > .zero {
+            // Clients would retry a 429 for a minute.
             throw Problem(
-                .rateLimited,
+                .preconditionFailed,
                 "\(ticket.fullName) was restarted less than ten minutes ago; try again in \(wait.components.seconds + 1) s"
             )
         }
