@@ -28,6 +28,8 @@ package enum CertificateProfile: Hashable, Sendable {
             all["subjectAltName"] = names.subjectAltName
         case .issuer:
             all["basicConstraints"] = "critical,CA:TRUE,pathlen:0"
+            // BoringSSL loads a key file only if its certificate allows digital signatures.
+            all["keyUsage"] = "critical,digitalSignature,keyCertSign"
             all["nameConstraints"] = names.nameConstraints
         case .authority:
             all["basicConstraints"] = "critical,CA:TRUE,pathlen:1"
