@@ -132,6 +132,7 @@ class OutdatedCopy(Keys):
             "site close": "s1",
             "ticket cancel": "--older-than=9",
             "ticket list": "",
+            "upgrade publish": "missing.deb",
         }
         for command, arguments in (refused | warned).items():
             with self.subTest(command):

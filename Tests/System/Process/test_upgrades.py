@@ -2,6 +2,7 @@
 """The servers' part in an upgrade, and the content probe. Lab/test_installer.py runs the installer itself."""
 
 import json
+import time
 
 from harness import eventually
 
@@ -51,8 +52,16 @@ def test_a_failed_upgrade_halts_the_fleet_and_a_good_one_opens_the_next_stage(sa
         check_in(server, "installed", "1.4")
     eventually(lambda: centre.ctl("upgrade", "status", check=False).returncode == 0, "every stage")
     assert len(status(centre)["servers"]) == 3
+
     centre.ctl("upgrade", "publish", package(sandbox, "90.3"))
     assert "no pre-signed rollback" in centre.ctl("content", "rollback", "holdfast.upgrade", check=False).stderr
+    hours = "-".join(f"{(time.localtime().tm_hour + ahead) % 24:02}:00" for ahead in (6, 7))
+    (sandbox.path / "fleet.yaml").write_text(f"{centre.ctl('fleet', 'export').stdout}upgrades: {{hours: '{hours}'}}\n")
+    centre.ctl("fleet", "apply")
+    assert not check_in(centre, "prepared", "1.6")["is_due"]
+    eventually(lambda: status(centre)["servers"][0]["detail"] == f"waiting for {hours}", "the declared hours")
+    fleet = json.loads(centre.ctl("fleet", "status", "-o", "json", check=False).stdout)
+    assert [server["upgrade"] for server in fleet["servers"]] == ["waiting"] * 3
 
 
 def test_a_probe_gets_its_url_and_logs_its_error_and_its_removal_clears_the_failure(sandbox, mesh):
