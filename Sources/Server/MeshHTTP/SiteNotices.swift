@@ -95,7 +95,8 @@ struct SiteNotices: Sendable {
         case .fleet:
             return try sites.isCentral && names.contains(where: namespaces.isWrittenBySites)
         case .among(let named):
-            guard try sites.isCentreOfOthers(), named.isEmpty || !named.allSatisfy(sites.isOwn) else {
+            guard try sites.isCentreOfOthers(), named.isEmpty || !named.allSatisfy(sites.isOwn)
+            else {
                 return false
             }
             return try names.isEmpty || names.contains(where: directory.isKnownPerSite)

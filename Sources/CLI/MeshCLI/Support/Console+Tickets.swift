@@ -18,5 +18,4 @@ extension Console {
             Console.line("groups:    \(ticket.groups.joined(separator: ", "))")
         }
     }
-
 }
