@@ -189,9 +189,11 @@ class Exports(SiteTestCase):
         self.stop(self.high)
         lose(self.high, "DELETE FROM record WHERE key = 'lost'")
         self.start(self.high)
-        export = self.high.ctl("export", "orders", "--site=*", check=False)
-        # The server stops waiting for its peers after a while.
-        self.assertTrue(export.returncode != 0 or self.high.http("GET", RECORDS + "orders").status == 200)
+        # The refill has no time limit, and lasts until a peer returns.
+        for command in ("export", "list"):
+            result = self.high.ctl(command, "orders", "--site=*", check=False)
+            self.assertNotEqual(result.returncode, 0)
+            self.assertIn("orders@site/s1 is being repaired", result.stderr)
 
 
 class Acknowledgements(SiteTestCase):
