@@ -133,6 +133,31 @@ def test_a_wrong_name_is_no_consent_even_with_yes(server, meshctl):
     assert meshctl("get menu secret").returncode == 4
 
 
+def test_restore_and_ticket_cancel_take_confirm(server, meshctl):
+    server.ctl("put", "menu", "old", "x")
+    server.ctl("backup", "old.tar")
+    server.ctl("delete", "menu", "old")
+    server.mesh.ticket("spare", "york")
+    unused = "ticket list --unused -o name"
+    for command, name, probe, result in (
+        ("restore old.tar --namespace=menu --prefix=old", "menu", "get menu old", "x"),
+        (f"ticket cancel {meshctl(unused).stdout}", "cancel", unused, ""),
+    ):
+        assert f"must be '{name}'" in refusal(meshctl(f"{command} --yes --confirm=other"))
+        assert meshctl(probe).stdout != result
+        server.ctl(*command.split(), f"--confirm={name}")
+        assert meshctl(probe).stdout == result
+
+
+def test_watching_does_not_lock_the_key_directory(centre):
+    for command in ("keys status", "approve", "ticket list"):
+        log = centre.sandbox.path / f"{command}.log"
+        centre.sandbox.spawn("meshctl", *command.split(), "--watch", "--output=json", f"--data={centre.data}", log=log)
+        eventually(log.read_text, f"the first report of {command}")
+    centre.mesh.ticket("late", "york")
+    eventually(lambda: "york" in log.read_text(), "the new ticket")
+
+
 def test_reports_print_names_and_json(server, meshctl):
     server.ctl("index", "create", "menu", "name")
     assert meshctl("index list -o name").stdout == "menu\n"
