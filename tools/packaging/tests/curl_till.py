@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Self
 
-from host import Failure, run
+from host import Failure, run, say
 
 
 class Till:
@@ -45,4 +45,5 @@ class Till:
                 return
             except Failure as error:
                 errors.append(str(error))
+        say("the till has stopped")
         raise Failure(f"no server took order {key}: {errors}")

@@ -44,8 +44,8 @@ def repack(package: Path, target: Path, *, starts: bool) -> None:
     control = root / "DEBIAN/control"
     control.write_text(re.sub(r"(?m)^Version: .*", rf"\g<0>+{target.stem}", control.read_text()))
     # The console then shows what was installed, whatever the servers report.
-    with (root / "DEBIAN/postinst").open("a") as script:
-        script.write(f"logger configured-{target.stem}\n")
+    script = root / "DEBIAN/postinst"
+    script.write_text(script.read_text().replace("\n", f"\nlogger configured-{target.stem}\n", 1))
     if not starts:
         run("install", "/bin/false", root / "usr/bin/meshd")
     run("dpkg-deb", "-Znone", "--build", root, target)
@@ -167,6 +167,9 @@ def main() -> None:
             check_settings(centre, shop)
             check_upgrades(centre, shop, run("dpkg-deb", "--field", package, "Version").strip())
             say("a box dies, and a spare with another address replaces it")
+            # An order that was taken during the neighbour's restart was acknowledged on one disk only.
+            taken = set(till.orders)
+            wait_for("earlier orders to replicate", lambda: taken <= set(orders(centre)))
             first.power_off()
             check_replacement(centre, stack.enter_context(boot("spare", bridge="york", address="10.77.1.57")), till)
         wait_for("every order at the centre, once", partial(orders, centre), till.orders)
