@@ -69,7 +69,8 @@
                 (0..<OPENSSL_sk_num(trees)).compactMap {
                     OPENSSL_sk_value(trees, $0)?.load(as: GENERAL_SUBTREE.self).base?.pointee
                 })
-            return X509_get_pathlen(x509) == 0 ? .issuer(permitted) : .authority(permitted)
+            return X509_get_pathlen(x509) == 0
+                ? .issuer(permitted, hosts: subjectNames(of: x509)) : .authority(permitted)
         }
 
         static func subjectNames(of x509: OpaquePointer) -> NameSet {

@@ -5,14 +5,21 @@ package enum CertificateProfile: Hashable, Sendable {
     /// The holder serves these names and addresses.
     case server(NameSet)
     /// The holder signs server certificates within these constraints (a path length of 0).
-    case issuer(NameSet)
+    /// It includes the `hosts` in each.
+    case issuer(NameSet, hosts: NameSet)
     /// The holder signs issuers too.
     case authority(NameSet)
 
     package var names: NameSet {
         switch self {
-        case .server(let names), .issuer(let names), .authority(let names): names
+        case .server(let names), .issuer(let names, _), .authority(let names): names
         }
+    }
+
+    /// Whether addresses are constrained. BoringSSL's verifier, which NIOSSL uses, then rejects
+    /// every certificate below that has an address.
+    package var constrainsAddresses: Bool {
+        if case .server = self { false } else { !names.networks.isEmpty }
     }
 
     /// The X.509 extensions in OpenSSL's syntax, which BoringSSL shares.
@@ -26,7 +33,8 @@ package enum CertificateProfile: Hashable, Sendable {
             all["basicConstraints"] = "critical,CA:FALSE"
             all["keyUsage"] = "critical,digitalSignature"
             all["subjectAltName"] = names.subjectAltName
-        case .issuer:
+        case .issuer(_, let hosts):
+            all["subjectAltName"] = hosts.subjectAltName
             all["basicConstraints"] = "critical,CA:TRUE,pathlen:0"
             // BoringSSL loads a key file only if its certificate allows digital signatures.
             all["keyUsage"] = "critical,digitalSignature,keyCertSign"

@@ -14,6 +14,8 @@ from pathlib import Path
 import pytest
 from harness import TOP, Mesh, Sandbox, Server, eventually, old_programs, request
 
+from .ssh import install_ssh
+
 VIEWING = ["GET /v1/why/centre", "GET /v1/discovery", "POST /v1/ask/centre?question=logs"]
 ACTING = ["POST /v1/sync", "POST /v1/content/verify/page"]
 ADMIN_ONLY = [
@@ -194,13 +196,7 @@ class Console(unittest.TestCase):
 
     @unittest.skipUnless(os.geteuid() == 0 and Path("/usr/sbin/sshd").exists(), "needs root and openssh-server")
     def test_ui_over_ssh(self):
-        home = self.sandbox.path
-        Path("/run/sshd").mkdir(exist_ok=True)
-        self.sandbox.run("/usr/bin/ssh-keygen", "-q", "-N", "", "-t", "ed25519", "-f", home / "key")
-        sshd = f"/usr/sbin/sshd -i -f /dev/null -h {home}/key -oStrictModes=no -oAuthorizedKeysFile={home}/key.pub"
-        options = f"-F none -i {home}/key -oStrictHostKeyChecking=no -oUserKnownHostsFile={home}/hosts"
-        self.executable("ssh", f'exec /usr/bin/ssh {options} -o "ProxyCommand={sshd}" "$@"')
-        self.sandbox.env["PATH"] = f"{home}:{self.sandbox.env['PATH']}"
+        install_ssh(self.sandbox)
         self.sandbox.run("meshctl", "context", "add", "hq", "--ssh=root@hq", f"--data={self.centre.data}")
         ui, port, auth = self.session("--context=hq", "--no-browser")
         self.assertNotEqual(port, self.centre.http_port)

@@ -12,6 +12,8 @@ from harness import Server, eventually
 from harness.clock import start_shifted
 from harness.namespaces import isolated
 
+from .ssh import install_ssh
+
 pytestmark = pytest.mark.root
 
 DAY = 86_400
@@ -36,6 +38,7 @@ class Chain:
         self.sandbox = sandbox
         self.authority = sandbox.path / "keys/tls.crt"
         self.centre = Server(sandbox, "centre")
+        self.online = f"--data={self.centre.data}"
         self.ctl("mesh", "create", "keys", "--name=acme")
 
     def ctl(self, *words, check=True):
@@ -53,7 +56,6 @@ class Chain:
     def start_centre(self):
         self.centre.ctl("join", "tickets/hq/centre.ticket")
         self.centre.start()
-        self.ctl("context", "add", "hq", f"--data={self.centre.data}", "--keys=keys")
 
     def box(self, name="a", ticket="tickets/york/a.ticket", flags=()):
         box = Box(self.sandbox, name)
@@ -61,7 +63,7 @@ class Chain:
         return box
 
     def renew(self, *flags):
-        return self.ctl("site", "renew-certificates", "york", "--context=hq", *flags, check=False)
+        return self.ctl("site", "renew-certificates", "york", self.online, *flags, check=False)
 
     def wait_until_published(self):
         eventually(lambda: " valid " in self.renew("--dry-run").stdout, "the shop's certificate at the centre")
@@ -113,6 +115,8 @@ def test_one_file_and_four_commands_give_every_shop_tls_and_a_token(sandbox, cha
     for site, shop in shops.items():
         shop.ctl("join", f"tickets/{site}/a.ticket")
         shop.start()
+    install_ssh(sandbox)
+    chain.ctl("context", "add", "hq", "--ssh=root@hq", chain.online)
     chain.ctl("fleet", "apply", "--context=hq")
 
     def order(site, owner):
@@ -160,8 +164,9 @@ def test_new_hosts_a_restore_and_a_replacement_need_no_further_file(sandbox, cha
     box = chain.box()
     box.start()
     chain.wait_until_published()
-    assert "certificate york/a" in chain.apply("--context=hq", hosts=["new.example"]).stdout
-    chain.ctl("fleet", "diff", "--context=hq")
+    chain.ctl("digest", "--url=https://127.0.0.1:7373", f"--ca-file={chain.authority}")
+    assert "certificate york/a" in chain.apply(chain.online, hosts=["new.example", "10.9.9.9"]).stdout
+    chain.ctl("fleet", "diff", chain.online)
     assert "renewed" in chain.renew("--within=900", "--days=823").stdout
     eventually(lambda: chain.period()[1] > time.time() + 821 * DAY, "the renewal")
     assert chain.certificate("new.example") and not chain.certificate("old.example")
@@ -174,16 +179,16 @@ def test_new_hosts_a_restore_and_a_replacement_need_no_further_file(sandbox, cha
     eventually(lambda: chain.certificate("new.example"), "the restored certificate")
     restored.stop()
 
-    chain.ctl("replace", "york/a", "--out=spare.ticket", "--context=hq")
-    chain.ctl("revoke", "york/a", "--confirm=a", "--context=hq")
+    chain.ctl("replace", "york/a", "--out=spare.ticket", chain.online)
+    chain.ctl("revoke", "york/a", "--confirm=a", chain.online)
     chain.address("add", "10.2.0.57")
     Box(sandbox, "spare").start("--join-ticket=spare.ticket", "--site-address=10.2.0.50")
-    assert all(map(chain.certificate, ["new.example", "10.2.0.57", "10.2.0.50"]))
+    assert all(map(chain.certificate, ["new.example", "10.9.9.9", "10.2.0.57", "10.2.0.50"]))
     chain.wait_until_published()
 
 
 def test_the_keys_of_a_box_and_of_the_authority_are_constrained(chain):
-    chain.apply(hosts=["york.acme.co.uk"], networks=["10.2.0.0/16"])
+    assert "BoringSSL" in chain.apply(hosts=["york.acme.co.uk"], networks=["10.2.0.0/16"]).stderr
     issuer = chain.box().data / "ticket-tls.pem"
 
     def is_accepted(name, signer):
@@ -193,8 +198,7 @@ def test_the_keys_of_a_box_and_of_the_authority_are_constrained(chain):
         assert result.returncode == 0 or "permitted subtree violation" in result.stderr
         return result.returncode == 0
 
-    names = ["IP:10.2.9.9", "DNS:york.acme.co.uk", "IP:10.3.0.1", "DNS:leeds.acme.co.uk"]
-    names += ["DNS:other.co.uk", "IP:192.0.2.1", "IP:2001:db8::1"]
+    names = ["IP:10.2.9.9", "DNS:york.acme.co.uk", "IP:10.3.0.1", "DNS:leeds.acme.co.uk", "DNS:other.co.uk"]
     assert [name for name in names if is_accepted(name, f"-CA {issuer}")] == names[:2]
     assert [name for name in names if is_accepted(name, "-CA keys/tls.crt -CAkey keys/tls.key")] == names[:4]
 
@@ -221,7 +225,7 @@ def test_an_old_authority_certifies_the_listed_hosts_until_it_is_reissued(sandbo
     chain.ctl("site", "reissue-authority", "--out=keys/tls.crt")
     assert chain.certificate("10.2.0.5")
     chain.wait_until_published()
-    chain.ctl("fleet", "apply", "--context=hq")
+    chain.ctl("fleet", "apply", chain.online)
     eventually(lambda: chain.certificate("10.2.0.57"), "a certificate for the real address")
 
 

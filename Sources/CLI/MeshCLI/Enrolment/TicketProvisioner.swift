@@ -39,8 +39,10 @@ struct TicketProvisioner {
         let names = try SiteNames(
             declared: declared.state.declared("site", for: .site(ticket.site)))
         if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
+        let profile: CertificateProfile = rules.profile(for: names)
+        if profile.constrainsAddresses { warnings.insert(TicketCertificates.networksWarning) }
         return try signer.issue(
-            rules.profile(for: names),
+            profile,
             named: TicketCertificates.commonName(site: ticket.site, node: ticket.node),
             validity: try rules.validity(now: Int64(SigningClock.now / 1000))
         ).pem

@@ -19,7 +19,7 @@ struct ReissueAuthority: ParsableCommand {
               meshctl site reissue-authority --permit acme.example --out new.crt
             """)
 
-    @Option(help: "A further domain, address or network that it may certify. Repeatable.")
+    @Option(help: "A further domain that it may certify. Repeatable.")
     var permit: [String] = []
     @Option(help: "The file to write.") var out: String
     @OptionGroup var keys: KeysOption

@@ -7,25 +7,21 @@ import MeshX509
 
 /// The names and addresses under which the servers of a site may serve.
 struct SiteNames {
-    private static let loopback: [String] = ["localhost", "127.0.0.0/8", "::1"]
-    private static let privateNetworks: [String] = [
-        "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16",
-        "fc00::/7",
-    ]
     /// No public website has a name under these.
     private static let privateDomains: [String] = [
-        "local", "internal", "home.arpa", "lan", "test", "example",
+        "localhost", "local", "internal", "home.arpa", "lan", "test", "example",
     ]
 
     let hosts: NameSet
     /// This has all of `local`, because a server's DNS-SD name is unknown until it joins.
+    /// Addresses are constrained only on request, because some clients cannot verify that.
     let constraints: NameSet
 
     init(hosts: [String], networks: [String]) throws {
-        self.hosts = try NameSet(checking: hosts + ["localhost", "127.0.0.1"])
+        self.hosts = try NameSet(checking: hosts + ["localhost", "127.0.0.1", "::1"])
         constraints = try NameSet(
-            checking: hosts + Self.loopback + ["local"]
-                + (networks.isEmpty ? Self.privateNetworks : networks))
+            checking: ["local"]
+                + (networks.isEmpty ? Array(self.hosts.domains) : self.hosts.entries + networks))
     }
 
     init(declared values: [String: String]) throws {
@@ -38,15 +34,12 @@ struct SiteNames {
     /// The constraints of a new authority. They leave room for later sites, because widening them
     /// means a visit to every device.
     static func authorityConstraints(for fleet: FleetState) throws -> NameSet {
-        let base = try NameSet(checking: loopback + privateNetworks + privateDomains)
+        let base = try NameSet(checking: privateDomains)
         let declared: [String] = try fleet.declarations.filter { $0.topic == "site" }.flatMap {
-            declaration in
-            let names: NameSet = try SiteNames(declared: declaration.values).constraints
-            return names.subtracting(names.permitted(by: base)).entries.map {
-                names.domains.contains($0) ? organisation(of: $0) : $0
-            }
+            let hosts: NameSet = try SiteNames(declared: $0.values).hosts
+            return hosts.subtracting(hosts.permitted(by: base)).domains
         }
-        return base.union(try NameSet(checking: declared))
+        return base.union(try NameSet(checking: declared.map(organisation)))
     }
 
     /// Guesses the registered domain: two labels, or three under a suffix such as `co.uk`.
@@ -61,6 +54,8 @@ struct SiteNames {
 
 /// Decides what the TLS certificate in a server's ticket says, within the limits of the authority.
 struct TicketCertificates {
+    static let networksWarning: String =
+        "clients built on BoringSSL (the Swift client, meshctl --url and meshbridge) reject the certificates of a site with 'networks'"
     private static let lifetime: Int64 = 820 * 86_400
 
     let authority: X509Certificate
@@ -80,9 +75,9 @@ struct TicketCertificates {
 
     func profile(for site: SiteNames) -> CertificateProfile {
         let limit: NameSet = authority.profile.names
+        let hosts: NameSet = site.hosts.permitted(by: limit)
         return allowsIssuers
-            ? .issuer(site.constraints.permitted(by: limit))
-            : .server(site.hosts.permitted(by: limit))
+            ? .issuer(site.constraints.permitted(by: limit), hosts: hosts) : .server(hosts)
     }
 
     /// The period ends after that of the `previous` certificate, so that servers prefer it.

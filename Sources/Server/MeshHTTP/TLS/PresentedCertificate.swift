@@ -81,8 +81,8 @@ final class PresentedCertificate: Sendable {
     }
 
     private func present(_ source: X509Certificate, in state: inout State) throws {
-        if source.isFromTicket, case .issuer(let constraints) = source.profile {
-            let wanted: NameSet = try subjects(within: constraints)
+        if source.isFromTicket, case .issuer(let constraints, let hosts) = source.profile {
+            let wanted: NameSet = try subjects(besides: hosts, within: constraints)
             if source == state.source, wanted == state.leaf?.subjectNames { return }
             let signer = CertificateSigner(
                 certificate: source, key: Array(try Data(contentsOf: URL(filePath: keyFile))))
@@ -104,14 +104,11 @@ final class PresentedCertificate: Sendable {
 
     /// Clients reject the whole certificate if one of its names is outside the constraints.
     /// `URLCheck` reports an advertised address that is left out.
-    private func subjects(within constraints: NameSet) throws -> NameSet {
+    private func subjects(besides hosts: NameSet, within constraints: NameSet) throws -> NameSet {
         let addresses: [String] = try System.enumerateDevices().compactMap { $0.address?.ipAddress }
             .filter(OwnAddresses.isReachable)
-        // The constraint `local` stands for the DNS-SD name, which is among the configured ones.
-        let declared: [String] = constraints.hosts.entries.filter { $0 != "local" }
-        let all: [String] =
-            ["127.0.0.1"] + declared + configured + addresses.prefix(Self.addressesMax)
-        return all.compactMap { NameSet([$0]) }.reduce(NameSet()) { $0.union($1) }.hosts.permitted(
+        let all: [String] = configured + addresses.prefix(Self.addressesMax)
+        return all.compactMap { NameSet([$0]) }.reduce(hosts) { $0.union($1) }.hosts.permitted(
             by: constraints)
     }
 }

@@ -41,8 +41,14 @@ struct CertificateSection: FleetSection {
         }
         for warning in warnings.sorted() { Console.report("! \(warning)") }
         guard !all.isEmpty else { return [] }
+        let mayLockOut: Bool = all.contains {
+            $0.profile.constrainsAddresses && !$0.latest.profile.constrainsAddresses
+        }
         return [
-            FleetStep(.change, all.map { "certificate \($0.site)/\($0.node)" }) {
+            FleetStep(
+                .change, all.map { "certificate \($0.site)/\($0.node)" },
+                warnings: mayLockOut ? [TicketCertificates.networksWarning] : []
+            ) {
                 try await submit(all)
             }
         ]
