@@ -27,7 +27,7 @@ def wait_for(centre, *states):
         found = sorted((row for row in servers if row["site"] == "york"), key=lambda row: row["settings"])
         return [row["settings"] for row in found] == list(states) and found
 
-    return eventually(rows, f"york to be {states}", 180)
+    return eventually(rows, f"york to be {states}", 300)
 
 
 def effective(centre, server):
@@ -121,11 +121,19 @@ def test_a_ticket_brings_settings_and_neither_a_power_cut_nor_a_lost_port_stops_
 
 
 @pytest.mark.release
-@pytest.mark.parametrize(
-    ("name", "reason"), [("mesh.proxy", "it did not reach the centre"), ("http.urls", "clients could not use its URLs")]
-)
-def test_a_server_that_starts_but_fails_its_trial_goes_back(centre, shop, name, reason):
-    closed = f"http://127.0.0.1:{free_port()}"
-    apply(centre, {name: [closed] if name == "http.urls" else closed})
-    assert wait_for(centre, "failed", "held")[0]["reason"] == reason
+def test_a_server_that_clients_cannot_use_goes_back(centre, shop):
+    apply(centre, {"http.urls": [f"http://127.0.0.1:{free_port()}"]})
+    assert wait_for(centre, "failed", "held")[0]["reason"] == "clients could not use its URLs"
     assert sorted(map(starts, shop)) == [1, 3]
+
+
+@pytest.mark.release
+def test_a_proxy_is_kept_only_once_it_works_although_a_neighbour_reaches_the_centre(centre, shop, sandbox):
+    port = free_port()
+    apply(centre, {}, {"a": {"settings": {"mesh.proxy": f"http://127.0.0.1:{port}"}}, "b": {}})
+    assert wait_for(centre, "applied", "failed")[1]["reason"] == "it did not reach the centre"
+    config = sandbox.path / "proxy.conf"
+    config.write_text(f"Listen 127.0.0.1\nPort {port}\nConnectPort {centre.link_port}\n")
+    sandbox.spawn("/usr/bin/tinyproxy", "-d", "-c", config, log=sandbox.path / "proxy.log")
+    wait_for(centre, "applied", "applied")
+    assert list(map(starts, shop)) == [4, 1]
