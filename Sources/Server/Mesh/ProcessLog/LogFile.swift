@@ -52,11 +52,16 @@ final class LogFile: Sendable {
     /// Waits until the kernel has what was submitted, and then syncs it in the background.
     func flush(until deadline: DispatchTime) {
         let written: DispatchSemaphore = DispatchSemaphore(value: 0)
-        queue.async { [self] in
+        queue.async {
             written.signal()
-            do { try file.synchronize() } catch { state.withLock { $0.failure = "\(error)" } }
+            // A slow sync must not hold up later lines, which may be the last of this process.
+            DispatchQueue.global().async { self.synchronize() }
         }
         _ = written.wait(timeout: deadline)
+    }
+
+    private func synchronize() {
+        do { try file.synchronize() } catch { state.withLock { $0.failure = "\(error)" } }
     }
 
     private func writeUnwritten() {
