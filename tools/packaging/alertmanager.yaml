@@ -12,9 +12,9 @@ receivers:
       - url: https://hooks.example/holdfast
         send_resolved: true
 inhibit_rules:
-  # The other alerts of an offline site follow from the outage, or are out of date.
+  # The other alerts of an offline site follow from the outage, or are out of date. A locked server may be its cause.
   - source_matchers: [alertname = HoldfastSiteDark]
-    target_matchers: [alertname != HoldfastSiteDark]
+    target_matchers: [alertname != HoldfastSiteDark, code != locked]
     equal: [site]
   - source_matchers: [alertname = HoldfastSiteFailing]
     target_matchers: [alertname = HoldfastSiteTrouble]
