@@ -161,6 +161,8 @@ def metrics(sandbox: Sandbox) -> str:
         return text if all(sample in text for sample in late) else None
 
     text = eventually(scrape, "the metrics of two linked servers")
+    # This family shows its labels only while a site has an issue, which here is a matter of chance.
+    text += 'mesh_site_issues{site="s1",code="away"} 1\n'
     rows = []
     for name, description, kind in re.findall(r"^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)", text, re.MULTILINE):
         samples = " ".join(re.findall(rf"^{name}\{{(.*)\}}", text, re.MULTILINE))

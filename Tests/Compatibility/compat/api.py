@@ -73,9 +73,10 @@ def sampled(server: Server) -> Iterator[str]:
 
 
 def metric_lines(metrics: str) -> Iterator[str]:
-    """The type of each metric, and each series that has labels."""
+    """The type of each metric, and each series that has labels, except those of transient issues."""
     yield from (f"metric {name}" for name in re.findall(r"^# TYPE (.+)", metrics, re.MULTILINE))
-    yield from (f"metric {name}" for name in re.findall(r"^(\w+\{(?!version=).*\})", metrics, re.MULTILINE))
+    series = re.findall(r"^(?!mesh_site_issues)(\w+\{(?!version=).*\})", metrics, re.MULTILINE)
+    yield from (f"metric {name}" for name in series)
 
 
 def is_served(server: Server, route: str) -> bool:

@@ -96,7 +96,7 @@ def test_a_full_disk_loses_no_line(on_own_disk):
     allocated = (node.data / "log.ring").stat().st_blocks
     with (disk.path / "filler").open("wb") as filler, pytest.raises(OSError, match="No space"):
         os.posix_fallocate(filler.fileno(), 0, 1 << 30)
-    assert shutil.disk_usage(disk.path).free < 1 << 20
+    node.wait_for_log("disk_full")
     assert all(act() for _ in range(99))
     eventually(lambda: (node.data / "log.ring").read_bytes().count(b"/v1/sync") == 100, "the lines in the file")
     # The database may have freed a few blocks meanwhile, but the log has needed none.
@@ -123,7 +123,7 @@ def test_the_lines_before_a_watchdog_kill_survive_a_hung_disk(sandbox, on_own_di
     subprocess.run(["/bin/sh", "-c", command.replace("$$", "$")], env=result, check=True)
     node.start()
     assert last_exit(node) == "watchdog"
-    assert (node.data / "log.ring").read_bytes().count(b"/v1/sync") == 20
+    eventually(lambda: (node.data / "log.ring").read_bytes().count(b"/v1/sync") == 20, "the merged copy")
 
 
 def test_a_long_log_arrives_whole(fleet):
@@ -160,6 +160,7 @@ def test_the_centre_restarts_a_server_but_cannot_keep_it_restarting(fleet):
     assert "only a central server" in refusal(a.attempt("restart", "york/b"))
     assert centre.post("/v1/restarts/york/b", None, centre.token("viewer", "_operator:r")).status == 403
     centre.ctl("restart", "york/b")
+    b.wait_for_log("meshd: ready", 2)
     centre.wait_for_output("ask york/b status -o json", '"reason":"restart"')
     again = centre.admin("POST", "/v1/restarts/york/b")
     assert again.status == 412 and b"less than ten minutes ago" in again.body

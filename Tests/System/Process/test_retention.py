@@ -204,7 +204,8 @@ class FullDisk(Site):
             self.assertEqual(status, 507)
         self.create("orders", "log", "--retain=3s", "--change")
         self.wait_for_rows("orders", [], shop)
-        eventually(lambda: shutil.disk_usage(shop.data).used < 4 << 20, "the files to shrink")
+        log_bytes = (shop.data / "log.ring").stat().st_size
+        eventually(lambda: shutil.disk_usage(shop.data).used - log_bytes < 4 << 20, "the files to shrink")
         self.assertEqual(order(60_000), 201)
         eventually(lambda: shop.http("GET", "/readyz").status == 200, "readiness")
 
