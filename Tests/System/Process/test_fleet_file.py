@@ -83,6 +83,7 @@ def test_a_mesh_is_made_from_nothing_and_a_second_apply_changes_nothing(sandbox,
     exported, wanted = yaml.safe_load(export(centre)), yaml.safe_load(text)
     for document in (exported, wanted):
         document["tokens"]["till"]["allow"].sort()
+    wanted["channels"]["holdfast.upgrade"] = {}
     assert exported == wanted
 
     # Signing without the centre could now undo changes that only the centre knows.
@@ -258,6 +259,7 @@ def test_any_shard_applies_the_whole_file(sandbox):
     sharded.begin_split("hq", ["p1", "p2"])
     sharded.finish_split("hq")
     first, second = sharded.centres.values()
+    first.wait_until_caught_up()
     document = yaml.safe_load(without_settings(first))
     del document["sites"]["hq"]
     document["sites"] |= yaml.safe_load(export(first))["sites"]

@@ -111,9 +111,6 @@ final class ManagedMesh {
         if client == nil, !unsent.exists { try unsent.append([]) }
         if client != nil, backlog.isEmpty { try unsent.remove() }
         for step in steps { try await step.perform() }
-        // 'ticket create' has no connection, and takes the settings from this record.
-        var declared: DeclaredSites = try DeclaredSites(in: keys, merging: state)
-        try declared.record([], in: keys)
     }
 
     /// Signs the settings that are not in force. Without a centre, the key directory keeps them.

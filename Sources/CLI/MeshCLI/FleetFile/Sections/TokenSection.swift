@@ -13,7 +13,9 @@ struct TokenSection: FleetSection {
     private let now: UInt64 = SigningClock.now
 
     init?(observing mesh: ManagedMesh) async throws {
-        guard let client = mesh.client else { return nil }
+        guard var client = mesh.client else { return nil }
+        // The server would suspect a typo in each site that has not joined yet.
+        client.onWarning = nil
         issuer = TokenIssuer(client: client)
         folder = mesh.out + "/tokens"
         tokens = try await issuer.all().currentByName
