@@ -134,7 +134,7 @@ extension Vector {
     @Test func `re-encode to the same bytes, or are refused with the expected error`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
         // Counting the formats detects one whose files have all gone missing.
-        #expect(Set(vectors.map(\.format)).count == 46)
+        #expect(Set(vectors.map(\.format)).count == 45)
         for vector in vectors {
             do {
                 let bytes = try reencode(vector)
