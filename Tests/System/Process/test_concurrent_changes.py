@@ -105,6 +105,22 @@ class Changes(Operators):
         self.one.ctl("seeds", "set", self.two.address)
         eventually(lambda: "change_conflict" not in issues(self.one) | issues(self.two), "the conflicts to end")
 
+    def test_fleet_apply_settles_every_kind_of_conflict(self):
+        self.two.start()
+        sides = ((self.one, "keys", "any", "true"), (self.two, "copy", "central", "false"))
+        for server, folder, writers, is_open in sides:
+            (self.sandbox.path / "fleet.yaml").write_text(
+                f"seeds: ['{server.address}']\ngroups: {{north: {{settings: {{content.open: {is_open}}}}}}}\n"
+                f"namespaces: {{orders: {{audience: all, writers: {writers}, merge: log}}}}\n"
+            )
+            server.ctl("fleet", "apply", f"--keys={folder}", "--confirm=test")
+        self.two.stop()
+        self.link(self.two)
+        eventually(lambda: len(changes(self.one)) == 6 and "concurrent" in policy(self.one, "orders"), "both sides")
+        eventually(lambda: "change_conflict" in issues(self.one), "the conflict")
+        self.one.ctl("fleet", "apply", "--confirm=test")
+        eventually(lambda: "change_conflict" not in issues(self.one) | issues(self.two), "the conflicts to end")
+
 
 class Rotations(Operators):
     def test_the_loser_fails_and_can_rotate_again(self):
@@ -137,6 +153,21 @@ class Rotations(Operators):
         self.assertIn("nothing was signed", self.one.ctl(*merge).stderr)
         self.two.ctl("keys", "refresh")
         self.two.ctl("namespace", "set", "right", "--ack=central")
+
+    def test_a_merge_gives_retired_root_keys_no_authority(self):
+        self.link(self.two)
+        self.apart(["keys rotate root --confirm=test"], ["keys rotate revoke --confirm=test"])
+        self.assertIn("has retired or lacks", self.two.ctl("keys", "merge", "--confirm=test", check=False).stderr)
+        for file in self.mesh.keys.glob("root-2-*.key"):
+            shutil.copy(file, self.sandbox.path / "copy")
+        self.assertIn("becomes valid again", self.one.ctl("keys", "merge", "--keys=copy", "--confirm=test").stdout)
+        retired, current = (
+            bytes(SigningKey((self.mesh.keys / name).read_bytes()).verify_key).hex()
+            for name in ("root-1.key", "root-2-1.key")
+        )
+        document = root(self.one)["document"]
+        self.assertLess(document.rindex(retired), document.index(current))
+        eventually(lambda: root(self.two)["document"] == document, "the merge at the other branch")
 
     def rotate_with_declarations(self, count):
         for number in range(count):

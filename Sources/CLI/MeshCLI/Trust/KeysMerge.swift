@@ -10,10 +10,10 @@ struct KeysMerge: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "merge", abstract: "Rejoin a mesh that two key rotations have split.",
         discussion: """
-            Use the key directory of one rotation and a server that has the other. The directory's \
-            branch of the root document is abandoned for a version that the servers of both \
-            branches accept. It retires every key that either rotation retired, and keeps every \
-            document that either kept. The directory must hold the root keys of both branches.
+            Use the key directory of one rotation and a server that has the other. The servers of \
+            both accept the merged root document. It retires every key that either rotation \
+            retired, and keeps every document that either kept. The directory must hold the root \
+            keys of both. If only one rotation replaced those, use the directory of the other.
 
             Example:
               meshctl keys merge --keys ./copy
@@ -40,10 +40,21 @@ struct KeysMerge: AsyncParsableCommand {
             throw Failure(
                 "the server lacks the retained signatures of its root document; use another server")
         }
+        let signers: [SigningKey] = try folder.signingKeys("root-")
+        guard own.trustsSigners(of: served, holding: signers) else {
+            throw Failure(
+                "the server's branch is signed by root keys that \(folder.path) has retired or lacks, so a thief may have made it; nothing was done. If it is yours, merge from a key directory that holds the root keys of both branches, and has not retired those of the server"
+            )
+        }
+        let (kept, abandoned) = served.canReplay(own) ? (served, own) : (own, served)
+        guard kept.canReplay(abandoned) else {
+            throw Failure(
+                "a merge would restore retired root keys; nothing was done. Replace the servers of one branch"
+            )
+        }
         let merged: RootDocument
         do {
-            merged = try served.merging(
-                own, created: SigningClock.now, signers: try folder.signingKeys("root-"))
+            merged = try kept.merging(abandoned, created: SigningClock.now, signers: signers)
         } catch TrustError.badThreshold {
             throw Failure(
                 "\(folder.path) lacks root keys of one branch; copy them there as root-*.key, without overwriting any"
@@ -52,6 +63,9 @@ struct KeysMerge: AsyncParsableCommand {
         showRotations(of: served, missingFrom: own, at: "the server")
         showRotations(of: own, missingFrom: served, at: folder.path)
         Console.line("! a document that only one branch has excluded becomes valid again")
+        Console.line(
+            "! servers up to 0.3.0 on the branch of \(kept == own ? "the server" : folder.path) link again only after their upgrade"
+        )
         try consent.require(own.name, to: "accept all of these rotations as yours")
         try folder.write(merged)
         try await client.install(merged, within: connection.timeout)
@@ -72,5 +86,29 @@ struct KeysMerge: AsyncParsableCommand {
                 "\(place): version \(new.number), \(Console.date(new.created)), rotated \(roles.compactMap { $0 }.joined(separator: ", "))"
             )
         }
+    }
+}
+
+extension RootDocument {
+    private var retiredRootKeys: Set<Bytes32> {
+        Set(versions.flatMap(\.rootKeys)).subtracting(current.rootKeys)
+    }
+
+    /// Whether the operator's root keys, without the retired ones, have signed the other branch.
+    /// A thief of retired keys can still branch off at a version that lists them.
+    fileprivate func trustsSigners(of other: RootDocument, holding keys: [SigningKey]) -> Bool {
+        let trusted: Set<Bytes32> = Set(current.rootKeys + keys.map(\.publicKey.id))
+            .subtracting(retiredRootKeys)
+        let signers: [Bytes32] = other.current.signatures.map {
+            other.current.rootKeys[Int($0.index)]
+        }
+        return trusted.intersection(signers).count >= Int(current.threshold)
+    }
+
+    /// Whether the other branch lists no root key that this one has retired. Such keys could sign
+    /// a successor of the replayed version, which the servers of this branch would accept.
+    fileprivate func canReplay(_ other: RootDocument) -> Bool {
+        retiredRootKeys.isDisjoint(
+            with: other.versions.dropFirst(commonVersionCount(with: other)).flatMap(\.rootKeys))
     }
 }
