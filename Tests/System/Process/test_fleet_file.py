@@ -127,6 +127,19 @@ def test_a_mesh_of_single_commands_is_exported_to_staging(sandbox, mesh, centre)
         assert export(staging) == text
 
 
+def test_a_file_without_seeds_gives_new_shops_those_of_the_mesh(sandbox, centre):
+    def add(site):
+        return fleet(centre, "apply", json.dumps({"sites": {site: {"servers": ["a"]}}})).stderr
+
+    assert "no 'seeds'" in add("alone")
+    centre.ctl("ticket", "create", "--site=old", "--node=a", "--seed=127.0.0.1:1", "--out=ticket")
+    assert "no 'seeds'" not in add("york")
+    centre.ctl("seeds", "set", centre.address)
+    add("leeds")
+    seeds = [line.split()[1:] for line in (sandbox.path / "keys/ticket-seeds").read_text().splitlines()]
+    assert seeds == [["127.0.0.1:1"], ["127.0.0.1:1"], [centre.address]]
+
+
 def test_only_prune_removes_and_risks_need_consent(sandbox, centre):
     text = without_settings(centre)
     fleet(centre, "apply", text)
@@ -211,7 +224,7 @@ def test_the_reader_and_the_schema_refuse_the_same_mistakes(sandbox, mesh):
         ("[a, b]", "[a, a]"),
         ("york:", "new york:"),
         ("central: true", "central: maybe"),
-        ("10.2.0.0/16", "10.2.0.0"),
+        ("hosts: [leeds.example]", "networks: [10.2.0.0]"),
         ("merge: register", "merge: last"),
         ("400d", "400"),
         ("orders: {", "Orders: {"),

@@ -69,7 +69,7 @@ struct ServerSection: FleetSection {
         try checkRoles(in: file)
         var orders: [TicketOrder] = []
         var staged: [String] = []
-        for order in self.orders(in: file) {
+        for order in try self.orders(in: file) {
             switch (servers[order.server], newestTickets[order.server]) {
             case (nil, nil): orders.append(order)
             case (nil, _?):
@@ -81,6 +81,10 @@ struct ServerSection: FleetSection {
             }
         }
         for order in orders { try check(order, in: file) }
+        if orders.contains(where: { !$0.isCentral && $0.seeds.isEmpty }) {
+            Console.notice(
+                "! the file has no 'seeds', so a new site finds the centre only on its own LAN")
+        }
         let addition: FleetStep = FleetStep(
             .add, (staged + orders.map(\.server)).map { "server \($0)" }
         ) {
@@ -91,11 +95,25 @@ struct ServerSection: FleetSection {
                 orders, to: folder.files(for: orders), fleet: mesh.state, provisions: true)
             Console.report("tickets written to \(folder.path): \(orders.count)")
         }
-        return ([addition] + removals(toward: file)).filter { !$0.subjects.isEmpty }
+        return [addition] + removals(toward: file)
     }
 
-    private func orders(in file: FleetFile) -> [TicketOrder] {
-        let seeds: [String] = file.seeds.map(\.description)
+    /// A file without seeds leaves those of the mesh, which may exist only in earlier tickets.
+    private func ticketSeeds(for file: FleetFile) throws -> [String] {
+        let declared: [Address] = file.seeds.isEmpty ? mesh.state.seeds : file.seeds
+        guard declared.isEmpty else { return declared.map(\.description) }
+        let newestFirst: [Ticket] = servers.values.compactMap(\.ticket)
+            .sorted { $1.serial.lexicographicallyPrecedes($0.serial) }
+        let earlier: TicketSeeds = TicketSeeds(folder: mesh.keys)
+        for ticket in newestFirst where !ticket.isCentral {
+            let seeds: [String] = try earlier.inherited(from: ticket, fleet: mesh.state)
+            if !seeds.isEmpty { return seeds }
+        }
+        return []
+    }
+
+    private func orders(in file: FleetFile) throws -> [TicketOrder] {
+        let seeds: [String] = try ticketSeeds(for: file)
         let centralCount: Int = file.sites.values.filter(\.isCentral).map(\.servers.count).reduce(
             0, +)
         return file.sites.sortedByKey.flatMap { name, site in
