@@ -165,7 +165,9 @@ def test_new_hosts_a_restore_and_a_replacement_need_no_further_file(sandbox, cha
     box.start()
     chain.wait_until_published()
     chain.ctl("digest", "--url=https://127.0.0.1:7373", f"--ca-file={chain.authority}")
-    assert "certificate york/a" in chain.apply(chain.online, hosts=["new.example", "10.9.9.9"]).stdout
+    assert "certificate york/a" not in chain.apply(chain.online).stdout, "omitted hosts stay without --prune"
+    plan = chain.apply(chain.online, "--confirm=acme", hosts=["new.example", "10.9.9.9"]).stdout
+    assert "~ certificate york/a\n! the certificates of york lose the host old.example\n" in plan
     chain.ctl("fleet", "diff", chain.online)
     assert "renewed" in chain.renew("--within=900", "--days=823").stdout
     eventually(lambda: chain.period()[1] > time.time() + 821 * DAY, "the renewal")

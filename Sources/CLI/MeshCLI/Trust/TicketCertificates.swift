@@ -17,18 +17,15 @@ struct SiteNames {
     /// Addresses are constrained only on request, because some clients cannot verify that.
     let constraints: NameSet
 
-    init(hosts: [String], networks: [String]) throws {
-        self.hosts = try NameSet(checking: hosts + ["localhost", "127.0.0.1", "::1"])
-        constraints = try NameSet(
-            checking: ["local"]
-                + (networks.isEmpty ? Array(self.hosts.domains) : self.hosts.entries + networks))
-    }
-
     init(declared values: [String: String]) throws {
         func list(_ key: String) -> [String] {
             values[key]?.split(separator: ",").map(String.init) ?? []
         }
-        try self.init(hosts: list("hosts"), networks: list("networks"))
+        let networks: [String] = list("networks")
+        hosts = try NameSet(checking: list("hosts") + ["localhost", "127.0.0.1", "::1"])
+        constraints = try NameSet(
+            checking: ["local"]
+                + (networks.isEmpty ? Array(hosts.domains) : hosts.entries + networks))
     }
 
     /// The constraints of a new authority. They leave room for later sites, because widening them

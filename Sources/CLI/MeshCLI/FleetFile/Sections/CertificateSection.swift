@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import MeshClient
+import MeshTrust
 import MeshX509
 
 /// Signs the TLS certificate from a server's ticket again when it is due, or when the `hosts` or
@@ -13,14 +14,23 @@ struct CertificateSection: FleetSection {
         let original: X509Certificate
         let latest: X509Certificate
         let profile: CertificateProfile
+        let lostHosts: [String]
+
+        /// The ways in which the update may lock clients out.
+        var risks: [String] {
+            lostHosts.map { "the certificates of \(site) lose the host \($0)" }
+                + (profile.constrainsAddresses && !latest.profile.constrainsAddresses
+                    ? [TicketCertificates.networksWarning] : [])
+        }
     }
 
-    private let keys: KeyDirectory
+    private let mesh: ManagedMesh
+    private var keys: KeyDirectory { mesh.keys }
     private let client: MaintenanceClient
 
     init?(observing mesh: ManagedMesh) {
         guard let centre = mesh.client else { return nil }
-        keys = mesh.keys
+        self.mesh = mesh
         client = MaintenanceClient(centre)
     }
 
@@ -36,18 +46,18 @@ struct CertificateSection: FleetSection {
         var warnings: Set<String> = []
         for site in try await sites() {
             guard let declared = file.sites[site.site] else { continue }
-            let names = try SiteNames(hosts: declared.hosts, networks: declared.networks)
+            // A list that the file omits stays declared until it is pruned.
+            let kept: [String: String] =
+                mesh.prunes ? [:] : mesh.state.declared("site", for: .site(site.site))
+            let names = try SiteNames(declared: kept.merging(declared.addresses) { $1 })
             all += updates(at: site, toward: names, policy, warnings: &warnings)
         }
         for warning in warnings.sorted() { Console.report("! \(warning)") }
         guard !all.isEmpty else { return [] }
-        let mayLockOut: Bool = all.contains {
-            $0.profile.constrainsAddresses && !$0.latest.profile.constrainsAddresses
-        }
         return [
             FleetStep(
                 .change, all.map { "certificate \($0.site)/\($0.node)" },
-                warnings: mayLockOut ? [TicketCertificates.networksWarning] : []
+                warnings: Set(all.flatMap(\.risks)).sorted()
             ) {
                 try await submit(all)
             }
@@ -93,7 +103,7 @@ struct CertificateSection: FleetSection {
             }
             return Update(
                 site: site.site, node: server.node, original: original, latest: latest,
-                profile: profile)
+                profile: profile, lostHosts: latest.subjectNames.subtracting(names.hosts).entries)
         }
     }
 

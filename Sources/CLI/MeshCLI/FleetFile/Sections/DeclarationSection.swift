@@ -95,11 +95,10 @@ struct DeclarationSection: FleetSection {
         for (name, site) in file.sites.sortedByKey {
             levels[.site(name)] = site.level
             for (node, level) in site.servers { levels[.server(site: name, node: node)] = level }
-            let values: [String: String] = ["hosts": site.hosts, "networks": site.networks]
-                .compactMapValues { $0.isEmpty ? nil : $0.joined(separator: ",") }
             addresses.append(
                 (
-                    Declaration(topic: Self.siteTopic, subject: .site(name), values: values),
+                    Declaration(
+                        topic: Self.siteTopic, subject: .site(name), values: site.addresses),
                     site.level.line
                 ))
         }
@@ -112,5 +111,14 @@ struct DeclarationSection: FleetSection {
                     )
                 }
             }
+    }
+}
+
+extension FleetFile.Site {
+    /// The hosts and networks, as the values of a declaration.
+    var addresses: [String: String] {
+        ["hosts": hosts, "networks": networks].compactMapValues {
+            $0.isEmpty ? nil : $0.joined(separator: ",")
+        }
     }
 }
