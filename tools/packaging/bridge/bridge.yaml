@@ -2,7 +2,7 @@
 # The manual's page Reference/Bridge.md lists every setting.
 name: centre
 mesh:
-  url: [http://127.0.0.1:7373]
+  url: [http://127.0.0.1:7373]   # If the server has TLS, use https and add "ca_file: tls.crt".
   token_file: bridge.token
 metrics: 127.0.0.1:7375
 
