@@ -68,9 +68,9 @@ public struct APIConfiguration: Sendable {
 
     package var scheme: String { tls == nil ? "http://" : "https://" }
 
-    /// Where programs on this host reach the API; nil if it is off.
+    /// Where programs on this host reach `/content`; nil if no TCP port serves it.
     var localOrigin: String? {
-        guard let address: Address = address(for: .apps) else { return nil }
+        guard let address = address(for: .content) ?? address(for: .apps) else { return nil }
         let host: String =
             ["0.0.0.0": "127.0.0.1", "::": "::1"][address.bareHost] ?? address.bareHost
         return "\(scheme)\(host.contains(":") ? "[\(host)]" : host):\(address.port)"

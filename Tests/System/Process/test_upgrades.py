@@ -4,7 +4,8 @@
 import json
 import time
 
-from harness import eventually
+import pytest
+from harness import eventually, free_port
 
 
 def package(sandbox, version, name="holdfast"):
@@ -64,9 +65,11 @@ def test_a_failed_upgrade_halts_the_fleet_and_a_good_one_opens_the_next_stage(sa
     assert [server["upgrade"] for server in fleet["servers"]] == ["waiting"] * 3
 
 
-def test_a_probe_gets_its_url_and_logs_its_error_and_its_removal_clears_the_failure(sandbox, mesh):
+@pytest.mark.parametrize("has_content_port", [False, True])
+def test_a_probe_gets_its_url_and_logs_its_error_and_its_removal_clears_the_failure(sandbox, mesh, has_content_port):
     server = mesh.join("centre")
-    server.start('--content-probe=curl -s --noproxy "*" "$MESH_CHANNEL_URL" >&2; false')
+    flags = [f"--content-listen=127.0.0.1:{free_port()}", "--content-open=true"] if has_content_port else []
+    server.start(*flags, '--content-probe=curl -s --noproxy "*" "$MESH_CHANNEL_URL" >&2; false')
     (sandbox.path / "web").mkdir()
     (sandbox.path / "web/index.html").write_text("Gazpacho")
     server.ctl("content", "publish", "web", "web")

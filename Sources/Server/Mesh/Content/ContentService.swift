@@ -31,7 +31,7 @@ package struct ContentService: Sendable {
 
     let queue: ContentQueue
 
-    /// Tells probes where this host reaches the HTTP API.
+    /// Tells probes where this host reaches `/content`.
     package func setProbeOrigin(_ origin: String?) { queue.probeOrigin.withLock { $0 = origin } }
 
     // MARK: Reading

@@ -8,7 +8,7 @@ internal import MeshProcess
 enum ProbeCommand {
     /// Blocks until the command ends, or for 20 s.
     ///
-    /// - Parameter origin: where this host reaches the HTTP API; nil if that is off.
+    /// - Parameter origin: where this host reaches `/content`; nil if no TCP port serves it.
     static func run(
         _ command: String, on number: ReleaseNumber, of channel: String, origin: String?
     ) -> (outcome: ProbeOutcome, error: String?) {
