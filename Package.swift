@@ -39,6 +39,13 @@ struct Layer {
         .target(name: name, dependencies: needs, path: "\(folder)/\(name)", swiftSettings: settings)
     }
 
+    /// A library that mostly waits is optimised for size, which keeps the package within its limit.
+    func compactLibrary(_ name: String, _ needs: Needs) -> Target {
+        let target: Target = library(name, needs)
+        target.swiftSettings = settings + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
+        return target
+    }
+
     /// A program binds its symbols at the start, so their addresses are read-only (full RELRO).
     func program(_ name: String, _ needs: Needs) -> Target {
         .executableTarget(
@@ -173,7 +180,7 @@ targets += [
             records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshAssets", "CQRCode"],
             ["MeshHTTPServer", "MeshTLS", "MeshX509"], basics, logging,
             nio("Core", "Posix", "HTTP1"))),
-    server.library(
+    server.compactLibrary(
         "MeshDaemon",
         list(
             store, ["Mesh", "MeshHTTP", "MeshClient", "MeshSQLite", "MeshIdentity", "MeshSetup"],
@@ -189,7 +196,7 @@ let cli = Layer(folder: "Sources/CLI")
 targets += [
     cli.library("MeshTable", ["MeshCore"]),
     cli.library("MeshTableIO", ["MeshBasics", "MeshTable", "CExpat", "CZip", "CZlib"]),
-    cli.library(
+    cli.compactLibrary(
         "MeshCLI",
         list(
             store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery", "MeshIndex"],
