@@ -34,8 +34,13 @@ struct Replace: AsyncParsableCommand {
         let client = try connection.client()
         let known: Ticket = try await showOldTicket(in: folder, client)
         // A token that may read certificates need not be allowed to read fleet changes.
-        let fleet =
-            (try? await FleetOverview.state(at: client, root: folder.root())) ?? FleetState()
+        var fleet: FleetState = FleetState()
+        do {
+            fleet = try await FleetOverview.state(at: client, root: folder.root())
+        } catch {
+            Console.report(
+                "! the ticket may have outdated groups and settings: \(Failure.message(of: error))")
+        }
         let changes: [String: Bool] = known.isCentral ? [:] : fleet.groups(of: known.site)
         let groups: [String] = Set(known.groups + changes.keys).filter { changes[$0] ?? true }
             .sorted()

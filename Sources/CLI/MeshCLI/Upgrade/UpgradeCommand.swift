@@ -31,7 +31,7 @@ struct UpgradePublish: KeyedCommand {
             version below its own.
 
             Example:
-              meshctl upgrade publish holdfast_0.5.0_amd64.deb --stage site:york --hold 1d
+              meshctl upgrade publish holdfast_0.5.0_amd64.deb --stage site:york --hold 8h
             """)
 
     @Argument(help: "One .deb file for each package and architecture in the fleet.")
