@@ -13,7 +13,7 @@ import Testing
         var rollout: SettingsRollout = Self.start(.init(working: [:]), SettingsLaunch())
         var uptime: Duration = .zero
         var restarts: Int = 0
-        /// The conditions that fail while any declared setting is in use.
+        /// The conditions that fail while a declared setting other than `content.open` is in use.
         var broken: Set<SettingsTrial.Condition>
 
         init(_ declared: [String: String], breaking broken: Set<SettingsTrial.Condition> = []) {
@@ -43,7 +43,9 @@ import Testing
         mutating func run(seconds: Int, every interval: Int = 1) {
             for _ in 0..<seconds / interval {
                 var seen: SettingsRollout.Facts = facts
-                if !rollout.running.isEmpty { seen.met.subtract(broken) }
+                if rollout.running.keys.contains(where: { $0 != "content.open" }) {
+                    seen.met.subtract(broken)
+                }
                 rollout.declare(declared, uptime: uptime)
                 switch rollout.step(seen, uptime: uptime) {
                 case .begin(let launch), .revert(let launch): restart(launch)
@@ -109,6 +111,51 @@ import Testing
         doubtful.run(seconds: 86_400, every: 60)
         #expect(final.restarts == 2)
         #expect(doubtful.restarts == 2 * 7)
+    }
+
+    @Test(arguments: [SettingsTrial.Condition.listening, .ready])
+    func `that stop the service are tried twice`(condition: SettingsTrial.Condition) {
+        var server = Server(proxy, breaking: [condition])
+        server.run(seconds: 86_400, every: 60)
+        #expect(server.restarts == 2 * 2 && server.state == .failed)
+    }
+
+    @Test(arguments: [true, false])
+    func `that follow a bad one get one trial without it`(isGood: Bool) {
+        let bad: [String: String] = ["http.urls": "http://10.0.0.1:1"]
+        var first = Server(bad, breaking: [.urls])
+        var second = Server(bad, breaking: [.urls])
+        for values in [bad, bad.merging(isGood ? open : ["http.hosts": "a.example"]) { $1 }] {
+            first.declared = values
+            first.run(seconds: 600, every: 10)
+            second.declared = values
+            second.facts.neighbours = ["york/a": first.rollout.receipt]
+            second.run(seconds: 600, every: 10)
+            #expect(first.state == .failed && second.state == .held)
+        }
+        for server in [first, second] { #expect(server.rollout.running == (isGood ? open : [:])) }
+        #expect([first.restarts, second.restarts] == (isGood ? [5, 1] : [6, 0]))
+    }
+
+    @Test(arguments: [true, false])
+    func `lose a ticket's proxy only if the centre responds without it`(isWANUp: Bool) {
+        var server = Server(proxy, breaking: [.wan, .uplink])
+        server.rollout = Server.start(.init(working: proxy), SettingsLaunch())
+        server.facts.hasWAN = false
+        if !isWANUp { server.facts.met.subtract([.wan, .uplink]) }
+        server.run(seconds: 610, every: 10)
+        #expect(server.restarts == 1 && server.rollout.running.isEmpty)
+        server.facts.hasWAN = isWANUp
+        server.run(seconds: 3600, every: 10)
+        #expect(server.rollout.running == (isWANUp ? [:] : proxy))
+        #expect(isWANUp ? server.state == .failed : server.restarts == 2)
+    }
+
+    @Test func `keep a proxy through an outage once the centre is known`() {
+        var server = Server(proxy, breaking: [.wan, .uplink])
+        server.rollout = Server.start(.init(working: proxy), SettingsLaunch())
+        server.run(seconds: 3600, every: 60)
+        #expect(server.restarts == 0 && server.rollout.isSettled)
     }
 
     @Test func `pass later if the WAN happened to fail in their trial`() {

@@ -31,6 +31,8 @@ package struct SettingsRollout: Sendable {
     package struct Progress: Codable, Equatable, Sendable {
         package var working: [String: String]
         var attempt: Attempt?
+        /// The versions of the changes that have failed or been held, and are not tried separately.
+        var blocked: Set<String> = []
 
         package init(working: [String: String]) { self.working = working }
     }
@@ -75,6 +77,7 @@ package struct SettingsRollout: Sendable {
     private static let offlineWait: Duration = .seconds(600)
     private static let retryDelays: [Duration] = [2, 10, 60, 360].map { .seconds($0 * 60) }
     private static let unfinishedMax: UInt8 = 3
+    private static let proxy: String = "mesh.proxy"
 
     package private(set) var progress: Progress
     package private(set) var receipt: SettingsReceipt = SettingsReceipt()
@@ -87,6 +90,8 @@ package struct SettingsRollout: Sendable {
     private var desired: [String: String] = [:]
     private var ignored: [String] = []
     private var lastChange: Duration = .zero
+    /// The uptime at which `tryDirectLink` is due; nil if no declared proxy is in doubt.
+    private var directTrialDue: Duration?
 
     /// - Parameter local: the names that the server's own flags, variables or file set.
     package init(
@@ -101,11 +106,14 @@ package struct SettingsRollout: Sendable {
         receipt.state = trial == nil ? .waiting : .trying
         guard trial == nil else { return }
         self.progress.working = running
+        if running[Self.proxy]?.isEmpty == false, !local.contains(Self.proxy) {
+            directTrialDue = launch.failure == nil ? Self.offlineWait : Self.retryDelays.last
+        }
         if let failure: SettingsFailure = launch.failure {
             fail(failure, uptime: .zero)
         } else if progress.attempt?.unfinished ?? 0 >= Self.unfinishedMax {
             let reason: String = "it stopped during \(Self.unfinishedMax) trials in a row"
-            fail(SettingsFailure(reason, isFinal: true), uptime: .zero)
+            fail(SettingsFailure(reason, attemptsMax: 1), uptime: .zero)
         }
     }
 
@@ -117,7 +125,7 @@ package struct SettingsRollout: Sendable {
     }
 
     /// Whether `step` would ignore its facts, which are costly to collect.
-    package var isSettled: Bool { trial == nil && changes.isEmpty }
+    package var isSettled: Bool { trial == nil && directTrialDue == nil && changes.isEmpty }
 
     /// The reason for a health issue. It lasts through further trials of the same values.
     package var problem: String? {
@@ -144,45 +152,77 @@ package struct SettingsRollout: Sendable {
         case .failed(let failure): return .revert(SettingsLaunch(failure: failure))
         case .passed:
             trial = nil
-            progress = Progress(working: running)
+            progress.working = running
         case nil: break
         }
         if changes.isEmpty {
             running = desired
             progress = Progress(working: desired)
-            return report(ignored.isEmpty ? .applied : .partial, .rest, reason: problem)
+            return tryDirectLink(facts, uptime: uptime)
+                ?? report(ignored.isEmpty ? .applied : .partial, .rest, reason: problem)
         }
         let (waited, isOnline) = (uptime - lastChange, facts.met.contains(.wan))
+        var names: Set<String> = changes
         if let attempt: Attempt = progress.attempt, let failure: SettingsFailure = attempt.failure {
             let delay: Duration = Self.retryDelays.prefix(Int(attempt.failures)).last ?? .zero
             let isDue: Bool = waited >= delay || (attempt.wasOffline && isOnline)
-            if failure.isFinal || !isDue { return report(.failed, .rest) }
+            let isFinal: Bool = Int(attempt.failures) >= failure.attemptsMax ?? Int.max
+            if isFinal || !isDue { names = separateLaterChanges(except: []) }
+            if names.isEmpty { return report(.failed, .rest) }
         } else if let name: String = failedNeighbour(in: facts) {
-            return report(.held, .rest, reason: "the same change failed on \(name)")
+            names = separateLaterChanges(except: facts.neighbours.values.flatMap(\.failed))
+            if names.isEmpty {
+                return report(.held, .rest, reason: "the same change failed on \(name)")
+            }
         }
         var launch = SettingsLaunch(values: desired)
-        launch.trial = SettingsTrial(changing: changes, facts)
+        for name in changes.subtracting(names) { launch.values?[name] = running[name] }
+        launch.trial = SettingsTrial(changing: names, facts)
         let isOffline: Bool = !isOnline && launch.trial?.required.contains(.wan) == true
         if waited < Self.settleTime { return report(.waiting, .pause) }
         if isOffline, waited < Self.offlineWait {
             return report(.waiting, .rest, reason: "the other sites are unreachable")
         }
         guard facts.hasTurn else { return report(.waiting, .needTurn) }
-        var attempt: Attempt = progress.attempt ?? Attempt(values: desired)
-        attempt.unfinished = UInt8(clamping: Int(attempt.unfinished) + 1)
-        attempt.wasOffline = isOffline
-        progress.attempt = attempt
+        if names == changes {
+            var attempt: Attempt = progress.attempt ?? Attempt(values: desired)
+            attempt.unfinished = UInt8(clamping: Int(attempt.unfinished) + 1)
+            attempt.wasOffline = isOffline
+            progress.attempt = attempt
+        } else {
+            progress.blocked.formUnion(names.map(version(ofChange:)))
+        }
         return report(.trying, .begin(launch))
     }
 
-    /// Ends the attempt that `Action.begin` started.
+    /// Ends the attempt that `Action.begin` started, if it was for all the declared values.
     package mutating func fail(_ failure: SettingsFailure, uptime: Duration) {
-        guard var attempt: Attempt = progress.attempt else { return }
+        guard var attempt: Attempt = progress.attempt, attempt.unfinished > 0 else { return }
         attempt.failure = failure
         attempt.failures = UInt8(clamping: Int(attempt.failures) + 1)
         attempt.unfinished = 0
         progress.attempt = attempt
         lastChange = uptime
+    }
+
+    /// A ticket's proxy has had no trial, and no correction can pass a wrong one. A shop that has
+    /// never heard of the centre therefore tries without it. If that works, the proxy is a change.
+    private mutating func tryDirectLink(_ facts: Facts, uptime: Duration) -> Action? {
+        if facts.hasWAN || facts.isCentral { directTrialDue = nil }
+        guard let due: Duration = directTrialDue, uptime >= due else { return nil }
+        guard facts.hasTurn else { return report(.waiting, .needTurn) }
+        directTrialDue = Self.retryDelays.last.map { uptime + $0 }
+        var launch = SettingsLaunch(values: running.filter { $0.key != Self.proxy })
+        launch.trial = SettingsTrial(requiring: [.listening, .uplink])
+        return report(.trying, .begin(launch))
+    }
+
+    /// Notes which changes were blocked first, and returns the names of those declared since.
+    private mutating func separateLaterChanges(except failed: [String]) -> Set<String> {
+        progress.blocked.formIntersection(changeVersions)
+        if progress.blocked.isEmpty { progress.blocked = Set(changeVersions) }
+        let excluded: Set<String> = progress.blocked.union(failed)
+        return changes.filter { !excluded.contains(version(ofChange: $0)) }
     }
 
     /// The names whose effective values would change.
@@ -192,8 +232,10 @@ package struct SettingsRollout: Sendable {
         }
     }
 
-    private var changeVersions: [String] {
-        changes.map { SettingsReceipt.version(of: [$0: desired[$0] ?? ""]) }.sorted()
+    private var changeVersions: [String] { changes.map(version(ofChange:)).sorted() }
+
+    private func version(ofChange name: String) -> String {
+        SettingsReceipt.version(of: [name: desired[name] ?? ""])
     }
 
     private func failedNeighbour(in facts: Facts) -> String? {

@@ -3,12 +3,12 @@
 /// Why declared settings are not in use.
 package struct SettingsFailure: Codable, Equatable, Sendable {
     package let reason: String
-    /// Whether only the settings can be the cause, so that they are not tried again.
-    let isFinal: Bool
+    /// Limits the attempts with settings that keep clients out for the length of each trial.
+    let attemptsMax: Int?
 
-    package init(_ reason: String, isFinal: Bool = false) {
+    package init(_ reason: String, attemptsMax: Int? = nil) {
         self.reason = reason
-        self.isFinal = isFinal
+        self.attemptsMax = attemptsMax
     }
 }
 
@@ -23,9 +23,9 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
 
         fileprivate var failure: SettingsFailure {
             switch self {
-            case .listening: SettingsFailure("it did not open its ports")
-            case .ready: SettingsFailure("it did not become ready for clients")
-            case .urls: SettingsFailure("clients could not use its URLs", isFinal: true)
+            case .listening: SettingsFailure("it did not open its ports", attemptsMax: 2)
+            case .ready: SettingsFailure("it did not become ready for clients", attemptsMax: 2)
+            case .urls: SettingsFailure("clients could not use its URLs", attemptsMax: 1)
             case .neighbour: SettingsFailure("it lost the other servers of its site")
             case .wan: SettingsFailure("it lost the other sites")
             case .uplink: SettingsFailure("it did not reach the centre")
@@ -44,6 +44,8 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
     package static let durationMin: Duration = .seconds(3)
 
     package private(set) var required: Set<Condition>
+
+    init(requiring required: Set<Condition>) { self.required = required }
 
     /// Requires what worked before and the changed settings can break. Links to other sites are
     /// required even if they were down, because no correction could arrive without them.
