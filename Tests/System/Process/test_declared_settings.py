@@ -110,14 +110,16 @@ def test_a_ticket_brings_settings_and_neither_a_power_cut_nor_a_lost_port_stops_
     wait_for(centre, "applied")
     assert starts(a) == 1
 
-    apply(centre, first | {"http.hosts": ["york.test"]}, ["a"])
+    # Nothing serves this URL, so the trial is still open at the kill.
+    url = f"https://127.0.0.1:{free_port()}"
+    apply(centre, first | {"http.urls": [url]}, ["a"])
     a.wait_for_log("meshd: ready", 2)
     a.process.kill()
     a.process.wait()
     with socket.create_server(("127.0.0.1", port)):
         a.start()
         assert "Address already in use" in wait_for(centre, "failed")[0]["reason"]
-        assert effective(centre, a)["http.hosts"] == {"source": "default", "declared": "york.test"}
+        assert effective(centre, a)["http.urls"] == {"source": "default", "declared": url}
 
 
 @pytest.mark.release

@@ -120,7 +120,7 @@ def test_a_peer_restores_the_writes_of_a_removed_wal(centre):
 def small_disk(sandbox):
     path = sandbox.path / "centre"
     path.mkdir()
-    sandbox.run("/bin/mount", "-t", "tmpfs", "-o", "size=8m,mode=700", "none", path)
+    sandbox.run("/bin/mount", "-t", "tmpfs", "-o", "size=16m,mode=700", "none", path)
     yield path
     sandbox.run("/bin/umount", "--lazy", path)
 
@@ -132,9 +132,11 @@ def test_a_server_starts_serves_and_replicates_on_a_full_disk(mesh, small_disk):
     shop.stop()
     centre.namespace("menu")
     assert centre.put("menu/first", "kept").status == 201
-    (small_disk / "ballast").write_bytes(bytes(3 << 20))
     large = b"x" * 60_000
-    stored = 0
+    assert centre.put("menu/0", large).status == 201
+    # Removing this must leave the reserve of 4 MiB free even while the server probes the disk with 5 MiB.
+    (small_disk / "ballast").write_bytes(bytes(10 << 20))
+    stored = 1
     while (status := centre.put(f"menu/{stored}", large).status) == 201 and stored < 120:
         stored += 1
     assert status == 507
