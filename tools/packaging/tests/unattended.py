@@ -105,7 +105,8 @@ def check_upgrades(centre: Guest, shop: Sequence[Guest], version: str) -> None:
     expect("upgrades by dpkg", ["configured-1" in each.console() for each in shop], [True] * 2)
     say("a package that does not start is taken back, and halts the rollout")
     roll_out(centre, "2", ["failed", "waiting"])
-    expect("the report", f"restored {version}+1" in str(column(centre, "upgrade status", "detail")), True)
+    # A server reports the failure at once, and the restoration when that has proved stable.
+    wait_for("the restoration", lambda: f"restored {version}+1" in str(column(centre, "upgrade status", "detail")))
     wait_for("the halt", lambda: report(centre, "upgrade status")["is_halted"])
     on_each(shop, expect_metrics)
     roll_out(centre, "1", ["installed", "installed"])
