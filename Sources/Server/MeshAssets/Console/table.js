@@ -138,7 +138,6 @@ export function recordsView(page) {
     /** @type {Controls} */
     const controls = { state, change, type, select: (changes) => change({ ...FIRST_PAGE, ...changes }) };
     const { columns, fields } = source.shape(state);
-    const download = csv.button(state.columns);
     const watch = link(page.path, writeAddress({ ...state, live: live ? "" : "1" }));
     return [
       heading(
@@ -151,9 +150,10 @@ export function recordsView(page) {
       h(
         "section.card.table-card",
         { "aria-label": "Records" },
-        tools({ columns, fields, prefixes: source.prefixes, granted: source.grantFor(state), fleet, download }, controls),
-        csv.status(),
+        tools({ columns, fields, prefixes: source.prefixes, granted: source.grantFor(state), fleet }, controls),
         body(columns, controls),
+        h("footer", null, csv.button(state.columns)),
+        csv.status(),
       ),
     ];
   };

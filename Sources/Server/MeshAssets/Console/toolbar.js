@@ -24,7 +24,6 @@ const PERIODS = { "": "Any time", today: "Today", yesterday: "Yesterday", week: 
  * @property {string[]} prefixes those to which the token is limited
  * @property {string} [granted] the one of them that the table shows
  * @property {Polled<import("./table-source.js").Fleet>} [fleet] none if there is no site to choose
- * @property {Child} download the button that saves the table
  *
  * @typedef {(choices: Choices, controls: Controls) => Child} Draw
  * @typedef {{update(): void, close(): void}} Host
@@ -218,7 +217,6 @@ export function toolbar(update) {
         menu(period, Object.entries(PERIODS), (written) => select({ written })),
         opener("filter", "Filter", filterPanel),
         opener("columns", shown < columns.length ? `Columns ${shown}/${columns.length}` : "Columns", columnPanel),
-        choices.download,
       ),
       panel && h("div.table-panel", { key: panel }, panel.draw(choices, controls)),
       h(
