@@ -230,8 +230,7 @@ class Table(ConsoleTest):
         self.expect("a")
 
     def download(self, name):
-        eventually(lambda: self.find("//button[.='Download CSV']").is_enabled(), "the records")
-        self.click("Download CSV")
+        self.click("Download CSV", within="//footer[button[not(@disabled)]]")
         file = self.sandbox.path / "downloads" / name
         eventually(lambda: file.exists() and file.stat().st_size, "the download")
         with file.open(encoding="utf-8-sig", newline="") as lines:
