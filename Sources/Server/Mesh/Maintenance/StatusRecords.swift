@@ -22,7 +22,7 @@ struct StatusRecords<Value: Codable & Equatable & Sendable>: Sendable {
 
     var own: Value { get throws { try value(of: store.identity.certificate.node, at: store.site) } }
 
-    /// False only if no record of this site matches, whoever wrote it.
+    /// False only if no record of this site matches, regardless of its author.
     func mayContain(where matches: (Value) -> Bool) throws -> Bool {
         let limit: Int = 256
         let states = try store.list(scope, prefix: Array(prefix.utf8), after: nil, limit: limit)
