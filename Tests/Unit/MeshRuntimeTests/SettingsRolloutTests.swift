@@ -151,6 +151,26 @@ import Testing
         #expect(isWANUp ? server.state == .failed : server.restarts == 2)
     }
 
+    @Test func `that fail on a held server are reported, and not repeated by the next`() {
+        var first = Server(proxy, breaking: [.uplink])
+        first.run(seconds: 100)
+        var second = Server(proxy, breaking: [.urls])
+        second.facts.neighbours = ["york/a": first.rollout.receipt]
+        second.run(seconds: 20)
+        var third: Server = second
+        second.declared["http.hosts"] = "a.example"
+        second.run(seconds: 600, every: 10)
+        #expect(second.state == .failed && second.restarts == 2)
+        #expect(second.rollout.problem == "clients could not use its URLs")
+        third.declared = second.declared
+        third.facts.neighbours["york/b"] = second.rollout.receipt
+        third.run(seconds: 20)
+        #expect(third.state == .held && third.restarts == 0)
+        second.declared = proxy
+        second.run(seconds: 20)
+        #expect(second.state == .held && second.rollout.problem == nil)
+    }
+
     @Test func `keep a proxy through an outage once the centre is known`() {
         var server = Server(proxy, breaking: [.wan, .uplink])
         server.rollout = Server.start(.init(working: proxy), SettingsLaunch())

@@ -33,6 +33,10 @@ package struct SettingsRollout: Sendable {
         var attempt: Attempt?
         /// The versions of the changes that have failed or been held, and are not tried separately.
         var blocked: Set<String> = []
+        /// The versions of the changes that are on trial without the blocked ones.
+        var separate: [String] = []
+        /// The reason for each version that failed such a trial.
+        var separateFailures: [String: String] = [:]
 
         package init(working: [String: String]) { self.working = working }
     }
@@ -129,9 +133,8 @@ package struct SettingsRollout: Sendable {
 
     /// The reason for a health issue. It lasts through further trials of the same values.
     package var problem: String? {
-        if let failure: SettingsFailure = progress.attempt?.failure { return failure.reason }
         let more: String = ignored.count > 1 ? " and \(ignored.count - 1) more" : ""
-        return ignored.first.map { "its version does not accept \($0)\(more)" }
+        return failureReason ?? ignored.first.map { "its version does not accept \($0)\(more)" }
     }
 
     /// A setting that this version does not accept stays as it is, and the others apply.
@@ -160,6 +163,10 @@ package struct SettingsRollout: Sendable {
             progress = Progress(working: desired)
             return tryDirectLink(facts, uptime: uptime)
                 ?? report(ignored.isEmpty ? .applied : .partial, .rest, reason: problem)
+        }
+        progress.separate = []
+        progress.separateFailures = progress.separateFailures.filter {
+            changeVersions.contains($0.key)
         }
         let (waited, isOnline) = (uptime - lastChange, facts.met.contains(.wan))
         var names: Set<String> = changes
@@ -190,13 +197,15 @@ package struct SettingsRollout: Sendable {
             attempt.wasOffline = isOffline
             progress.attempt = attempt
         } else {
-            progress.blocked.formUnion(names.map(version(ofChange:)))
+            progress.separate = names.map(version(ofChange:))
+            progress.blocked.formUnion(progress.separate)
         }
         return report(.trying, .begin(launch))
     }
 
-    /// Ends the attempt that `Action.begin` started, if it was for all the declared values.
+    /// Ends the trial that `Action.begin` started.
     package mutating func fail(_ failure: SettingsFailure, uptime: Duration) {
+        for version in progress.separate { progress.separateFailures[version] = failure.reason }
         guard var attempt: Attempt = progress.attempt, attempt.unfinished > 0 else { return }
         attempt.failure = failure
         attempt.failures = UInt8(clamping: Int(attempt.failures) + 1)
@@ -232,6 +241,10 @@ package struct SettingsRollout: Sendable {
         }
     }
 
+    private var failureReason: String? {
+        progress.attempt?.failure?.reason ?? progress.separateFailures.values.min()
+    }
+
     private var changeVersions: [String] { changes.map(version(ofChange:)).sorted() }
 
     private func version(ofChange name: String) -> String {
@@ -247,10 +260,10 @@ package struct SettingsRollout: Sendable {
     private mutating func report(
         _ state: SettingsReceipt.State, _ action: Action, reason: String? = nil
     ) -> Action {
-        let failure: SettingsFailure? = progress.attempt?.failure
-        receipt.state = failure == nil ? state : .failed
-        receipt.reason = failure?.reason ?? reason
-        receipt.failed = failure == nil ? [] : changeVersions
+        let haveAllFailed: Bool = progress.attempt?.failure != nil
+        receipt.state = failureReason == nil ? state : .failed
+        receipt.reason = failureReason ?? reason
+        receipt.failed = haveAllFailed ? changeVersions : progress.separateFailures.keys.sorted()
         return action
     }
 }
