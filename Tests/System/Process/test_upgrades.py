@@ -65,6 +65,35 @@ def test_a_failed_upgrade_halts_the_fleet_and_a_good_one_opens_the_next_stage(sa
     assert [server["upgrade"] for server in fleet["servers"]] == ["waiting"] * 3
 
 
+def test_the_last_live_server_of_a_site_waits_for_its_neighbour(sandbox, mesh):
+    a, b = mesh.join("a"), mesh.join("b")
+    a.start()
+    b.start(f"--mesh-seeds={a.address}")
+    a.ctl("upgrade", "publish", package(sandbox, "90.1"))
+    check_in(b, "installed")
+    eventually(lambda: [each["state"] for each in status(a)["servers"]] == ["waiting", "installed"], "b's report")
+    eventually(lambda: check_in(a, "prepared")["is_due"], "the offer")
+    b.stop()
+    eventually(lambda: not check_in(a, "prepared")["is_due"], "a to wait")
+    a.stop()
+    a.start()
+    assert not check_in(a, "prepared")["is_due"]
+    eventually(lambda: "to come back" in status(a)["servers"][0]["detail"], "the reason")
+    b.start(f"--mesh-seeds={a.address}")
+    check_in(b, "installed")
+    eventually(lambda: check_in(a, "prepared")["is_due"], "the offer after b's return")
+
+
+def test_a_lone_server_is_due_and_asking_for_the_offer_keeps_its_report(sandbox, mesh):
+    server = mesh.join("centre")
+    server.start()
+    server.ctl("upgrade", "publish", package(sandbox, "90.1"))
+    eventually(lambda: check_in(server, "prepared")["is_due"], "the offer")
+    check_in(server, "blocked", reason="rejected")
+    assert server.admin("POST", "/v1/upgrade", {}).json()["release"] == "1.2"
+    assert status(server)["servers"][0]["detail"] == "rejected"
+
+
 @pytest.mark.parametrize("has_content_port", [False, True])
 def test_a_probe_gets_its_url_and_logs_its_error_and_its_removal_clears_the_failure(sandbox, mesh, has_content_port):
     server = mesh.join("centre")

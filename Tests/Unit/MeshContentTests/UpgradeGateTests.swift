@@ -51,6 +51,7 @@ import Testing
         checkIn.phase = phase
         checkIn.hours = hours
         checkIn.neighbours = [neighbour]
+        checkIn.hasLiveNeighbour = true
         checkIn.hasStandby = hasStandby
         step(.installer(checkIn))
         return rollout.channels[name]?.isUpgradeDue == true
@@ -111,6 +112,26 @@ import Testing
         #expect(progress?.phase == .failed)
         publish(4, version: "0.4.0")
         #expect(progress?.phase == .active)
+    }
+
+    @Test(arguments: ["starting", "preparing"])
+    func `keeps a stage's hold only through a restart`(interruption: String) {
+        var release: Release = channel.release(2, channel: name, stages: [.sites(["york"]), .all])
+        release.holdSeconds = 100
+        let shop = RolloutMember(node: neighbour, site: "york", groups: [], isCoordinator: false)
+        var coordinator = StageCoordinator()
+        let opened: [Bool] = ["starting", "", interruption, ""].map { reason in
+            now = now.advanced(by: .seconds(100))
+            let status = ChannelProgress(
+                channel: name, active: number, target: number,
+                phase: reason.isEmpty ? .active : .ready, storedBytes: 1, totalBytes: 1,
+                reason: reason)
+            return !coordinator.decide(
+                [(release, 1)], halts: [], fleet: [shop], statuses: [neighbour: [status]],
+                recorded: [], at: now
+            ).isEmpty
+        }
+        #expect(opened == [false, false, false, interruption == "starting"])
     }
 
     @Test func `yields to a later release until that is halted`() {

@@ -22,9 +22,17 @@ struct InstalledServer {
 
     @discardableResult
     func report(_ installation: Installation?) async throws -> UpgradeOffer {
-        let report = UpgradeReport(
-            release: installation?.release, phase: installation?.phase.rawValue,
+        try await checkIn(
+            installation?.phase ?? .received, of: installation?.release,
             reason: installation?.reason)
+    }
+
+    /// Without a phase, the server keeps the previous report.
+    @discardableResult
+    func checkIn(
+        _ phase: Installation.Phase? = nil, of release: String? = nil, reason: String? = nil
+    ) async throws -> UpgradeOffer {
+        let report = UpgradeReport(release: release, phase: phase?.rawValue, reason: reason)
         return try await request { try await InstallerClient($0).checkIn(report) }
     }
 

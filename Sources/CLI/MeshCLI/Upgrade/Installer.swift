@@ -22,7 +22,9 @@ struct Installer {
             return try await changeHost(&interrupted, isResumed: true)
         }
         try InstallerDirectory.tidy(for: last?.phase)
-        guard let release = try await offeredRelease(after: last) else { return }
+        let release: Release? = try await offeredRelease(after: last)
+        try await server.report(last)
+        guard let release else { return }
         var installation = Installation(release)
         if let last, last.release == installation.release { installation = last }
         if installation.isFinished { return }
@@ -36,7 +38,7 @@ struct Installer {
     }
 
     private func offeredRelease(after last: Installation?) async throws -> Release? {
-        let offer: UpgradeOffer = try await server.report(last)
+        let offer: UpgradeOffer = try await server.checkIn()
         do {
             let root: RootDocument = try await server.root(upTo: offer.rootVersion)
             guard let number = offer.release else { return nil }
@@ -44,12 +46,13 @@ struct Installer {
                 try await $0.release(number, of: UpgradeGate.channel)
             }
             return try bytes.map { try Installation.verify($0, root: root, after: last) }
+        } catch let error where last?.isFinished == true && last?.release == offer.release {
+            try await server.report(last)
+            throw error
         } catch {
             // This is not saved, because a forged number would outrank the genuine releases.
-            let report = UpgradeReport(
-                release: offer.release, phase: Installation.Phase.blocked.rawValue,
-                reason: Failure.message(of: error))
-            _ = try await server.request { try await InstallerClient($0).checkIn(report) }
+            try await server.checkIn(
+                .blocked, of: offer.release, reason: Failure.message(of: error))
             throw error
         }
     }

@@ -16,6 +16,7 @@ package struct UpgradeGate: Sendable {
         package var hours: String?
         /// The site's other servers, including the unreachable ones.
         package var neighbours: Set<NodeID> = []
+        package var hasLiveNeighbour: Bool = false
         package var hasStandby: Bool = false
 
         package init() {}
@@ -33,9 +34,9 @@ package struct UpgradeGate: Sendable {
 
     /// A release of this channel holds Debian packages, and its message is their version.
     package static let channel: String = "holdfast.upgrade"
-    /// Neighbours recognise these two reasons, so they are part of the protocol.
+    /// Other servers recognise these two reasons, so they are part of the protocol.
     private static let installing: String = "installing"
-    private static let starting: String = "starting"
+    static let starting: String = "starting"
     private static let firstCheckInLimit: Duration = .seconds(300)
     /// The installer is silent while apt downloads dependencies.
     private static let silenceLimit: Duration = .seconds(1800)
@@ -109,6 +110,9 @@ package struct UpgradeGate: Sendable {
         // A turn lapses when its holder dies, but the package that killed it must not spread.
         guard busy.isDisjoint(with: checkIn.neighbours) else {
             return .waiting("waiting for another server of the site to finish")
+        }
+        guard checkIn.neighbours.isEmpty || checkIn.hasLiveNeighbour else {
+            return .waiting("waiting for another server of the site to come back")
         }
         let reason: String = checkIn.reason.isEmpty ? "waiting for its turn" : checkIn.reason
         return Verdict(phase: .ready, reason: reason, isDue: true)

@@ -19,24 +19,26 @@ package struct UpgradeService: Sendable {
         engine = fleet.sources.fleet.engine
     }
 
+    /// A report without a phase only asks for the offer.
     package func checkIn(_ report: UpgradeReport) async throws -> UpgradeOffer {
         let store: StoreReader = queue.store
         let own: Certificate = store.fleetConfig.certificate
         let declared: [String: String] = store.fleetConfig.state.effective(
             "upgrades", site: own.ticket.site, node: own.ticket.node, groups: own.groups)
         let standbys: StandbyCount? = try store.leasedStore?.standbys()
-        let neighbours: [NodeID] = await engine.snapshot().currentMembers.filter {
+        let neighbours: [Member] = await engine.snapshot().currentMembers.filter {
             $0.site == own.ticket.site
-        }.map(\.node)
+        }
         return try await queue.run { worker -> UpgradeOffer in
             var checkIn = UpgradeGate.CheckIn()
             checkIn.release = report.release.flatMap { ReleaseNumber($0) }
             checkIn.phase = report.phase.flatMap(Installation.Phase.init(rawValue:)) ?? .received
             checkIn.reason = report.reason ?? ""
             checkIn.hours = declared["hours"]
-            checkIn.neighbours = Set(neighbours)
+            checkIn.neighbours = Set(neighbours.map(\.node))
+            checkIn.hasLiveNeighbour = neighbours.contains { $0.state == .alive }
             checkIn.hasStandby = standbys.map { $0.running > 0 || $0.expected > 0 } ?? false
-            worker.submit(.installer(checkIn))
+            if report.phase != nil { worker.submit(.installer(checkIn)) }
             let channel: ChannelRollout? = worker.rollout.channels[UpgradeGate.channel]
             return UpgradeOffer(
                 release: channel?.active?.description, isDue: channel?.isUpgradeDue ?? false,
