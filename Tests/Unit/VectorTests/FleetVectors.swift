@@ -48,6 +48,12 @@ extension `The vectors` {
         try writeValid(
             "fleet-change", named: "declaration", declaration.encoded, "The first settings of s1/a."
         )
+        var ticket = try TicketFile(
+            text: String(decoding: Vector(file: "ticket-ok.txt").bytes, as: UTF8.self))
+        ticket.provisioning = Provisioning(changes: [declaration], tls: Array("PEM".utf8))
+        try writeValid(
+            "ticket", named: "provisioned", Array(ticket.text.utf8),
+            "ticket-ok with fleet-change-declaration-ok and a placeholder for the TLS key.")
         let body: [UInt8] = [1] + declaration.document.body.dropFirst().dropLast()
         try Vector(
             name: "fleet-change-declaration-format.txt", format: "fleet-change",
