@@ -38,6 +38,7 @@ def test_only_a_command_that_signs_waits_for_the_key_directory(sandbox, mesh, ce
         words = ["namespace", "set", "menu", "--ack=central", f"--data={centre.data}"]
         command = sandbox.spawn("meshctl", *words, log=log)
         eventually(lambda: "waiting for another command" in log.read_text(), "the notice")
+        eventually(lambda: f"kill {os.getpid()})" in log.read_text(), "the holder")
         assert "hq/centre" in centre.ctl("ticket", "list").stdout
         assert command.poll() is None
     finally:

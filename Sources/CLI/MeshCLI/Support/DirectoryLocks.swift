@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import Glibc
+import MeshBasics
 import Synchronization
 
 /// Makes commands that use the same directory run one after the other.
@@ -48,10 +50,37 @@ enum DirectoryLocks {
     private static func lock(_ descriptor: CInt, of path: String) -> Bool {
         if flock(descriptor, LOCK_EX | LOCK_NB) == 0 { return true }
         guard errno == EWOULDBLOCK else { return false }
-        Console.report("waiting for another command that is using \(path)")
+        Console.report(
+            "waiting for another command that is using \(path); if it is at a prompt, answer that or end it"
+        )
+        if let process = holder(of: path) {
+            Console.report(
+                "it is process \(process) (to see it: ps -f \(process); to end it: kill \(process))"
+            )
+        }
         while flock(descriptor, LOCK_EX) != 0 {
             guard errno == EINTR else { return false }
         }
         return true
+    }
+
+    /// The ID of the process that has the lock; nil if it is another user's, or on another host.
+    private static func holder(of path: String) -> Substring? {
+        guard let identity = Identity(path), let table = try? SystemFile("/proc/locks").read()
+        else { return nil }
+        for line in String(decoding: table, as: UTF8.self).split(separator: "\n") {
+            // A holder's line begins `1: FLOCK ADVISORY WRITE PID MAJOR:MINOR:INODE`.
+            let fields: [Substring] = line.split(separator: " ")
+            guard fields.count > 5, fields[1] == "FLOCK", fields[5].hasSuffix(":\(identity.inode)")
+            else { continue }
+            // The listed device may differ from that of `stat`, so the open files decide.
+            let folder: String = "/proc/\(fields[4])/fd"
+            // Another user's files cannot be listed, so that process stays unnamed.
+            let names: [String] = (try? FileManager.default.names(in: folder)) ?? []
+            if names.contains(where: { Identity("\(folder)/\($0)") == identity }) {
+                return fields[4]
+            }
+        }
+        return nil
     }
 }
