@@ -7,6 +7,7 @@ import os
 import pty
 import re
 import select
+import shutil
 import socket
 import subprocess
 from contextlib import ExitStack
@@ -138,6 +139,65 @@ def test_a_file_without_seeds_gives_new_shops_those_of_the_mesh(sandbox, centre)
     add("leeds")
     seeds = [line.split()[1:] for line in (sandbox.path / "keys/ticket-seeds").read_text().splitlines()]
     assert seeds == [["127.0.0.1:1"], ["127.0.0.1:1"], [centre.address]]
+
+
+def one_shop(seed, servers=("a",), **rest):
+    sites = {"hq": {"central": True, "servers": ["centre"]}, "york": {"servers": servers}}
+    return json.dumps({"seeds": [seed], "sites": sites} | rest)
+
+
+def start_shop(centre, name):
+    shop = Server(centre.sandbox, name)
+    shop.ctl("join", shutil.copy(centre.sandbox.path / f"tickets/york/{name}.ticket", centre.sandbox.path))
+    shop.start()
+    eventually(lambda: re.search(f"york/{name}.*used by", centre.ctl("ticket", "list").stdout), "the shop")
+    return shop
+
+
+def test_unused_tickets_are_reissued_for_corrected_seeds_and_a_retired_key(sandbox, mesh):
+    centre = Server(sandbox, "centre")
+    fleet(centre, "apply", one_shop(Server(sandbox, "typo").address, list("abc")))
+    text = one_shop(centre.address, list("abc"))
+    assert "not confirmed" in fleet(centre, "apply", text, status=1).stderr
+    assert fleet(centre, "apply", text, "--confirm=test").stdout.count(": new seeds") == 3
+    start_from_ticket(centre)
+    assert "ticket of" not in fleet(centre, "apply", text).stdout
+    start_shop(centre, "a")
+
+    kept = (mesh.keys / "tickets").read_text().splitlines()[-1].split()[0][-12:]
+    centre.ctl("keys", "rotate", "enrol", f"--include={kept}", "--confirm=test")
+    plan = fleet(centre, "apply", text, "--confirm=test").stdout
+    assert re.findall("~ ticket of (.*)", plan) == ["york/b: its key was retired"]
+    assert fleet(centre, "diff", text).stdout == ""
+    start_shop(centre, "b")
+
+
+def test_a_restored_centre_does_not_create_a_token_again_unasked(sandbox, centre):
+    fleet(centre, "apply", one_shop(centre.address))
+    shop = start_shop(centre, "a")
+    centre.ctl("backup", "backup")
+    text = one_shop(centre.address, tokens={"till": {"sites": ["york"], "allow": ["*:r"]}})
+    fleet(centre, "apply", text)
+    eventually(lambda: "till" in shop.ctl("token", "list").stdout, "the token")
+    shop.stop()
+    centre.stop()
+    shutil.rmtree(centre.data)
+    centre.ctl("restore", "backup", f"--data={centre.data}")
+    centre.start()
+    before = files(sandbox)
+    assert "until york has reconnected" in fleet(centre, "apply", text, status=1).stdout
+    assert files(sandbox) == before
+    shop.start()
+    eventually(lambda: centre.ctl("fleet", "diff", check=False).returncode == 0, "the token to return")
+
+
+def test_a_file_without_tokens_applies_at_a_centre_that_awaits_its_peer(sandbox, mesh):
+    centre = mesh.join("centre")
+    centre.start(f"--mesh-seeds={Server(sandbox, 'absent').address}")
+    text = one_shop(centre.address)
+    assert "not yet received all tokens" in fleet(centre, "apply", text, *PRUNE, status=1).stderr
+    assert "tokens were not compared" in fleet(centre, "apply", text).stderr
+    assert (sandbox.path / "tickets/york/a.ticket").exists()
 
 
 def test_only_prune_removes_and_risks_need_consent(sandbox, centre):

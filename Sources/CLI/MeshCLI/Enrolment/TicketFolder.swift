@@ -19,6 +19,16 @@ struct TicketFolder {
         return (try? TicketFile(text: text))?.ticket.serial == ticket.serial
     }
 
+    /// Returns nil if the ticket's file has been removed, or holds something else.
+    func contents(of ticket: IssuedTicket) throws -> TicketFile? {
+        let file: SecretFile = file(of: ticket.server)
+        guard file.exists else { return nil }
+        let text: String = String(
+            decoding: try FileManager.default.readFile(file.path), as: UTF8.self)
+        let found: TicketFile? = try? TicketFile(text: text)
+        return found?.ticket.serial == ticket.serial ? found : nil
+    }
+
     /// Prepares a file for each order.
     func files(for orders: [TicketOrder]) throws -> [SecretFile] {
         for site in Set(orders.map(\.site)) {

@@ -18,14 +18,24 @@ struct TicketSeeds {
         try folder.write(try folder.readOrEmpty(Self.file) + added.joined().utf8, Self.file)
     }
 
+    func bySerial() throws -> [[UInt8]: [String]] {
+        var seeds: [[UInt8]: [String]] = [:]
+        for line in try folder.readOrEmpty(Self.file).split(separator: UInt8(ascii: "\n")) {
+            let words: [String] = line.split(separator: UInt8(ascii: " ")).map {
+                String(decoding: $0, as: UTF8.self)
+            }
+            if let first = words.first, let serial = Hex.decode(first) {
+                seeds[serial] = Array(words.dropFirst())
+            }
+        }
+        return seeds
+    }
+
     /// The seed addresses for a server's replacement. The fleet-wide seeds come first. The seeds of
     /// the replaced server's ticket follow, in case the fleet-wide ones are not reachable yet.
     func inherited(from ticket: Ticket, fleet: FleetState) throws -> [String] {
-        let serial = Hex.encode(ticket.serial)
-        let text: String = String(decoding: try folder.readOrEmpty(Self.file), as: UTF8.self)
-        let line = text.split(separator: "\n").first { $0.hasPrefix(serial + " ") }
         let current = fleet.seeds.map(\.description)
-        let own = (line ?? "").split(separator: " ").dropFirst().map(String.init)
+        let own: [String] = try bySerial()[ticket.serial] ?? []
         return Array((current + own.filter { !current.contains($0) }).prefix(TicketFile.seedsMax))
     }
 }

@@ -2,11 +2,12 @@
 
 import MeshClient
 import MeshCore
+import MeshCrypto
 import MeshSetup
 import MeshTrust
 
-/// The servers of a fleet file. Each name gets one ticket, because a second could replace a running
-/// server. No step removes a member, because that could discard its unsent records.
+/// The servers of a fleet file. A second ticket for a name needs consent, because it could replace
+/// a running server. No step removes a member, because that could discard its unsent records.
 struct ServerSection: FleetSection {
     /// A member, or the holder of an unused ticket.
     private struct Server {
@@ -24,6 +25,7 @@ struct ServerSection: FleetSection {
     private var servers: [String: Server] = [:]
     /// Without a centre, every ticket counts as unused.
     private let unused: [IssuedTicket]
+    private let issuedSeeds: [[UInt8]: [String]]
     private var isSharded: Bool = false
 
     init(observing mesh: ManagedMesh) async throws {
@@ -31,6 +33,7 @@ struct ServerSection: FleetSection {
         folder = TicketFolder(path: mesh.out + "/tickets")
         let issued: [IssuedTicket] = try mesh.keys.issuedTickets()
         newestTickets = issued.newestByServer
+        issuedSeeds = try TicketSeeds(folder: mesh.keys).bySerial()
         if let client = mesh.client {
             let states: IssuedTickets = try await IssuedTickets(mesh.keys, client)
             unused = issued.filter { states.state(of: $0) == .unused }
@@ -69,7 +72,8 @@ struct ServerSection: FleetSection {
         try checkRoles(in: file)
         var orders: [TicketOrder] = []
         var staged: [String] = []
-        for order in try self.orders(in: file) {
+        var existing: [TicketOrder] = []
+        for order in self.orders(in: file) {
             switch (servers[order.server], newestTickets[order.server]) {
             case (nil, nil): orders.append(order)
             case (nil, _?):
@@ -77,7 +81,7 @@ struct ServerSection: FleetSection {
                     "! \(order.server) has left or was revoked; remove it from the file, or run: meshctl replace \(order.server)"
                 )
             case (_?, let ticket?) where try folder.hasStaged(ticket): staged.append(order.server)
-            default: break
+            default: existing.append(order)
             }
         }
         for order in orders { try check(order, in: file) }
@@ -95,25 +99,59 @@ struct ServerSection: FleetSection {
                 orders, to: folder.files(for: orders), fleet: mesh.state, provisions: true)
             Console.report("tickets written to \(folder.path): \(orders.count)")
         }
-        return [addition] + removals(toward: file)
+        return [addition, try reissue(among: existing, in: file)] + removals(toward: file)
+    }
+
+    /// Replaces the unused tickets in the folder with which a host could not reach the centre. It
+    /// cancels none, because that would expel a host that has joined offline.
+    private func reissue(among candidates: [TicketOrder], in file: FleetFile) throws -> FleetStep {
+        let root: RootDocument = try mesh.keys.root()
+        let serials: Set<[UInt8]> = Set(unused.map(\.serial))
+        let members: Set<String> = Set(mesh.servers.map(\.name))
+        var orders: [TicketOrder] = []
+        var subjects: [String] = []
+        for order in candidates where !members.contains(order.server) {
+            guard let entry = newestTickets[order.server], serials.contains(entry.serial) else {
+                continue
+            }
+            // One right seed is enough, because the centre then sends the others.
+            let lacksSeeds: Bool =
+                !file.seeds.isEmpty && !order.seeds.isEmpty
+                && !issuedSeeds[entry.serial, default: []].contains(where: order.seeds.contains)
+            guard lacksSeeds || root.version > 1, let old = try folder.contents(of: entry) else {
+                continue
+            }
+            let isRetired: Bool =
+                root.status(of: old.enrolKey, as: .enrol, of: old.ticket.body, for: .ticket)
+                == .retired
+            guard lacksSeeds || isRetired else { continue }
+            try check(order, in: file)
+            orders.append(order)
+            subjects.append(
+                "ticket of \(order.server): \(isRetired ? "its key was retired" : "new seeds")")
+        }
+        let warning: String =
+            "hand these tickets out again, but not to a host that has joined: it would be replaced. Give such a host mesh.seeds in its mesh.yaml, or keep its ticket with 'meshctl keys rotate enrol --include'"
+        return FleetStep(.change, subjects, warnings: [warning]) {
+            // The old files stay until they are overwritten, so that an interrupted run resumes.
+            _ = try mesh.keys.makeTickets(
+                orders, to: orders.map { folder.file(of: $0.server) }, fleet: mesh.state,
+                provisions: true)
+        }
     }
 
     /// A file without seeds leaves those of the mesh, which may exist only in earlier tickets.
-    private func ticketSeeds(for file: FleetFile) throws -> [String] {
+    private func ticketSeeds(for file: FleetFile) -> [String] {
         let declared: [Address] = file.seeds.isEmpty ? mesh.state.seeds : file.seeds
         guard declared.isEmpty else { return declared.map(\.description) }
         let newestFirst: [Ticket] = servers.values.compactMap(\.ticket)
             .sorted { $1.serial.lexicographicallyPrecedes($0.serial) }
-        let earlier: TicketSeeds = TicketSeeds(folder: mesh.keys)
-        for ticket in newestFirst where !ticket.isCentral {
-            let seeds: [String] = try earlier.inherited(from: ticket, fleet: mesh.state)
-            if !seeds.isEmpty { return seeds }
-        }
-        return []
+        return newestFirst.filter { !$0.isCentral }.compactMap { issuedSeeds[$0.serial] }.first
+            ?? []
     }
 
-    private func orders(in file: FleetFile) throws -> [TicketOrder] {
-        let seeds: [String] = try ticketSeeds(for: file)
+    private func orders(in file: FleetFile) -> [TicketOrder] {
+        let seeds: [String] = ticketSeeds(for: file)
         let centralCount: Int = file.sites.values.filter(\.isCentral).map(\.servers.count).reduce(
             0, +)
         return file.sites.sortedByKey.flatMap { name, site in

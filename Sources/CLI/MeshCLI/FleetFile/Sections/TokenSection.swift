@@ -8,21 +8,21 @@ import MeshClient
 struct TokenSection: FleetSection {
     private let issuer: TokenIssuer
     private let folder: String
-    /// By `SITE/NAME`.
-    private let tokens: [String: TokenView]
+    private let prunes: Bool
     private let now: UInt64 = SigningClock.now
 
-    init?(observing mesh: ManagedMesh) async throws {
+    init?(observing mesh: ManagedMesh) {
         guard var client = mesh.client else { return nil }
         // The server would suspect a typo in each site that has not joined yet.
         client.onWarning = nil
         issuer = TokenIssuer(client: client)
         folder = mesh.out + "/tokens"
-        tokens = try await issuer.all().currentByName
+        prunes = mesh.prunes
     }
 
     /// An expired token is left out, because applying the file would make it valid again.
-    func export(into file: inout FleetFile) {
+    func export(into file: inout FleetFile) async throws {
+        let tokens: [String: TokenView] = try await issuer.all().currentByName
         var sites: [String: [TokenTerms: [String]]] = [:]
         for (name, token) in tokens.sortedByKey where token.end > now {
             guard file.sites[token.siteName] != nil else {
@@ -44,7 +44,14 @@ struct TokenSection: FleetSection {
 
     func steps(toward file: FleetFile) async throws -> [FleetStep] {
         var steps: [FleetStep] = []
-        var undeclared: [String: TokenView] = tokens
+        var undeclared: [String: TokenView]
+        do { undeclared = try await issuer.all().currentByName } catch let problem as Problem
+            where file.tokens.isEmpty && !prunes
+        {
+            // The list could only yield removals, which would be skipped.
+            Console.notice("! the tokens were not compared: \(problem.detail)")
+            return []
+        }
         var changedSites: Set<String> = []
         for (name, grants) in file.tokens.sortedByKey {
             for grant in grants {
@@ -75,8 +82,11 @@ struct TokenSection: FleetSection {
     }
 
     private func creation(of name: String, at site: String, _ terms: TokenTerms) -> FleetStep {
-        FleetStep(.add, ["token \(site)/\(name)"]) {
-            let file: SecretFile = file(of: name, at: site)
+        let file: SecretFile = file(of: name, at: site)
+        // A restored centre cannot know what an offline site holds, so the file is the only sign.
+        let warning: String =
+            "\(file.path) exists, but its token was revoked or the centre lacks it; after a restore, wait until \(site) has reconnected"
+        return FleetStep(.add, ["token \(site)/\(name)"], warnings: file.exists ? [warning] : []) {
             try SecretFile.createFolder(folder)
             try FileManager.default.createPrivateDirectory(file.folder)
             let expiry: UInt64? = terms.days.map { TokenTerms.expiry(days: $0, from: now) }
