@@ -120,7 +120,7 @@ def test_a_peer_restores_the_writes_of_a_removed_wal(centre):
 def small_disk(sandbox):
     path = sandbox.path / "centre"
     path.mkdir()
-    sandbox.run("/bin/mount", "-t", "tmpfs", "-o", "size=16m,mode=700", "none", path)
+    sandbox.run("/bin/mount", "-t", "tmpfs", "-o", "size=8m,mode=700", "none", path)
     yield path
     sandbox.run("/bin/umount", "--lazy", path)
 
@@ -132,11 +132,9 @@ def test_a_server_starts_serves_and_replicates_on_a_full_disk(mesh, small_disk):
     shop.stop()
     centre.namespace("menu")
     assert centre.put("menu/first", "kept").status == 201
+    (small_disk / "ballast").write_bytes(bytes(3 << 20))
     large = b"x" * 60_000
-    assert centre.put("menu/0", large).status == 201
-    # Removing this must leave the reserve of 4 MiB free even while the server probes the disk with 5 MiB.
-    (small_disk / "ballast").write_bytes(bytes(10 << 20))
-    stored = 1
+    stored = 0
     while (status := centre.put(f"menu/{stored}", large).status) == 201 and stored < 120:
         stored += 1
     assert status == 507
@@ -156,3 +154,18 @@ def test_a_server_starts_serves_and_replicates_on_a_full_disk(mesh, small_disk):
     for name in ("ballast", "filler"):
         (small_disk / name).unlink()
     assert centre.put("menu/after").status == 201
+
+
+@pytest.mark.root
+def test_probing_a_freed_disk_takes_no_space_from_a_write(sandbox, mesh, small_disk):
+    centre = Node(mesh, "centre", "--store-volatile")
+    centre.namespace("menu")
+    (small_disk / "ballast").write_bytes(bytes(4 << 20))
+    eventually(lambda: centre.get("/readyz").status == 503, "the full disk")
+    log = sandbox.path / "strace.log"
+    delay = ["--trace=fallocate", "--inject=fallocate:delay_exit=1s"]
+    sandbox.spawn("/usr/bin/strace", "-f", *delay, f"--attach={centre.process.pid}", log=log)
+    eventually(lambda: "attached" in log.read_text(), "strace")
+    (small_disk / "ballast").unlink()
+    eventually(lambda: f"{5 << 20})" in log.read_text(), "the trial allocation")
+    assert centre.put("menu/tea").status == 201

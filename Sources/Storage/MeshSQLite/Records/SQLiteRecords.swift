@@ -70,6 +70,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     func invalidateFreeSpace() { writer.withLock { $0.reserve?.invalidate() } }
 
+    func betweenTransactions(_ body: () -> Bool) -> Bool { writer.withLock { _ in body() } }
+
     func attach(_ observer: CorruptionGuard, reserve: SpaceReserve) throws {
         writer.withLock { $0.reserve = reserve }
         try corruptionGuard.storeIfNil(observer).attach()

@@ -146,8 +146,11 @@ package struct RecoveringStore: NodeStorage {
     }
 
     /// Checks the free space first, because a failing trial allocation would briefly fill the disk.
+    /// Transactions wait for the trial, or they would count its space as used and be refused.
     private var hasSufficientSpace: Bool {
-        files.freeSpace >= Self.sufficientSpace
-            && files.disk.canAllocate(Self.sufficientSpace, beside: files.database)
+        guard files.freeSpace >= Self.sufficientSpace else { return false }
+        return records.betweenTransactions {
+            files.disk.canAllocate(Self.sufficientSpace, beside: files.database)
+        }
     }
 }
