@@ -58,9 +58,14 @@ class Access(ConsoleTest):
         self.see("Sign in to Holdfast")
 
     def test_expired_token_returns_to_the_same_view(self):
+        def shorten():
+            return self.centre.admin("PATCH", "/v1/tokens/brief", {"expires_ms": int(time.time() * 1000) + 1000})
+
         self.open(self.centre)
-        self.sign_in(token(self.centre, "brief", ["_operator:r"], expires_ms=int(time.time() * 1000) + 8000))
+        self.sign_in(token(self.centre, "brief", ["_operator:r"]))
         self.click("Content")
+        self.see("Channels")
+        eventually(lambda: shorten().status == 204, "an expiry that arrives before it has passed")
         self.see("The token “brief” has expired.")
         self.assertNotIn("Channels", self.text())
         self.sign_in(self.operator)

@@ -117,7 +117,7 @@ export async function signIn(secret) {
           "Use a read-only token here, or ask your operator to set http.tls or content.listen.",
       );
     }
-    authorize(secret, (reason) => handleRefusal(rejection(caller), reason));
+    authorize(secret, (reason) => handleRefusal(rejection(caller, reason), reason));
     const keptBy = await keep(secret, caller);
     Object.assign(session, { caller, keptBy, site: caller.site, notice: "", pairingCode: "", isStarting: false });
     session.onChange();
@@ -200,11 +200,13 @@ async function findSite() {
   if (!session.caller) session.onChange();
 }
 
-/** @param {Caller} caller */
-function rejection(caller) {
+/** @param {Caller} caller @param {string} reason the server's message */
+function rejection(caller, reason) {
   const { token } = caller;
   if (!token) return "This server now requires a token.";
-  const cause = (token.expires_ms ?? Infinity) <= now() + 5000 ? "has expired" : "was revoked";
+  // Only the server knows a token's current expiry, but it may have forgotten an expired session.
+  const isOldSession = sessionMark(caller) && (token.expires_ms ?? Infinity) <= now() + 5000;
+  const cause = isOldSession || reason.includes("has expired;") ? "has expired" : "was revoked";
   return sessionMark(caller)
     ? `This device's access ${cause}. Ask for a new QR code.`
     : `The token “${token.name}” ${cause}. Sign in with a new one.`;
