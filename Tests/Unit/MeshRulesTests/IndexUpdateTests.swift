@@ -12,7 +12,20 @@ import MeshTrust
 import Synchronization
 import Testing
 
-@Suite(.timeLimit(.minutes(5))) final class `Index updates` {
+/// Gives each test a thread. On the shared pool, every `await` would queue behind the other suites,
+/// and that wait counts against the time limit.
+private struct OwnThread: SuiteTrait, TestTrait, TestScoping {
+    let isRecursive: Bool = true
+
+    func provideScope(
+        for test: Test, testCase: Test.Case?,
+        performing function: @concurrent @Sendable () async throws -> Void
+    ) async throws {
+        try await withTaskExecutorPreference(ReaderPool(count: 1)) { try await function() }
+    }
+}
+
+@Suite(.timeLimit(.minutes(5)), OwnThread()) final class `Index updates` {
     /// Counts the indexed changes, and can hold up the index's writer.
     private final class Observer: IndexObserver {
         let counts: Mutex<[String: Int]> = Mutex([:])
