@@ -61,7 +61,7 @@ def test_every_site_option_offers_all_sites_or_refuses_them(tree, meshctl):
     assert [command for command in single if command.endswith("list")] == []
     # These two name a new site instead of selecting one.
     for command in single - {"init", "ticket create"}:
-        assert "one site at a time" in refusal(meshctl(f"{command} --site *"), 64), command
+        assert "one site at a time" in refusal(meshctl(f"{command} --site *"), 1), command
 
 
 def test_every_report_has_all_output_formats(tree):
@@ -105,7 +105,6 @@ def test_the_first_screen_of_help_has_ten_commands(meshctl):
         ("namespace drop menu --yes", "did you mean --confirm?"),
         ("seeds set localhost:1 --yes", "unknown option '--yes'. See"),
         ("status --json", "did you mean --output?"),
-        ("put menu k v --ttl 30", "expected a duration"),
         ("erasures --wait 1.5h", "expected a duration"),
         ("ticket cancel --older-than 36h", "a whole number of days"),
         ("status --timeout 18446744073709551615d", "1 to 86400 seconds"),
@@ -152,16 +151,31 @@ def test_restore_and_ticket_cancel_take_confirm(server, meshctl):
 def test_watching_does_not_lock_the_key_directory(centre):
     for command in ("keys status", "approve", "ticket list"):
         log = centre.sandbox.path / f"{command}.log"
-        centre.sandbox.spawn("meshctl", *command.split(), "--watch", "--output=json", f"--data={centre.data}", log=log)
+        line = f"exec {centre.programs}/meshctl {command} --watch --output=json --data={centre.data}"
+        centre.sandbox.spawn("/usr/bin/script", "--quiet", "--command", line, "/dev/null", log=log)
         eventually(log.read_text, f"the first report of {command}")
     centre.mesh.ticket("late", "york")
     eventually(lambda: "york" in log.read_text(), "the new ticket")
 
 
+def test_a_watch_that_was_ignored_still_ends_in_a_pipe(server, meshctl):
+    lists = [f"{kind} list" for kind in ("index", "statement", "ticket", "token", "trust")]
+    for command in ("approve", "namespace show menu", *lists):
+        assert "ignores --watch" in server.ctl(*command.split(), "--watch").stderr, command
+    assert "runs once" in refusal(meshctl("content prune --watch"), 64)
+
+
+def test_a_malformed_ttl_or_wait_keeps_its_exit_code(meshctl):
+    assert "ttl must be" in refusal(meshctl("put menu k v --ttl 30"), 1)
+    assert "wait must be" in refusal(meshctl("put menu k v --wait soon"), 1)
+
+
 def test_reports_print_names_and_json(server, meshctl):
     server.ctl("index", "create", "menu", "name")
-    assert meshctl("index list -o name").stdout == "menu\n"
-    assert server.ctl("sql", "SELECT 'a', count(*) FROM menu", "-o", "name").stdout == "a\n"
+    # These were released with JSON for every format but the tables.
+    assert json.loads(meshctl("index list -o name").stdout)["indexes"][0]["namespace"] == "menu"
+    assert json.loads(meshctl("statement list -o name").stdout)["statements"] == []
+    assert json.loads(server.ctl("sql", "SELECT 'a', count(*) FROM menu", "-o", "name").stdout)["rows"][0][0] == "a"
     assert meshctl("context list -o name").stdout == "local\n"
     assert meshctl("content prune -o json").stdout == meshctl("content prune --json").stdout == '{"channels":[]}\n'
     keys = json.loads(meshctl("keys status -o json").stdout)

@@ -27,9 +27,8 @@ struct Prune: AsyncParsableCommand {
     @OptionGroup var output: Output
     @OptionGroup var connection: Connection
 
-    func run() async throws { try await output.repeating(prune) }
-
-    private func prune() async throws {
+    func run() async throws {
+        if output.watch { throw ValidationError("prune runs once, so it takes no --watch") }
         let client = try connection.client()
         let content: ContentView = try await client.acceptingPartial.content()
         let chosen: [ChannelView] = content.channels.filter { $0.channel == channel ?? $0.channel }

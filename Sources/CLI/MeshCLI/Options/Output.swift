@@ -29,8 +29,13 @@ struct Output: ParsableArguments {
         }
     }
 
-    /// Like `show`, for a command that has no exit code of its own.
+    /// Like `show`, but repeats only on a terminal. Up to 0.3.0, several reports ignored `--watch`,
+    /// and a script that passes it to them must still end.
     func repeating(_ body: () async throws -> Void) async throws {
+        if watch, !Console.isTerminal {
+            Console.report("warning: this command ignores --watch unless it prints to a terminal")
+            return try await body()
+        }
         try await show {
             try await body()
             return .success

@@ -5,6 +5,8 @@ import MeshClient
 
 /// The value of a `--site` that takes a name, or `*` for all sites.
 struct SiteSelection {
+    static let refusal: String = "this command works on one site at a time"
+
     /// The value as it was given; nil without the option.
     let text: String?
 
@@ -46,7 +48,7 @@ extension Option {
     /// Declares a `--site` that refuses `*`.
     init(oneSite help: String) where Value == String? {
         self.init(help: "\(help) Default: the server's own site.") { text -> String in
-            if text == "*" { throw ValidationError("this command works on one site at a time") }
+            if text == "*" { throw ValidationError(SiteSelection.refusal) }
             return text
         }
     }

@@ -12,16 +12,14 @@ enum TimeUnit: Int, CaseIterable {
 
     var suffix: String { self == .milliseconds ? "ms" : String("\(self)".prefix(1)) }
 
-    /// Converts a duration to this unit, without rounding.
-    ///
-    /// - Parameter bare: the unit of a number without a suffix, or nil to refuse one.
+    /// Converts a duration to this unit, without rounding. A bare number is already in this unit.
     func count<Count: FixedWidthInteger>(
-        _ text: String, bare: TimeUnit?, in range: ClosedRange<Count>
+        _ text: String, in range: ClosedRange<Count>
     ) throws -> Count {
         let digits: Substring = text.prefix { !$0.isLetter }
         let suffix: Substring = text[digits.endIndex...]
         guard let number = UInt64(digits),
-            let unit = suffix.isEmpty ? bare : Self.allCases.first(where: { $0.suffix == suffix })
+            let unit = suffix.isEmpty ? self : Self.allCases.first(where: { $0.suffix == suffix })
         else { throw ValidationError("expected a duration such as 90s, 15m, 12h or 30d") }
         let (whole, rest) = (UInt128(number) * UInt128(unit.rawValue))
             .quotientAndRemainder(dividingBy: UInt128(rawValue))
@@ -46,7 +44,7 @@ extension Option {
         self.init(
             wrappedValue: wrappedValue,
             help: .duration("\(help) Default: \(wrappedValue)\(unit.suffix)."),
-            transform: { try unit.count($0, bare: unit, in: range) })
+            transform: { try unit.count($0, in: range) })
     }
 
     init<Count: FixedWidthInteger & Sendable>(
@@ -54,15 +52,7 @@ extension Option {
         in range: ClosedRange<Count> = 0...Count.max, help: String
     ) where Value == Count? {
         self.init(name: name, help: .duration(help)) { text -> Count in
-            try unit.count(text, bare: unit, in: range)
-        }
-    }
-
-    /// Declares a time to live. It needs its unit, because a wrong guess would delete data early.
-    init(lifetime help: String) where Value == String? {
-        self.init(help: .duration(help)) { text -> String in
-            _ = try TimeUnit.seconds.count(text, bare: nil, in: 1...UInt32.max)
-            return text
+            try unit.count(text, in: range)
         }
     }
 }

@@ -73,6 +73,7 @@ struct IndexCommand: AsyncParsableCommand {
 
         private func show() async throws {
             let view = try await connection.client().indexes()
+            guard output.isTable else { return try Console.json(view) }
             let rows = view.indexes.map { index in
                 [
                     index.namespace, index.fields.joined(separator: " "),
@@ -81,9 +82,7 @@ struct IndexCommand: AsyncParsableCommand {
                     index.locale ?? "-",
                 ]
             }
-            try output.document(view, names: view.indexes.map(\.namespace)) {
-                output.table(["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
-            }
+            output.table(["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
         }
     }
 
@@ -264,17 +263,13 @@ struct SQLCommand: AsyncParsableCommand {
 
     static func show(_ response: [UInt8], _ output: Output) throws -> ExitCode {
         defer { QueryOutput.report(notesIn: response) }
-        guard output.isTable || output.output == .name else {
+        guard output.isTable else {
             Console.write(response)
             return .success
         }
         let object = try JSONDecoder().decode(JSONValue.self, from: Data(response))
         guard let columns = object["columns"]?.array, let rows = object["rows"]?.array
         else { throw Failure("unexpected response; check that the address is a Holdfast server") }
-        if output.output == .name {
-            for row in rows { Console.line(try row.array?.first?.line() ?? "") }
-            return .success
-        }
         output.table(
             try columns.map { try $0.line().uppercased() },
             try rows.map { try ($0.array ?? []).map { $0 == .null ? "-" : try $0.line() } })

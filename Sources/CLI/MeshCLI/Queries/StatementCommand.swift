@@ -92,15 +92,14 @@ struct StatementCommand: AsyncParsableCommand {
 
         private func show() async throws {
             let view = try await connection.client().statements()
+            guard output.isTable else { return try Console.json(view) }
             let rows = view.statements.map {
                 [
                     $0.name, $0.parameters.isEmpty ? "-" : $0.parameters.joined(separator: " "),
                     $0.sql,
                 ]
             }
-            try output.document(view, names: view.statements.map(\.name)) {
-                output.table(["STATEMENT", "PARAMETERS", "SQL"], rows)
-            }
+            output.table(["STATEMENT", "PARAMETERS", "SQL"], rows)
         }
     }
 

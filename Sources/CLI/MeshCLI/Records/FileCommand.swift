@@ -34,7 +34,7 @@ struct FileCommand: ParsableCommand {
         @Option(help: "The media type. Default: by the file's extension.") var type: String?
         @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
         @Flag(help: "Write only if the key has no value.") var ifAbsent = false
-        @Option(lifetime: "Delete the file after this time, such as 12h.") var ttl: String?
+        @Option(help: .duration("Delete the file after this time, such as 12h.")) var ttl: String?
         @OptionGroup var connection: Connection
 
         func run() async throws {

@@ -19,10 +19,8 @@ struct Durability: ParsableArguments {
 
     @Option(help: "The acknowledgement level: local, site:K, central or delivered.") var ack:
         String?
-    @Option(
-        help: .duration("How long to wait for the acknowledgement. Default: 500ms."),
-        transform: { try TimeUnit.milliseconds.count($0, bare: .seconds, in: 0...99_999_000) })
-    var wait: Int?
+    @Option(help: .duration("How long to wait for the acknowledgement. Default: 500ms."))
+    var wait: String?
     @Option(
         name: [.customLong("idempotency-key"), .long],
         help: "A unique ID for this write. A retry with the same ID is applied only once.")
@@ -37,7 +35,9 @@ struct Durability: ParsableArguments {
         var options = NodeClient.WriteOptions()
         options.site = siteOption.site
         options.ack = ack
-        options.wait = wait.map { $0.isMultiple(of: 1000) ? "\($0 / 1000)s" : "\($0)ms" }
+        // The server takes only `s` and `ms`, and reports a malformed value.
+        let seconds: Int? = try? TimeUnit.seconds.count(wait ?? "", in: 0...Int.max)
+        options.wait = seconds.map { "\($0)s" } ?? wait
         (options.idempotencyKey, options.isRetry) = (name, retry)
         return options
     }
@@ -103,7 +103,8 @@ struct Put: AsyncParsableCommand {
     @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
     @Flag(help: "Write only if the key has no value.") var ifAbsent = false
     @Option(
-        lifetime: "Delete the key after this time, such as 90s, 15m, 12h or 30d. Default: never.")
+        help: .duration(
+            "Delete the key after this time, such as 90s, 15m, 12h or 30d. Default: never."))
     var ttl: String?
     @Option(
         help:
@@ -207,7 +208,8 @@ struct PatchCommand: AsyncParsableCommand {
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
     @Argument(help: "The patch. Omit it or use - to read standard input.") var patch: String?
-    @Option(lifetime: "Delete the key after this time, such as 90s. Default: keep its expiry.")
+    @Option(
+        help: .duration("Delete the key after this time, such as 90s. Default: keep its expiry."))
     var ttl: String?
     @OptionGroup var connection: Connection
 

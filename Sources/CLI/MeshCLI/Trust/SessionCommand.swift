@@ -75,7 +75,10 @@ struct SessionCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client: NodeClient = try connection.client()
-            try await output.repeating { try show(try await sessions(at: client)) }
+            try await output.show {
+                try show(try await sessions(at: client))
+                return .success
+            }
         }
 
         private func sessions(at node: NodeClient) async throws -> SessionsView {

@@ -142,10 +142,7 @@ struct TokenCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client: NodeClient = try connection.client()
-            try await output.show {
-                try show(try await sites.tokens(at: client))
-                return .success
-            }
+            try await output.repeating { try show(try await sites.tokens(at: client)) }
         }
 
         private func show(_ tokens: [TokenView]) throws {
