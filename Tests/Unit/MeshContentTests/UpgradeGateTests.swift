@@ -114,10 +114,10 @@ import Testing
         #expect(progress?.phase == .active)
     }
 
-    @Test(arguments: ["starting", "preparing"])
-    func `keeps a stage's hold only through a restart`(interruption: String) {
+    @Test(arguments: ["starting", ""])
+    func `begins a stage's hold again after a restart`(interruption: String) {
         var release: Release = channel.release(2, channel: name, stages: [.sites(["york"]), .all])
-        release.holdSeconds = 100
+        release.holdSeconds = 200
         let shop = RolloutMember(node: neighbour, site: "york", groups: [], isCoordinator: false)
         var coordinator = StageCoordinator()
         let opened: [Bool] = ["starting", "", interruption, ""].map { reason in
@@ -131,7 +131,7 @@ import Testing
                 recorded: [], at: now
             ).isEmpty
         }
-        #expect(opened == [false, false, false, interruption == "starting"])
+        #expect(opened == [false, false, false, interruption.isEmpty])
     }
 
     @Test func `yields to a later release until that is halted`() {

@@ -51,11 +51,6 @@ struct StageCoordinator: Sendable {
                     if now.since(since) >= .seconds(release.holdSeconds) {
                         decisions.append(approval)
                     }
-                } else if reports.allSatisfy({
-                    Self.hasVerified(number, $0) || $0?.reason == UpgradeGate.starting
-                }) {
-                    // The hold runs on through a restart, because some shops are off every night.
-                    healthy[approval] = healthySince[approval]
                 }
             }
             let opening = StageDecision(channel: channel, release: number, stage: stage)

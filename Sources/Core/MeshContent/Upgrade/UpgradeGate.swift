@@ -36,7 +36,7 @@ package struct UpgradeGate: Sendable {
     package static let channel: String = "holdfast.upgrade"
     /// Other servers recognise these two reasons, so they are part of the protocol.
     private static let installing: String = "installing"
-    static let starting: String = "starting"
+    private static let starting: String = "starting"
     private static let firstCheckInLimit: Duration = .seconds(300)
     /// The installer is silent while apt downloads dependencies.
     private static let silenceLimit: Duration = .seconds(1800)
