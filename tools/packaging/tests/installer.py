@@ -15,7 +15,7 @@ import images
 from host import TOP, expect, isolate, package_of, run, say, test_run, wait_for
 
 UNIT: str = (TOP / "tools/packaging/holdfast-upgrade.service").read_text()
-INSTALL: str = " ".join(re.findall(r"^(?:Environment|ExecStart)=(.*)", UNIT, re.MULTILINE))
+INSTALL: str = " ".join(re.findall(r"(?m)^Environment=(.*)", UNIT) + re.findall(r"(?m)^ExecStart=(.*)", UNIT))
 SETTINGS: str = "discovery: {enabled: false}"
 PROGRAMS: tuple[str, ...] = ("usr/bin/meshd", "usr/bin/meshctl")
 
