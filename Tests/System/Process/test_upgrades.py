@@ -34,7 +34,9 @@ def test_a_failed_upgrade_halts_the_fleet_and_a_good_one_opens_the_next_stage(sa
     for wrong in (package(sandbox, "90.1", "other"), package(sandbox, "90.2", "holdfast-postgres"), deb, "keys/root"):
         assert centre.ctl("upgrade", "publish", deb, wrong, check=False).returncode != 0
     publish = ["upgrade", "publish", deb, "--stage=site:york", "--hold=0"]
-    assert [centre.ctl(*publish).stdout for _ in range(2)] == ["holdfast.upgrade 1.2\n"] * 2
+    first, repeat = centre.ctl(*publish), centre.ctl(*publish)
+    assert first.stdout == repeat.stdout == "holdfast.upgrade 1.2\n"
+    assert "already has these files\n" in repeat.stderr
     eventually(lambda: [check_in(server, "prepared")["is_due"] for server in (a, b)] == [True, True], "the offer")
     assert "release" not in check_in(centre, "prepared")
     assert a.http("GET", "/content/holdfast.upgrade/holdfast_amd64.deb").status == 404

@@ -168,9 +168,9 @@ struct Publish: AsyncParsableCommand {
         try await Publication.send(
             client, signed, manifest: source.manifest.encoded, source: source)
         Console.line(name)
-        Console.report(
-            "unchanged: \(name) already has these files; a new --message publishes them again"
-        )
+        let advice: String =
+            channel == UpgradeGate.channel ? "" : "; a new --message publishes them again"
+        Console.report("unchanged: \(name) already has these files\(advice)")
     }
 
     /// Prompts before publishing an empty release. Scripts get only a warning, for compatibility.
