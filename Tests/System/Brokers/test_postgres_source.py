@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The PostgreSQL source. PostgreSQL's own to_jsonb says what the records must be."""
+"""The PostgreSQL source."""
 
 import json
 import re
 import shutil
 import signal
 import unittest
-from decimal import Decimal
 
 import psycopg
 import pytest
@@ -15,101 +14,10 @@ from harness import eventually
 from harness.brokers import Postgres
 
 from . import suite
-
-# Text that does not compress, so that PostgreSQL stores it out of line.
-LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, {}) n)"
+from .postgres_source import LARGE, SourceFixture
 
 
-def exact(text):
-    return json.loads(text, parse_float=Decimal)
-
-
-class PostgresSourceTests(suite.Fixture, unittest.TestCase):
-    @classmethod
-    def start_target(cls):
-        cls.server = Postgres(cls.sandbox, cls.tls)
-        cls.server.settings = {"wal_level": "logical", "max_replication_slots": "50", "fsync": "off"}
-        cls.server.settings |= {"timezone": "Asia/Tokyo", "datestyle": "German"}
-        cls.server.start()
-        cls.addClassCleanup(lambda: cls.server.stop())
-
-    def setUp(self):
-        super().setUp()
-        self.sql(f"CREATE SCHEMA {self.name}")
-
-    def connect(self):
-        options = f"-c search_path={self.name} -c timezone=UTC -c intervalstyle=iso_8601 -c datestyle=ISO"
-        return psycopg.connect(self.server.socket_url, autocommit=True, options=options)
-
-    def sql(self, statement):
-        with self.connect() as connection:
-            cursor = connection.execute(statement)
-            return cursor.fetchall() if cursor.description else None
-
-    def create(self, rows=3, more=""):
-        self.sql(f"CREATE TABLE items (id int PRIMARY KEY, cents int {more})")
-        self.sql(f"INSERT INTO items SELECT n, 100 FROM generate_series(1, {rows}) n")
-
-    def configure(self, merge="register", audience="all", **settings):
-        self.namespace(self.name, merge, audience)
-        url = f"postgresql://localhost:{self.server.port}/postgres"
-        self.source = {"type": "postgres", "url": url, "schema": self.name, "table": "items"} | self.tls.settings
-        self.source |= {"namespace": self.name, "key": "{json.id}"} | settings
-        self.runner = self.bridge(sources={"in": self.source})
-
-    def follow(self, **settings):
-        self.configure(**settings)
-        self.runner.start()
-        self.await_snapshots(1)
-
-    def log(self):
-        return "".join(log.read_text() for log in self.runner.logs)
-
-    def await_snapshots(self, count):
-        eventually(lambda: self.log().count("the snapshot is complete") >= count, f"snapshot {count}")
-
-    def assert_streamed(self):
-        self.assertEqual(self.log().count("taking a snapshot"), 1)
-
-    def listing(self, query=""):
-        path = f"/v1/records/{self.source['namespace']}{query}"
-        lines = self.first.http("GET", path, None, {"Accept": "application/x-ndjson"}).body.splitlines()
-        return {record["key"]: record for record in map(json.loads, lines)}
-
-    def assert_mirrors(self, select="SELECT * FROM items", query="", others=None):
-        def records():
-            return {key: exact(record["text"]) for key, record in self.listing(query).items()}
-
-        rows = {key: exact(row) for key, row in self.sql(f"SELECT id::text, to_jsonb(r)::text FROM ({select}) r")}
-        rows |= others or {}
-        try:
-            eventually(lambda: records() == rows, "the records to equal the rows")
-        finally:
-            self.assertEqual(records(), rows)
-
-    def slot(self, expression):
-        where = f"starts_with(slot_name, 'meshbridge_{self.name}_')"
-        return self.sql(f"SELECT {expression} FROM pg_replication_slots WHERE {where}")[0][0]
-
-    def await_confirmation(self, statement):
-        [(before,)] = self.sql("SELECT pg_current_wal_lsn()::text")
-        self.sql(statement)
-        eventually(lambda: self.slot(f"confirmed_flush_lsn > '{before}'"), "the slot to advance")
-
-    def kill(self):
-        self.runner.stop(signal.SIGKILL)
-        eventually(lambda: not self.slot("active"), "the release of the slot")
-
-    def set_parameter(self, name, value="DEFAULT"):
-        self.sql(f"ALTER SYSTEM SET {name} = {value}")
-        self.sql("SELECT pg_reload_conf()")
-
-    def start_standby(self):
-        standby = self.bridge(f"{self.name}-standby", sources={"in": self.source})
-        standby.settings["name"] = self.name
-        standby.start()
-        return standby
-
+class PostgresSourceTests(SourceFixture, unittest.TestCase):
     def test_values_are_exact_and_equal_in_snapshot_and_stream(self):
         self.sql("CREATE DOMAIN price AS numeric; CREATE DOMAIN sizes AS int[]; CREATE TYPE mood AS ENUM ('ok')")
         values = r"""

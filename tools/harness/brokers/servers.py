@@ -10,6 +10,8 @@ from pathlib import Path
 
 from harness import Sandbox, eventually, free_port
 
+from .conda import CONDA_PREFIX
+
 USER, PASSWORD = "bridge", "correct horse"
 NATS_SERVER = Path(os.environ.get("NATS_SERVER", "/usr/sbin/nats-server")).resolve()
 
@@ -105,12 +107,22 @@ class Mosquitto(Daemon):
 
 
 class Postgres(Daemon):
-    """Connections through the socket in `folder` need no password. `settings` apply from the next start."""
+    """Connections through the socket in `folder` need no password. `settings` apply from the next start.
+
+    `is_newest` selects conda-forge's version instead of Debian's.
+    """
 
     settings: Mapping[str, str] = {}
+    is_newest: bool = os.environ.get("POSTGRES") == "newest"
+
+    def path_of(self, program: str) -> Path:
+        if self.is_newest:
+            return CONDA_PREFIX / "bin" / program
+        # Debian's wrappers in /usr/bin take longer to start than most commands take to run.
+        return max(Path("/usr/lib/postgresql").glob(f"*/bin/{program}"), key=lambda path: float(path.parts[4]))
 
     def _program(self, name: str) -> list[str | Path]:
-        program = max(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"), key=lambda path: float(path.parts[4]))
+        program = self.path_of(name)
         # PostgreSQL refuses to run as root.
         return ["/usr/bin/unshare", "--map-user=65534", "--map-group=65534", program] if os.getuid() == 0 else [program]
 
@@ -128,11 +140,34 @@ class Postgres(Daemon):
         return [*command, *(f"--{name}={value}" for name, value in self.settings.items())]
 
     def is_ready(self) -> bool:
-        return "ready to accept connections" in self.log.read_text()
+        is_replica = (self.folder / "data/standby.signal").exists()
+        return ("ready to accept" if is_replica else "ready to accept connections") in self.log.read_text()
 
     def stop(self, how: signal.Signals = signal.SIGQUIT) -> None:
         """SIGQUIT ends all of the server's processes at once, and the next start runs crash recovery."""
         super().stop(how)
+
+    def tool(self, name: str, *arguments: object) -> str:
+        """Run a client program such as pg_dump as the superuser."""
+        env = {"PGHOST": str(self.folder), "PGPORT": str(self.port), "PGUSER": USER}
+        return self.sandbox.run(self.path_of(name), *arguments, env=env).stdout
+
+    def copy_from(self, primary: "Postgres") -> None:
+        """Take a base backup, so that this server starts as an asynchronous streaming replica."""
+        self.is_newest = primary.is_newest
+        self.settings = dict(primary.settings)
+        primary.tool("pg_basebackup", "-R", "-N", "-c", "fast", "-D", self.folder / "data")
+
+    def promote(self) -> None:
+        assert self.tool("psql", "-XAtc", "SELECT pg_promote()", "postgres") == "t\n"
+
+    def switch_over(self, replica: "Postgres") -> None:
+        """Exchange roles with a streaming replica. The clean shutdown sends it every commit."""
+        self.stop(signal.SIGINT)
+        replica.promote()
+        (self.folder / "data/standby.signal").touch()
+        self.settings = {**self.settings, "primary_conninfo": replica.socket_url}
+        self.start()
 
     @property
     def socket_url(self) -> str:

@@ -43,14 +43,8 @@ class Database(Postgres):
         return self.sandbox.run(*self._psql(database), "-c", statement).stdout.strip()
 
     def _psql(self, database: str = NAME) -> list[str]:
-        psql = str(self._program("psql")[-1])
+        psql = str(self.path_of("psql"))
         return [psql, "-XAtq", "-h", str(self.folder), "-p", str(self.port), "-U", USER, "-d", database]
-
-    def tool(self, name: str, *arguments: object) -> str:
-        """Run a client program such as pg_dump as the superuser."""
-        env = {"PGHOST": str(self.folder), "PGPORT": str(self.port), "PGUSER": USER}
-        # Debian's wrappers in /usr/bin take longer to start than most commands take to run.
-        return self.sandbox.run(self._program(name)[-1], *arguments, env=env).stdout
 
     @contextmanager
     def transaction(self, statements: str) -> Iterator[None]:
@@ -106,12 +100,7 @@ class Replica(Database):
     def __init__(self, primary: Database, name: str = "replica") -> None:
         super().__init__(primary.sandbox, primary.tls, name)
         self.primary = primary
-        program, *arguments = self._program("pg_basebackup")
-        source = ["-h", primary.folder, "-p", primary.port, "-U", USER]
-        self.sandbox.run(program, *arguments, *source, "-R", "-N", "-c", "fast", "-D", self.folder / "data")
-
-    def is_ready(self) -> bool:
-        return "ready to accept" in self.log.read_text()
+        self.copy_from(primary)
 
     def catch_up(self) -> None:
         position = self.primary.sql("SELECT pg_current_wal_lsn()")
@@ -121,9 +110,6 @@ class Replica(Database):
         """Stop receiving changes, so that the replica lags from now on."""
         self.configure("primary_conninfo", "")
         eventually(lambda: self.sql("SELECT count(*) FROM pg_stat_wal_receiver") == "0", "the end of streaming")
-
-    def promote(self) -> None:
-        assert self.sql("SELECT pg_promote()") == "t"
 
 
 class PgBouncer(Daemon):
