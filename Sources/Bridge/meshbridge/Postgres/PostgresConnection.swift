@@ -27,6 +27,7 @@ extension PostgresConnection {
         let options: KeyValuePairs<String, String?> = [
             "application_name": "meshbridge", "connect_timeout": "10", "keepalives_idle": "20",
             "keepalives_interval": "5", "tcp_user_timeout": "60000",
+            "target_session_attrs": "primary",
             "sslmode": credentials.caFile.map { _ in "verify-full" }, "dbname": url,
             "client_encoding": "UTF8", "user": credentials.username,
             "password": try credentials.password(), "sslrootcert": credentials.caFile,

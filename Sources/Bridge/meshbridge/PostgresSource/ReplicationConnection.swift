@@ -80,6 +80,7 @@ final class ReplicationConnection {
 
 extension PostgresConnection {
     /// Connects with fixed output formats, so that a value has the same text in every session.
+    /// Like `pg_dump`, it switches off whichever timeouts the server has, so a snapshot can finish.
     convenience init(source settings: PostgresSourceSettings, replication: String? = nil) throws {
         try self.init(
             url: settings.url, credentials: settings.credentials, replication: replication)
@@ -91,9 +92,11 @@ extension PostgresConnection {
             """
             SET DateStyle = ISO; SET TimeZone = UTC; SET IntervalStyle = iso_8601;
             SET extra_float_digits = 3; SET bytea_output = hex; SET row_security = off;
-            SET standard_conforming_strings = on; SET jit = off; SET statement_timeout = 0;
-            SET idle_in_transaction_session_timeout = 0; SET tcp_keepalives_idle = 20;
-            SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 4
+            SET standard_conforming_strings = on; SET jit = off; SET tcp_keepalives_idle = 20;
+            SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 4;
+            SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN (
+                'statement_timeout', 'lock_timeout', 'transaction_timeout',
+                'idle_in_transaction_session_timeout', 'idle_session_timeout')
             """)
     }
 
