@@ -75,6 +75,15 @@ package struct ReplicationNames: Sendable {
         publication = settings.publication ?? String(Self.stem(identity.bridge, source).prefix(63))
     }
 
+    /// The slot of all sources that reach `database` as `user`.
+    package static func sharedSlot(identity: BridgeIdentity, database: String, user: String)
+        -> String
+    {
+        let fields: [String] = [identity.meshID, identity.site, identity.bridge, database, user]
+        return "\(stem(identity.bridge, "").prefix(51))\(Fingerprint.of(fields).prefix(12))"
+    }
+
+    /// The slot that a source had to itself up to 0.3.0. Its advisory lock still has this name.
     package static func slot(of source: String, identity: BridgeIdentity) -> String {
         // The name fits PostgreSQL's 63 bytes, and ends in the client name's 12-digit hash.
         "\(stem(identity.bridge, source).prefix(50))_\(identity.clientName(of: source).suffix(12))"
