@@ -39,6 +39,12 @@ package struct Template<Variable: LosslessStringConvertible & Equatable & Sendab
         if case .literal(let text) = parts.first { text } else { "" }
     }
 
+    /// Whether the two templates may produce the same text, judging by their prefixes.
+    func overlaps(_ other: Self) -> Bool {
+        if let constant, let otherConstant = other.constant { return constant == otherConstant }
+        return prefix.hasPrefix(other.prefix) || other.prefix.hasPrefix(prefix)
+    }
+
     /// Substitutes each variable once. A value is never searched for further variables.
     package func render<Failure>(
         _ value: (Variable) throws(Failure) -> String

@@ -49,8 +49,15 @@ package struct BridgeSettings: Sendable {
         sinks = try Self.connectors("sinks", in: &file) {
             try SinkSettings(&$0, name: $1, stateNamespace: mesh.namespace)
         }
-        sources = try Self.connectors("sources", in: &file) {
+        let declared: [SourceSettings] = try Self.connectors("sources", in: &file) {
             try SourceSettings(&$0, name: $1, stateNamespace: mesh.namespace)
+        }
+        sources = declared.map { source in
+            var marked: SourceSettings = source
+            marked.mapping.sharesRecords = declared.contains {
+                $0.name != source.name && $0.mapping.overlaps(source.mapping)
+            }
+            return marked
         }
         definitions = file.definitions(in: "sinks").merging(file.definitions(in: "sources")) { $1 }
         if let duplicate = sources.map(\.name).first(where: sinks.map(\.name).contains) {
@@ -179,7 +186,7 @@ package struct SourceSettings: Sendable {
     package let name: String
     package let type: String
     package let target: SourceTarget
-    package let mapping: Mapping
+    package fileprivate(set) var mapping: Mapping
     /// The durability that a write needs before its message is acknowledged.
     package let ack: String?
     /// How many keys are written concurrently.

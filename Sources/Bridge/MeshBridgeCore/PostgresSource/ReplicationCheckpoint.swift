@@ -44,7 +44,7 @@ package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
         /// The server's system identifier and timeline.
         let server: String
         /// The `RowMapper.version` with which the records were written.
-        let version: String
+        package var version: String
         let snapshot: LSN
         /// All transactions before this are in the mesh. The slot is never advanced beyond it.
         package internal(set) var confirmed: LSN

@@ -46,6 +46,8 @@ package struct ReplicationCursor: Sendable {
         Set(position.readAhead.filter { $0.value > (current?.commit ?? readEnd) }.keys)
     }
 
+    package mutating func adopt(version: String) { position.version = version }
+
     package mutating func markReadAhead(_ columns: [String], until end: LSN) {
         for column in columns { position.readAhead[column] = end }
     }

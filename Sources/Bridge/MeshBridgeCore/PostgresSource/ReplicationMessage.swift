@@ -24,6 +24,7 @@ package struct RowChange: Equatable, Sendable {
     package let old: [ColumnValue]?
     /// Nil for a delete.
     package let new: [ColumnValue]?
+    let isInsert: Bool
 }
 
 /// A message of the streaming replication protocol, with version 1 of `pgoutput` as its payload.
@@ -116,11 +117,13 @@ private struct Reader {
         var part = try tag()
         if kind != "I", part == "K" || part == "O" {
             old = try row()
-            if kind == "D" { return RowChange(relation: relation, old: old, new: nil) }
+            if kind == "D" {
+                return RowChange(relation: relation, old: old, new: nil, isInsert: false)
+            }
             part = try tag()
         }
         guard kind != "D", part == "N" else { throw Self.unexpected(part) }
-        return RowChange(relation: relation, old: old, new: try row())
+        return RowChange(relation: relation, old: old, new: try row(), isInsert: kind == "I")
     }
 
     private mutating func row() throws(BridgeError) -> [ColumnValue] {

@@ -28,6 +28,12 @@ package struct RowBatch: Sendable {
         }
     }
 
+    /// Counts an inserted or updated row, whose message is nil if the filter excluded it.
+    mutating func add(admitted message: Message?) {
+        matches.record(isMatch: message != nil)
+        if let message { add(message) }
+    }
+
     mutating func withdraw(_ record: RecordAddress) {
         if let index = indexes[record] { entries[index] = nil }
     }

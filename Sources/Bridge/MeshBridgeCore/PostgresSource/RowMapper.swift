@@ -5,8 +5,9 @@ package struct RowMapper: Sendable {
     package let table: SourceTable
     /// The selected columns, in the order in which this type expects a row's values.
     package let columns: [SourceTable.Column]
-    /// A hash of the settings and the table's definition. If it changes, a snapshot is needed.
+    /// A hash of the settings and the table's definition. A checkpoint stores it.
     package let version: String
+    private let tableVersion: TableVersion
     private let mapping: Mapping
     private let topic: String
     private let isFiltered: Bool
@@ -16,13 +17,18 @@ package struct RowMapper: Sendable {
     package init(_ table: SourceTable, settings: PostgresSourceSettings, mapping: Mapping) {
         (self.table, self.mapping, topic) = (table, mapping, settings.topic)
         columns = settings.selection(from: table)
-        version = Fingerprint.of(
-            [settings.version, table.version] + columns.flatMap { [$0.name, $0.version] }
-                + table.partitions.map(\.version))
+        tableVersion = TableVersion(table, settings: settings)
+        version = tableVersion.text
         isFiltered = !mapping.conditionFields.isEmpty
         rowEncoder = RowEncoder(columns)
         routingEncoder = RowEncoder(columns, only: mapping.routingFields)
     }
+
+    package var warning: String? { table.warning(for: mapping) }
+
+    /// Whether records that were written with an earlier `version` need no snapshot. The checkpoint
+    /// must have the new version before the next write, or a new partition's removal is missed.
+    package func continues(from earlier: String) -> Bool { tableVersion.continues(from: earlier) }
 
     /// Returns a row's message, or nil if the filter excludes the row. A row that cannot be mapped
     /// to a record's address in the mesh still gets a message, which later becomes a dead letter.
@@ -50,8 +56,7 @@ package struct RowMapper: Sendable {
             throw BridgeError("PostgreSQL sent a row that does not match its table")
         }
         let old = change.old.map(layout.select)
-        // A row without a valid address had no record.
-        let oldAddress = old.flatMap { try? addressUnlessExcluded(of: $0) }
+        let oldAddress: RecordAddress? = address(before: change, layout: layout)
         var new = change.new ?? []
         for (index, value) in zip(new.indices, change.old ?? [])
         where new[index] == .unchanged && relation.identity.contains(index) { new[index] = value }
@@ -61,34 +66,51 @@ package struct RowMapper: Sendable {
         if let oldAddress { batch.add(Message(topic: topic, row: nil, record: oldAddress)) }
         guard let selected else { return }
         let walMessage: Message? = message(for: selected)
-        batch.matches.record(isMatch: walMessage != nil)
-        guard let walMessage else { return }
         let indexesToFetch = layout.indexes.filter {
             let mayBeStale = columnsToRequery.contains(relation.columns[$0])
             return new[$0] == .unchanged || (mayBeStale && !relation.identity.contains($0))
         }
-        if indexesToFetch.isEmpty { return batch.add(walMessage) }
+        let isExcluded: Bool =
+            walMessage == nil && layout.conditionIndexes.isDisjoint(with: indexesToFetch)
+        if isExcluded || indexesToFetch.isEmpty { return batch.add(admitted: walMessage) }
         let lookup = RowLookup(
             relation: relation.id, columns: indexesToFetch.map { relation.columns[$0] },
             identity: relation.identity.map { (relation.columns[$0], new[$0]) })
         guard let values = try readCurrent(lookup) else {
             // The change that removed the row comes later, and will update the record.
-            if let record = walMessage.record { batch.withdraw(record) }
+            if let record = address(of: selected) { batch.withdraw(record) }
             return
         }
         for (index, value) in zip(indexesToFetch, values) { new[index] = value }
-        let json = rowEncoder.json(layout.select(new))
-        batch.add(Message(topic: topic, row: json, record: walMessage.record))
+        batch.add(admitted: message(for: layout.select(new)))
     }
 
     package func layout(of relation: Relation) throws(SnapshotNeeded) -> RowLayout {
         let indexes = columns.compactMap { relation.columns.firstIndex(of: $0.name) }
+        let identity: [String] = relation.identity.map { relation.columns[$0] }
         guard indexes.count == columns.count,
-            mapping.routingFields.isSubset(of: relation.identity.map { relation.columns[$0] })
+            table.requiredIdentity(for: mapping).isSubset(of: identity)
         else { throw .definitionChanged }
         return RowLayout(
             relation: relation, indexes: indexes,
+            conditionIndexes: Set(mapping.conditionFields.compactMap(relation.columns.firstIndex)),
+            hasOldConditions: mapping.conditionFields.isSubset(of: identity),
             hasOldValues: Set(indexes).isSubset(of: relation.identity))
+    }
+
+    /// The record that the row may have had. Without old values for the conditions, the row
+    /// counts as admitted: deleting a record that does not exist writes nothing.
+    private func address(before change: RowChange, layout: RowLayout) -> RecordAddress? {
+        if change.isInsert { return nil }
+        guard layout.hasOldConditions else {
+            return (change.old ?? change.new).map(layout.select).flatMap(address)
+        }
+        // A row without a valid address had no record.
+        return change.old.flatMap { try? addressUnlessExcluded(of: layout.select($0)) }
+    }
+
+    private func address(of row: [ColumnValue]) -> RecordAddress? {
+        try? RecordAddress(mapping.deletion(row: routingEncoder.json(row), topic: topic))
     }
 
     private func addressUnlessExcluded(of row: [ColumnValue]) throws -> RecordAddress? {
@@ -109,6 +131,9 @@ package struct RowLookup: Sendable {
 package struct RowLayout: Sendable {
     let relation: Relation
     let indexes: [Int]
+    let conditionIndexes: Set<Int>
+    /// Whether the replica identity has the columns of `filter` and `delete_when`.
+    let hasOldConditions: Bool
     /// Whether the replica identity has all selected columns.
     let hasOldValues: Bool
 

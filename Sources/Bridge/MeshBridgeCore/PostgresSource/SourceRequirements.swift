@@ -96,7 +96,7 @@ package struct SourceRequirements {
             let name = partition.quotedName
             require(
                 partition.isLogged, "The WAL omits \(name)", fix: "ALTER TABLE \(name) SET LOGGED")
-            let missing = mapping.routingFields.subtracting(partition.identity)
+            let missing = table.requiredIdentity(for: mapping).subtracting(partition.identity)
             let problem = "The replica identity lacks \(sqlList(missing))"
             if table.barredFromIdentity.isEmpty {
                 require(missing.isEmpty, problem, fix: "ALTER TABLE \(name) REPLICA IDENTITY FULL")

@@ -30,6 +30,8 @@ package struct Mapping: Sendable {
     /// The fields to store: the first that is not null is used. If empty, the whole body is stored.
     let valuePaths: [FieldPath]
     let empty: EmptyMessage  // What to do with a message whose body has no bytes.
+    /// Whether another source of the bridge may write to the same addresses.
+    var sharesRecords: Bool = false
 
     var deletesConditionally: Bool { deleteWhen != nil || empty == .delete }
 
@@ -59,6 +61,12 @@ package struct Mapping: Sendable {
     private var conditionPaths: [[String]] {
         let paths: [FieldPath] = [filter, deleteWhen].flatMap { Array($0?.paths ?? []) }
         return paths.map { ($0.list ?? []) + $0.names }
+    }
+
+    /// Whether the two mappings may produce the same address.
+    func overlaps(_ other: Mapping) -> Bool {
+        if let site, let otherSite = other.site, !site.overlaps(otherSite) { return false }
+        return namespace.overlaps(other.namespace) && key.overlaps(other.key)
     }
 
     /// Warns if all messages map to one key. Increments are exempt, as one counter is common.

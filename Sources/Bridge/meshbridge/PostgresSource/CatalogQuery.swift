@@ -20,9 +20,10 @@ enum CatalogQuery {
           SELECT c.* FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
           WHERE nspname = $1::text AND relname = $2::text AND relkind IN ('r', 'p')
         ), family AS (
-          SELECT oid, relkind, '' AS attached FROM root
+          SELECT oid, relkind, '' AS attached, true AS native FROM root
           UNION ALL
-          SELECT c.oid, c.relkind, f.attached || ' ' || i.xmin FROM family f
+          SELECT c.oid, c.relkind, f.attached || ' ' || i.xmin, f.native AND \(isNative)
+          FROM family f
           JOIN pg_inherits i ON inhparent = f.oid AND f.relkind = 'p'
           JOIN pg_class c ON c.oid = inhrelid
         ), publication AS (
@@ -36,7 +37,8 @@ enum CatalogQuery {
           JOIN pg_class c ON relname = tablename AND relnamespace = n.oid
           WHERE pubname = $3::text AND c.oid IN (SELECT oid FROM family)
         ), attributes AS (
-          SELECT attrelid, attnum, attname, atttypid, attgenerated FROM pg_attribute
+          SELECT attrelid, attnum, attname, atttypid, attgenerated, xmin::text AS altered
+          FROM pg_attribute
           WHERE attrelid IN (SELECT oid FROM family) AND attnum > 0 AND NOT attisdropped
         ), keys AS (
           SELECT indrelid, indisprimary, indisreplident, indpred IS NOT NULL AS partial, ARRAY(
@@ -62,6 +64,15 @@ enum CatalogQuery {
           'table', (\(table)))
         """
 
+    /// Tests whether `c` stems from `PARTITION OF`. `ATTACH PARTITION` updates the catalog row of
+    /// every user column, so that none has the same command id as a system column's any more.
+    private static let isNative: String = """
+        EXISTS (
+          SELECT FROM pg_attribute own JOIN pg_attribute builtin USING (attrelid)
+          WHERE attrelid = c.oid AND own.attinhcount > 0 AND builtin.attname = 'ctid'
+            AND own.xmin = builtin.xmin AND own.cmin = builtin.cmin)
+        """
+
     private static let table = """
         SELECT json_build_object(
           'quotedName', format('%I.%I', $1::text, relname), 'isPartitioned', relkind = 'p',
@@ -72,6 +83,14 @@ enum CatalogQuery {
           'isInPublication', EXISTS (TABLE published) OR EXISTS (TABLE membership),
           'version', concat_ws(
             ' ', oid, (SELECT altered FROM publication), ARRAY(TABLE membership ORDER BY 1)),
+          'staysLogged', relkind = 'r' AND EXISTS (TABLE membership),
+          'children', ARRAY(
+            SELECT format('%s.%I', c.relnamespace::regnamespace, c.relname)
+            FROM pg_inherits JOIN pg_class c ON c.oid = inhrelid
+            WHERE inhparent = root.oid AND root.relkind = 'r' AND NOT EXISTS (
+              SELECT FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid
+              WHERE prrelid = c.oid AND starts_with(pubname, 'meshbridge_') AND pubname <> $3::text)
+            ORDER BY 1),
           'barredFromIdentity', ARRAY(
             SELECT DISTINCT attname FROM attributes
             WHERE attgenerated <> '' AND current_setting('server_version_num')::int >= 180000),
@@ -85,7 +104,7 @@ enum CatalogQuery {
 
     private static let columns = """
         SELECT json_build_object(
-          'name', attname, 'quotedName', quote_ident(attname),
+          'name', attname, 'quotedName', quote_ident(attname), 'altered', altered,
           'output', coalesce(element.typoutput, t.typoutput)::text, 'delimiter', element.typdelim,
           'version', concat_ws(' ', attnum, atttypid, ARRAY(
             SELECT enumlabel FROM pg_enum
@@ -98,10 +117,13 @@ enum CatalogQuery {
         """
 
     /// Row filters and column lists are read through JSON, because they are new in PostgreSQL 15.
+    /// A partition with a replaced file may have been filled while it was unlogged.
     private static let partitions = """
         SELECT json_build_object(
           'id', c.oid::bigint, 'quotedName', format('%s.%I', c.relnamespace::regnamespace, c.relname),
           'version', concat_ws(' ', c.oid, c.relfilenode, attached),
+          'joinedEmpty', CASE WHEN c.relfilenode <> c.oid THEN false WHEN native THEN true
+            WHEN c.relpages > 0 THEN false ELSE (pg_relation_size(c.oid) = 0) IS TRUE END,
           'isLogged', c.relpersistence = 'p' AND c.relkind = 'r',
           'identity', CASE c.relreplident WHEN 'f' THEN every.names ELSE ARRAY(
             SELECT unnest(keys.names) FROM keys WHERE indrelid = c.oid

@@ -14,7 +14,7 @@ final class ChangeStream {
     /// The catalog is checked once per transaction, however many relations it changes.
     private var isCatalogChecked = false
 
-    let mapper: RowMapper
+    private(set) var mapper: RowMapper
     var cursor: ReplicationCursor
     /// A server that is shutting down requests replies until all that it sent is confirmed.
     private(set) var isReplyWanted = false
@@ -22,6 +22,10 @@ final class ChangeStream {
     init(_ database: SourceDatabase, from position: ReplicationCheckpoint.Position?) throws {
         self.database = database
         mapper = try database.prepare()
+        var position: ReplicationCheckpoint.Position? = position
+        if let stored = position, mapper.continues(from: stored.version) {
+            position?.version = mapper.version
+        }
         connection = try ReplicationConnection(database.settings)
         cursor = try ReplicationCursor(
             position, slot: try database.slot(), server: connection.server, version: mapper.version)
@@ -61,6 +65,13 @@ final class ChangeStream {
         isReplyWanted = false
     }
 
+    func rereadCatalog() throws {
+        let fresh: RowMapper = try database.mapper()
+        guard fresh.continues(from: mapper.version) else { throw SnapshotNeeded.definitionChanged }
+        mapper = fresh
+        cursor.adopt(version: fresh.version)
+    }
+
     private func handle(_ message: ReplicationMessage) throws {
         switch message {
         case .keepalive(let end, let wantsReply):
@@ -73,7 +84,7 @@ final class ChangeStream {
         case .relation(let relation):
             // The relation may have new columns, or be a new partition.
             try awaitVisibility()
-            if !isCatalogChecked { try database.requireUnchanged(mapper) }
+            if !isCatalogChecked { try rereadCatalog() }
             isCatalogChecked = true
             guard mapper.table.contains(relation: relation.id) else { return }
             layouts[relation.id] = try mapper.layout(of: relation)

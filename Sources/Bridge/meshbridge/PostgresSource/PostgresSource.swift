@@ -152,6 +152,7 @@ actor PostgresSource: RowSource {
         // The result is nil while the stream rereads changes that are already checkpointed.
         let received = try stream.next(matches: &filterMatches)
         monitor?.setWarning("no_match", filterMatches.warning(for: source.mapping))
+        monitor?.setWarning("table", stream.mapper.warning)
         if received?.messages.isEmpty == false {
             // Store the batch's end first, so that a restart knows it may be partly written. The
             // position that marks it as applied is stored only by `acknowledge`.
@@ -213,7 +214,7 @@ actor PostgresSource: RowSource {
         defer { lastInspected = .now }
         try await keepAlive()
         try await mirrorState.require(oneOf: [checkpoint])
-        if case .stream(let stream) = phase { try database.requireUnchanged(stream.mapper) }
+        if case .stream(let stream) = phase { try stream.rereadCatalog() }
     }
 
     private func reportRetainedWAL() throws {

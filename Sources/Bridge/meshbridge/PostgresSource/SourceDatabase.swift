@@ -85,7 +85,7 @@ final class SourceDatabase {
         return CurrentRow(values: values, writer: writer, walEnd: end)
     }
 
-    private func mapper() throws -> RowMapper {
+    func mapper() throws -> RowMapper {
         RowMapper(try requirements().table, settings: settings, mapping: mapping)
     }
 
