@@ -34,6 +34,7 @@ TIMED = {
     "growth": "tools/bench speed growth --seconds 4",
     "growth-restarts": "tools/bench speed restarts --seconds 4",
     **{name: f"tools/bench {name}" for name in PLAIN},
+    "snapshot": "tools/bench snapshot",
     "import": "tools/bench import csv xlsx",
     "content": "tools/bench content serve lan rollout",
     # The page does not use this step's idle figures, for which one second is too short.

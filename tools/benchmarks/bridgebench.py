@@ -221,20 +221,23 @@ class SourceBench:
         self.peer.run("DROP SUBSCRIPTION peer; DROP TABLE products")
         return figures
 
-    def bridge(self) -> dict[str, float]:
-        def price(row: int) -> str:
-            response = self.server.http("GET", f"/v1/records/products/{row}")
-            return str(response.json()["cents"]) if response.status == 200 else ""
+    def price(self, row: int) -> str:
+        response = self.server.http("GET", f"/v1/records/products/{row}")
+        return str(response.json()["cents"]) if response.status == 200 else ""
 
+    def make_bridge(self) -> Bridge:
         source: dict[str, object] = {"type": "postgres", "url": self.url, "table": "products"}
         source |= {"namespace": "products", "key": "{json.id}"}
-        bridge = Bridge("source", [self.server], sources={"in": source})
-        figures = self.follow(bridge.start, price)
-        assert all(price(row) == "-1" for row in range(self.rows, 1, -97)), "a record missed the update"
+        return Bridge("source", [self.server], sources={"in": source})
+
+    def bridge(self) -> dict[str, float]:
+        bridge = self.make_bridge()
+        figures = self.follow(bridge.start, self.price)
+        assert all(self.price(row) == "-1" for row in range(self.rows, 1, -97)), "a record missed the update"
         peak = peak_rss_mib(bridge)
         bridge.stop()
 
-        source["snapshot"] = "again"
+        bridge.settings["sources"]["in"]["snapshot"] = "again"
         seconds = timed(bridge.start) + timed(
             lambda: eventually(lambda: "snapshot is complete" in bridge.logs[-1].read_text(), "the snapshot", 1800)
         )
