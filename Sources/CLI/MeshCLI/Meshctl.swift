@@ -144,6 +144,10 @@ struct Failure: Error {
         case let problem as Problem:
             self.init(
                 problem.detail, code: problem.status == 404 ? 4 : problem.status == 507 ? 3 : 1)
+        case ClientError.unreachable(let why) where why.hasPrefix("timed out waiting"):
+            self.init(
+                "\(why) (it may be busy, or waiting for a server that is offline; try a longer --timeout)",
+                code: 69)
         case ClientError.unreachable(let why):
             self.init(
                 "cannot reach the server: \(why) (check that meshd is running, or select a server with --data, --url or --context)",

@@ -118,6 +118,7 @@ def test_check_takes_its_url_from_the_environment_and_times_out(sandbox, centre)
     centre.process.send_signal(signal.SIGSTOP)
     hung = sandbox.run("meshctl", "check", "--timeout=1", "--data", centre.data, check=False, timeout=20)
     assert hung.returncode == 2 and hung.stdout.startswith("CRITICAL - ")
+    assert "try a longer --timeout" in refusal(centre.attempt("ask", "till", "--timeout=1"), 69)
 
 
 def test_metrics_cover_health_requests_and_sites(mesh):

@@ -92,6 +92,16 @@ def test_a_mesh_is_made_from_nothing_and_a_second_apply_changes_nothing(sandbox,
     fleet(centre, "apply", text, status=69)
 
 
+def test_a_plan_warns_before_it_cuts_off_clients(centre):
+    text = export(centre) + "tokens: {till: {sites: [hq], allow: ['*:r'], days: 365}}\n"
+    fleet(centre, "apply", text)
+    centre.ctl("token", "extend", "till", "--days=730")
+    assert "! the token hq/till expires sooner" in fleet(centre, "diff", text, status=2).stdout
+    for listen, warns in {"127.0.0.1:7373": True, "[::1]:7373": True, "none": True, "0.0.0.0:7373": False}.items():
+        plan = fleet(centre, "diff", f"{text}settings: {{http.listen: '{listen}'}}\n", status=2).stdout
+        assert ("cuts off the clients" in plan) == warns
+
+
 def test_a_mesh_of_single_commands_is_exported_to_staging(sandbox, mesh, centre):
     schema = {"properties": {"no": {"enum": ["no", "007", None, 1.5, "a\u00a0b\n#"], "maximum": 2**70}}}
     (sandbox.path / "schema.json").write_text(json.dumps(schema, indent=1))

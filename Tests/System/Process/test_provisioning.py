@@ -150,6 +150,12 @@ def test_an_offline_box_follows_its_lease_whatever_its_clock_says(chain):
     assert not chain.certificate("10.2.0.5")
 
 
+def test_the_wildcard_address_is_not_certified(chain):
+    chain.apply()
+    chain.box().start()
+    assert ("IP Address", "0.0.0.0") not in chain.certificate("localhost")["subjectAltName"]
+
+
 def test_a_locked_box_follows_its_lease(chain):
     chain.apply(hosts=["york.example"])
     chain.box(flags=["--encrypted"]).start(wait=False)

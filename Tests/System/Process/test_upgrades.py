@@ -86,6 +86,20 @@ def test_the_last_live_server_of_a_site_waits_for_its_neighbour(sandbox, mesh):
     eventually(lambda: check_in(a, "prepared")["is_due"], "the offer after b's return")
 
 
+def test_commands_point_out_what_would_stall_a_rollout(sandbox, mesh):
+    centre, shop = mesh.join("centre"), mesh.join("a", "york")
+    centre.start()
+    shop.start(f"--mesh-seeds={centre.address}")
+    eventually(lambda: "york/a" in centre.ctl("fleet", "status", check=False).stdout, "the shop")
+    shop.stop()
+    warnings = centre.ctl("upgrade", "publish", package(sandbox, "0.0.1"), "--stage=site:hq,yrok").stderr
+    servers = eventually(lambda: status(centre)["servers"], "the release")
+    advice = centre.ctl("replace", "york/a", "--out=new.ticket").stderr
+    assert "keeps its version" in warnings and "'yrok'" in warnings and "'hq'" not in warnings
+    assert [(server["site"], server["state"]) for server in servers[1:]] == [("york", "waiting")]
+    assert "meshctl join --upgrades new.ticket" in advice
+
+
 def test_a_lone_server_is_due_and_asking_for_the_offer_keeps_its_report(sandbox, mesh):
     server = mesh.join("centre")
     server.start()

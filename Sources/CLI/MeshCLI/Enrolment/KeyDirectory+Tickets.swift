@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import MeshContent
 import MeshCrypto
 import MeshIdentity
 import MeshSetup
@@ -14,9 +15,10 @@ extension KeyDirectory {
         _ order: TicketOrder, to out: String, warns: Bool = false, fleet: FleetState = FleetState()
     ) throws {
         let earlier = try issuedTickets().last { $0.site == order.site && $0.node == order.node }
+        let flag: String = try channels().contains(UpgradeGate.channel) ? "--upgrades " : ""
         _ = try makeTickets([order], to: [SecretFile(out)], fleet: fleet)
         Console.report(
-            "wrote the ticket for \(order.node) at \(order.site) to \(out) (on that host, run: meshctl join \(out))"
+            "wrote the ticket for \(order.node) at \(order.site) to \(out) (on that host, run: meshctl join \(flag)\(out))"
         )
         guard let earlier, warns else { return }
         Console.report(

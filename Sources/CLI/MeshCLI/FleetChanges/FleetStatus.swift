@@ -37,7 +37,8 @@ struct FleetStatus: AsyncParsableCommand {
         let client: NodeClient = try connection.client()
         try await output.show {
             let fleet: FleetOverview = try await FleetOverview(client)
-            let upgrades: [String: UpgradeStatus.State] = try await UpgradeStatus.servers(client)
+            let upgrades: [String: UpgradeStatus.State] = try await UpgradeStatus.servers(
+                client, members: fleet.servers)
             let rows: [Row] = fleet.servers.map {
                 Row(
                     site: $0.site, node: $0.node, settings: $0.settingsStatus ?? .unknown,

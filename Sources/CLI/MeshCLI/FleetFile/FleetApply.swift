@@ -54,7 +54,8 @@ struct FleetApply: AsyncParsableCommand {
         if mesh.client == nil {
             Console.report(
                 """
-                next, run 'meshctl join TICKET' on each host. Once the central server is up, run:
+                next, run 'meshctl join TICKET' on each host, with --upgrades to upgrade it from here.
+                Once the central server is up, run:
                 meshctl context add hq --ssh HOST
                 meshctl fleet apply \(input.file) --context hq
                 """)

@@ -18,6 +18,13 @@ struct UpgradeStatus: AsyncParsableCommand {
 
         var name: String { "\(site)/\(node)" }
 
+        init(silent member: FleetOverview.Server) {
+            site = member.site
+            node = member.node
+            state = .waiting
+            detail = "it has not reported"
+        }
+
         init(_ server: ServerContentView, awaiting release: ReleaseView) {
             site = server.site
             node = server.node
@@ -44,7 +51,7 @@ struct UpgradeStatus: AsyncParsableCommand {
         var isHalted: Bool = false
         var servers: [Server] = []
 
-        init(_ view: ContentView) {
+        init(_ view: ContentView, members: [FleetOverview.Server]) {
             guard let channel = view.channels.first(where: { $0.channel == UpgradeGate.channel }),
                 let latest = channel.releases.last
             else { return }
@@ -52,7 +59,12 @@ struct UpgradeStatus: AsyncParsableCommand {
             version = latest.message
             isHalted = latest.isHalted
             servers = ([channel.own] + channel.servers).map { Server($0, awaiting: latest) }
-                .sorted { $0.name < $1.name }
+            // Only a central server receives the reports of every member.
+            if members.contains(where: { $0.isCentral && $0.site == channel.own.site }) {
+                let listed: Set<String> = Set(servers.map(\.name))
+                servers += members.filter { !listed.contains($0.name) }.map(Server.init(silent:))
+            }
+            servers.sort { $0.name < $1.name }
         }
     }
 
@@ -69,8 +81,10 @@ struct UpgradeStatus: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     /// Each server's progress by `SITE/NAME`; empty if no upgrade was published.
-    static func servers(_ client: NodeClient) async throws -> [String: State] {
-        Rollout(try await client.content()).servers.reduce(into: [:]) {
+    static func servers(_ client: NodeClient, members: [FleetOverview.Server]) async throws
+        -> [String: State]
+    {
+        Rollout(try await client.content(), members: members).servers.reduce(into: [:]) {
             $0[$1.name] = $1.state
         }
     }
@@ -79,7 +93,13 @@ struct UpgradeStatus: AsyncParsableCommand {
         let client: NodeClient = try connection.client()
         try await output.show {
             let view: ContentView = try await client.content()
-            let rollout = Rollout(view)
+            var members: [FleetOverview.Server] = []
+            do { members = try await client.quiet.fleetChanges().servers } catch let problem
+                as Problem
+            {
+                Console.notice("! servers that never reported may be missing: \(problem.detail)")
+            }
+            let rollout = Rollout(view, members: members)
             try output.list(rollout.servers, json: rollout, name: \.name) {
                 guard let version = rollout.version else {
                     return Console.report("no upgrade has been published")

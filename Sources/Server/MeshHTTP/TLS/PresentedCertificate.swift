@@ -37,7 +37,7 @@ final class PresentedCertificate: Sendable {
     {
         self.tls = tls
         self.keyFile = keyFile
-        self.configured = hosts
+        self.configured = hosts.filter { !["0.0.0.0", "::"].contains($0) }
         self.names = names
         self.logger = logger
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshCore
 import MeshReplication
 import MeshTrust
 
@@ -44,6 +45,7 @@ struct DeclarationSection: FleetSection {
 
     func steps(toward file: FleetFile) throws -> [FleetStep] {
         var subjects: [FleetStep.Action: [String]] = [:]
+        var warnings: [FleetStep.Action: [String]] = [:]
         var changes: [FleetChange.Setting] = []
         for (wanted, line) in entries(of: file) {
             let old: [String: String] = mesh.state.declared(wanted.topic, for: wanted.subject)
@@ -60,14 +62,26 @@ struct DeclarationSection: FleetSection {
             for (action, text) in Self.differences(from: old, to: wanted.values) {
                 subjects[action, default: []].append("\(title): \(text)")
             }
+            let was: String? = old["http.listen"]
+            if let listen = wanted.values["http.listen"], listen != was, Self.isLocal(listen) {
+                warnings[was == nil ? .add : .change, default: []].append(
+                    "\(title): http.listen \(listen) cuts off the clients on other hosts")
+            }
             if isContested {
                 subjects[.change, default: []].append("\(title): settle concurrent changes")
             }
         }
         // The first of these steps signs the final values, so that servers restart only once.
         return [.add, .change, .remove].map { [changes] action in
-            FleetStep(action, subjects[action] ?? []) { try await mesh.sign(changes) }
+            FleetStep(action, subjects[action] ?? [], warnings: warnings[action] ?? []) {
+                try await mesh.sign(changes)
+            }
         }
+    }
+
+    private static func isLocal(_ listen: String) -> Bool {
+        let host: String = Address(listen)?.bareHost ?? listen
+        return ["none", "localhost", "::1"].contains(host) || host.hasPrefix("127.")
     }
 
     private static func differences(from old: [String: String], to new: [String: String])

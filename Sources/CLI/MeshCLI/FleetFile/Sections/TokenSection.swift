@@ -110,10 +110,14 @@ struct TokenSection: FleetSection {
         ].compactMap(\.self)
         guard !details.isEmpty else { return nil }
         let lost: [String] = terms.withdrawn(from: token)
+        var risks: [String] = lost.isEmpty ? [] : ["loses \(lost.joined(separator: " "))"]
+        if let expiry = change.expiresMs, expiry != 0, expiry < token.end {
+            let was: String = token.expiresMs.map { Console.date($0) } ?? "never"
+            risks.append("expires sooner (was \(was)); to avoid that, change its 'days'")
+        }
         return FleetStep(
             .change, ["token \(token.fullName): \(details.joined(separator: ", "))"],
-            warnings: lost.isEmpty
-                ? [] : ["the token \(token.fullName) loses \(lost.joined(separator: " "))"]
+            warnings: risks.map { "the token \(token.fullName) \($0)" }
         ) {
             try await TokenClient(issuer.client).amend(token.name, change, site: token.site)
         }
