@@ -26,6 +26,7 @@ class Bridge:
         sources: Connectors | None = None,
     ) -> None:
         self.name, self.servers, self.sandbox = name, servers, servers[0].sandbox
+        self.programs: Path = self.sandbox.programs
         self.file = self.sandbox.path / f"{name}.yaml"
         self.logs: list[Path] = []
         self.metrics_port = free_port()
@@ -45,7 +46,7 @@ class Bridge:
         """Start the program, or a wrapper that executes it."""
         self.file.write_text(json.dumps(self.settings, indent=2))  # JSON is YAML.
         self.logs.append(self.sandbox.path / f"{self.name}-{len(self.logs)}.log")
-        command: list[str | Path] = [*wrapper, self.sandbox.programs / "meshbridge", "--config", self.file]
+        command: list[str | Path] = [*wrapper, self.programs / "meshbridge", "--config", self.file]
         self.process = self.sandbox.spawn(command[0], *command[1:], log=self.logs[-1])
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> int:
@@ -54,7 +55,7 @@ class Bridge:
 
     def check(self) -> subprocess.CompletedProcess[str]:
         self.file.write_text(json.dumps(self.settings, indent=2))
-        return self.sandbox.run("meshbridge", "check", "--config", self.file, check=False)
+        return self.sandbox.run(self.programs / "meshbridge", "check", "--config", self.file, check=False)
 
     def metric(self, name: str, connector: str, label: str = "") -> float:
         assert self.process.poll() is None, f"meshbridge exited {self.process.returncode}: {self.logs[-1].read_text()}"
