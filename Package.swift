@@ -206,7 +206,7 @@ targets += [
 
 let bridge = Layer(folder: "Sources/Bridge")
 targets += [
-    bridge.library("MeshBridgeCore", list(crypto, basics, ["MeshAPI", "MeshQuery", "MeshYAML"])),
+    bridge.library("MeshBridgeCore", list(trust, basics, ["MeshAPI", "MeshQuery", "MeshYAML"])),
     bridge.program(
         "meshbridge",
         list(

@@ -53,7 +53,10 @@ protocol Source: Connector {
 
 /// A source of table rows. It stores its own position, so its writes need no individual
 /// idempotency keys and can be batched.
-protocol RowSource: Source {}
+protocol RowSource: Source {
+    /// Makes the source read its table again. The runner repeats this until a snapshot begins.
+    func requestSnapshot() async
+}
 
 struct Received: Sendable {
     /// A source stops adding messages at either limit.
@@ -67,6 +70,8 @@ struct Received: Sendable {
     var gap: String?
     /// The topics whose earlier dead letters are outdated, such as a table that was truncated.
     var supersededTopics: [String] = []
+    /// The shards whose records the snapshot that begins here could not list.
+    var missingShards: [MissingRange] = []
 
     var isFull: Bool {
         messages.count >= Self.countMax || messages.reduce(0) { $0 + $1.byteCount } >= Self.bytesMax

@@ -387,9 +387,7 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
         self.assertIn("the limit is 65536", letter["reason"])
         self.sql("UPDATE items SET long_notes = 'short'")
         self.assert_mirrors()
-        self.first.ctl("bridge", "replay", f"{self.name}/in", "--all")
-        eventually(lambda: "superseded" in self.dead_letters("in", 1)[0]["reason"], "the refusal of the replay")
-        self.assert_mirrors()
+        self.dead_letters("in", 0)
 
     def test_check_prints_the_sql_that_prepares_the_database(self):
         self.sql("CREATE UNLOGGED TABLE items AS SELECT 1 AS id; ALTER TABLE items ENABLE ROW LEVEL SECURITY")

@@ -78,11 +78,23 @@ import Testing
         #expect(count == 40)
     }
 
-    @Test func `rows are batched into requests up to the first refused row`() {
+    @Test func `rows are batched into requests past a refused row`() {
         var intake = makeQueue((0..<2500).map { "k\($0)" } + ["a?", "b"], batches: true)
         var sizes: [Int] = []
         if case .write(let queues)? = intake.next() { sizes = queues.joined().map(\.count) }
-        #expect(sizes == [1000, 1000, 500])
+        #expect(sizes == [1000, 1000, 501])
+    }
+
+    @Test func `refused, skipped and omitted rows never pause a source`() {
+        let unmapped: [String] = (0..<30).map { "k\($0)?" }
+        var intake = makeQueue(unmapped + ["skipped", "omitted", "refused", "good"], batches: true)
+        intake.record(.refused("schema"), at: 32)
+        intake.omit { $0.key == "omitted" }
+        intake.proceed(after: .skipped)
+        #expect(intake.pending.map(\.write.key) == ["good"])
+        intake.record(.written, at: 33)
+        #expect(intake.blocking == nil)
+        #expect(intake.refusedRows.map(\.message.topic) == unmapped + ["skipped", "refused"])
     }
 
     @Test func `a source needs write grants for its records and its dead letters`() throws {

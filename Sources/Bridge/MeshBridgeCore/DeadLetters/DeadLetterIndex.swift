@@ -21,7 +21,7 @@ package struct DeadLetterIndex: Sendable {
 
     package private(set) var entries: [String: Entry] = [:]
     private var idsByRecord: [RecordAddress: Set<String>] = [:]
-    private var parts = 0
+    package private(set) var parts: Int = 0
     private var lastSequence: UInt64 = 0
 
     package init() {}
@@ -29,8 +29,9 @@ package struct DeadLetterIndex: Sendable {
     package var nextSequence: UInt64 { lastSequence &+ 1 }
     package var records: [RecordAddress] { Array(idsByRecord.keys) }
 
-    package func hasCapacity(for letter: DeadLetter) -> Bool {
-        letter.parts <= max(0, Self.partsMax - parts) + (entries[letter.id]?.letter.parts ?? 0)
+    package func hasCapacity(for letter: DeadLetter, reserving reserved: Int = 0) -> Bool {
+        letter.parts <= max(0, Self.partsMax - parts - reserved)
+            + (entries[letter.id]?.letter.parts ?? 0)
     }
 
     package mutating func insert(_ entry: Entry) {

@@ -4,9 +4,14 @@
 ///
 /// A refused message becomes a dead letter before any later message for its key is written.
 /// Replaying dead letters relies on that order to decide which of the two is newer.
+///
+/// A table's rows need neither that order nor a pause, because a batch has one message per record
+/// and the table keeps them all. Refused rows are therefore only collected in `refusedRows`.
 package struct IntakeQueue: Sendable {
+    package typealias Refusal = (message: Message, reason: String)
+
     package enum Step: Sendable {
-        /// Send the queues concurrently. Each queue stops at its first refused write.
+        /// Send the queues concurrently. A broker's queue stops at its first refused write.
         case write(queues: [[RequestPlan.Request]])
         case storeLetter(Message, reason: String)
         /// Without a delay, only an operator ends the pause.
@@ -16,6 +21,8 @@ package struct IntakeQueue: Sendable {
     package enum Outcome: Equatable, Sendable {
         case written
         case refused(String)
+        /// The row is left to a later snapshot.
+        case omitted
     }
 
     package enum WakeReason: Sendable { case resumed, skipped, timedOut }
@@ -32,6 +39,9 @@ package struct IntakeQueue: Sendable {
     private var streak = RefusalStreak()
     /// Nil until the blocking message has caused a pause, and that pause has ended.
     private var pauseEndedBy: WakeReason?
+    package private(set) var refusedRows: [Refusal] = []
+
+    private var holdsRows: Bool { plan.batchesWrites }
 
     package init(plan: RequestPlan) { self.plan = plan }
 
@@ -43,6 +53,8 @@ package struct IntakeQueue: Sendable {
         _ messages: [Message], mapping: (Message) throws(BridgeError) -> MappedWrite?
     ) {
         (items, pauseEndedBy) = ([], nil)
+        refusedRows = []
+        defer { dropSettled() }
         for message in messages {
             do {
                 guard let write = try mapping(message) else { continue }
@@ -57,7 +69,9 @@ package struct IntakeQueue: Sendable {
     /// Returns the caller's next step, or nil once every message is durable.
     package mutating func next() -> Step? {
         guard let first = items.first else { return nil }
-        guard case .refused(let reason) = first.outcome else { return .write(queues: queues) }
+        guard case .refused(let reason) = first.outcome else {
+            return .write(queues: plan.queues(for: pending))
+        }
         let isTruncated = first.message.byteCount > (first.message.body?.count ?? 0)
         if isTruncated, pauseEndedBy != .skipped {
             return .pause(
@@ -75,7 +89,15 @@ package struct IntakeQueue: Sendable {
 
     package mutating func record(_ outcome: Outcome, at position: Int) {
         items[position].outcome = outcome
-        dropWritten()
+        dropSettled()
+    }
+
+    /// Gives up the pending writes of rows that match, and returns whether there were any.
+    @discardableResult
+    package mutating func omit(where isOmitted: (MappedWrite) -> Bool) -> Bool {
+        let matches: RequestPlan.Request = pending.filter { isOmitted($0.write) }
+        for match in matches { record(.omitted, at: match.position) }
+        return !matches.isEmpty
     }
 
     /// Records that the blocking message is stored as a dead letter. Only a new dead letter counts
@@ -84,7 +106,7 @@ package struct IntakeQueue: Sendable {
         if isNew { streak.recordRefusal() }
         items.removeFirst()
         pauseEndedBy = nil
-        dropWritten()
+        dropSettled()
     }
 
     /// Ends a pause, and retries the blocking message unless it was skipped. If it is refused
@@ -95,22 +117,31 @@ package struct IntakeQueue: Sendable {
         if wake == .resumed { streak.reset() }
         if wake == .skipped {
             items[items.startIndex].outcome = first.outcome ?? .refused("skipped by an operator")
+            dropSettled()
         } else if first.write != nil {
             items[items.startIndex].outcome = nil
         }
     }
 
-    private var queues: [[RequestPlan.Request]] {
+    /// The writes that can be sent now.
+    package var pending: RequestPlan.Request {
         var writes: RequestPlan.Request = []
-        for (position, item) in zip(items.indices, items) where item.outcome != .written {
+        for (position, item) in zip(items.indices, items) where !isSettled(item) {
             guard item.outcome == nil, let write = item.write else { break }
             writes.append((position, write))
         }
-        return plan.queues(for: writes)
+        return writes
     }
 
-    private mutating func dropWritten() {
-        while items.first?.outcome == .written {
+    private func isSettled(_ item: Item) -> Bool {
+        holdsRows ? item.outcome != nil : item.outcome == .written
+    }
+
+    private mutating func dropSettled() {
+        while let first = items.first, isSettled(first) {
+            if case .refused(let reason) = first.outcome {
+                refusedRows.append((first.message, reason))
+            }
             items.removeFirst()
             streak.reset()
             pauseEndedBy = nil

@@ -9,7 +9,7 @@ package struct RequestPlan: Sendable {
     private static let bytesMax = 700 << 10
 
     private let concurrency: Int
-    private let batchesWrites: Bool
+    let batchesWrites: Bool
 
     /// - Parameter batchesWrites: must be false for a broker, because an idempotency key covers a
     ///   whole request, and a broker does not redeliver messages in the same groups.

@@ -8,6 +8,7 @@ package enum SnapshotNeeded: String, Error, CustomStringConvertible {
     case incompleteRow = "a change lacks a column of its replica identity"
     case slotLost = "the replication slot is missing or invalid"
     case slotAhead = "the replication slot is ahead of the mesh"
+    case omittedRows = "rows that were left out can now be stored"
     case otherHistory = "the database was restored or replaced"
 
     package var description: String { rawValue }

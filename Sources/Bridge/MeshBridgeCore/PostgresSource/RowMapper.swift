@@ -3,7 +3,7 @@
 /// Turns a table's rows and their changes into messages.
 package struct RowMapper: Sendable {
     package let table: SourceTable
-    /// The selected columns, in the order in which this type expects a row's values.
+    /// The columns to read, in the order in which this type expects a row's values.
     package let columns: [SourceTable.Column]
     /// A hash of the settings and the table's definition. A checkpoint stores it.
     package let version: String
@@ -11,16 +11,23 @@ package struct RowMapper: Sendable {
     private let mapping: Mapping
     private let topic: String
     private let isFiltered: Bool
+    /// Whether no other row or source can own the record at a row's address.
+    private let isAddressExclusive: Bool
+    private let identifier: RowIdentifier
     private let rowEncoder: RowEncoder
     private let routingEncoder: RowEncoder
 
     package init(_ table: SourceTable, settings: PostgresSourceSettings, mapping: Mapping) {
         (self.table, self.mapping, topic) = (table, mapping, settings.topic)
-        columns = settings.selection(from: table)
+        let selection: [SourceTable.Column] = settings.selection(from: table)
+        identifier = RowIdentifier(
+            table, selection: selection, addressFields: mapping.addressFields)
+        columns = identifier.columns
         tableVersion = TableVersion(table, settings: settings)
         version = tableVersion.text
         isFiltered = !mapping.conditionFields.isEmpty
-        rowEncoder = RowEncoder(columns)
+        isAddressExclusive = table.requiredIdentity(for: mapping) == mapping.addressFields
+        rowEncoder = RowEncoder(selection)
         routingEncoder = RowEncoder(columns, only: mapping.routingFields)
     }
 
@@ -33,12 +40,7 @@ package struct RowMapper: Sendable {
     /// Returns a row's message, or nil if the filter excludes the row. A row that cannot be mapped
     /// to a record's address in the mesh still gets a message, which later becomes a dead letter.
     package func message(for row: [ColumnValue]) -> Message? {
-        var record: RecordAddress?
-        if case .success(let address) = Result(catching: { try addressUnlessExcluded(of: row) }) {
-            guard let address else { return nil }
-            record = address
-        }
-        return Message(topic: topic, row: rowEncoder.json(row), record: record)
+        messageUnlessExcluded(for: row, body: rowEncoder.json(row))
     }
 
     /// Adds the messages for an insert, update or delete to the batch.
@@ -56,14 +58,13 @@ package struct RowMapper: Sendable {
             throw BridgeError("PostgreSQL sent a row that does not match its table")
         }
         let old = change.old.map(layout.select)
-        let oldAddress: RecordAddress? = address(before: change, layout: layout)
         var new = change.new ?? []
         for (index, value) in zip(new.indices, change.old ?? [])
         where new[index] == .unchanged && relation.identity.contains(index) { new[index] = value }
         let selected = change.new == nil ? nil : layout.select(new)
         if layout.hasOldValues, selected == old { return }
         // Delete the old record. If the new row has the same address, it replaces this deletion.
-        if let oldAddress { batch.add(Message(topic: topic, row: nil, record: oldAddress)) }
+        if let removal = removal(before: change, layout: layout) { batch.add(removal) }
         guard let selected else { return }
         let walMessage: Message? = message(for: selected)
         let indexesToFetch = layout.indexes.filter {
@@ -98,19 +99,40 @@ package struct RowMapper: Sendable {
             hasOldValues: Set(indexes).isSubset(of: relation.identity))
     }
 
-    /// The record that the row may have had. Without old values for the conditions, the row
-    /// counts as admitted: deleting a record that does not exist writes nothing.
-    private func address(before change: RowChange, layout: RowLayout) -> RecordAddress? {
+    /// Removes the record or dead letter that the row may have had. Without old values for the
+    /// conditions, the row counts as admitted: deleting a missing record writes nothing.
+    private func removal(before change: RowChange, layout: RowLayout) -> Message? {
         if change.isInsert { return nil }
-        guard layout.hasOldConditions else {
-            return (change.old ?? change.new).map(layout.select).flatMap(address)
+        if layout.hasOldConditions {
+            return change.old.flatMap { messageUnlessExcluded(for: layout.select($0), body: nil) }
         }
-        // A row without a valid address had no record.
-        return change.old.flatMap { try? addressUnlessExcluded(of: layout.select($0)) }
+        return (change.old ?? change.new).map(layout.select).map {
+            message(for: $0, body: nil, record: address(of: $0))
+        }
+    }
+
+    private func messageUnlessExcluded(for row: [ColumnValue], body: @autoclosure () -> [UInt8]?)
+        -> Message?
+    {
+        do {
+            guard let record = try addressUnlessExcluded(of: row) else { return nil }
+            return message(for: row, body: body(), record: record)
+        } catch {
+            // The runner meets this error again, and gives it as the dead letter's reason.
+            return message(
+                for: row, body: body(), record: isAddressExclusive ? address(of: row) : nil)
+        }
+    }
+
+    private func message(for row: [ColumnValue], body: [UInt8]?, record: RecordAddress?) -> Message
+    {
+        Message(
+            topic: topic, row: body, record: record,
+            id: record == nil ? identifier.id(of: row) : nil)
     }
 
     private func address(of row: [ColumnValue]) -> RecordAddress? {
-        try? RecordAddress(mapping.deletion(row: routingEncoder.json(row), topic: topic))
+        try? RecordAddress(mapping.deletion(row: identifier.addressEncoder.json(row), topic: topic))
     }
 
     private func addressUnlessExcluded(of row: [ColumnValue]) throws -> RecordAddress? {

@@ -7,8 +7,12 @@ import MeshClient
 /// Stores one connector's dead letters (messages that it could not deliver) as mesh records. Each
 /// letter has a metadata record, and its payload is split into parts that fit a record.
 struct DeadLetterStore: Sendable {
+    typealias Addition = (letter: DeadLetter, parts: [ArraySlice<UInt8>], old: DeadLetter?)
+
     static let partBytesMax = 48 << 10
     private static let batchWritesMax = 1000
+    /// The limit on the base64 text in a request.
+    private static let batchBytesMax: Int = 700 << 10
 
     let mesh: MeshSession
     let keys: ConnectorKeys
@@ -59,24 +63,26 @@ struct DeadLetterStore: Sendable {
     }
 
     /// Writes the metadata after the payload, so that every listed letter is complete.
-    func add(_ letter: DeadLetter, parts: [ArraySlice<UInt8>], replacing old: DeadLetter?)
-        async throws
-    {
-        var writes: [BatchWrite] = zip(partKeys(of: letter), parts).map { .put($0, $1) }
-        writes.append(try .put("\(keys.deadLetters)\(letter.id)", json: letter))
-        if let old { writes += partKeys(of: old).dropFirst(parts.count).map(BatchWrite.delete) }
-        try await mesh.write(writes, ack: ack)
+    func add(_ additions: [Addition]) async throws {
+        var writes: [BatchWrite] = []
+        for (letter, parts, old) in additions {
+            writes += zip(partKeys(of: letter), parts).map { .put($0, $1) }
+            writes.append(try .put("\(keys.deadLetters)\(letter.id)", json: letter))
+            if let old { writes += partKeys(of: old).dropFirst(parts.count).map(BatchWrite.delete) }
+        }
+        try await write(writes)
     }
 
     func update(_ letters: [DeadLetter]) async throws {
-        try await mesh.write(
-            letters.map { try .put("\(keys.deadLetters)\($0.id)", json: $0) }, ack: ack)
+        try await write(letters.map { try .put("\(keys.deadLetters)\($0.id)", json: $0) })
     }
 
     /// Deletes the metadata last, so that a crash leaves no orphaned payload.
-    func remove(_ letter: DeadLetter) async throws {
-        let metadataKey = "\(keys.deadLetters)\(letter.id)"
-        try await delete(partKeys(of: letter) + ["\(keys.requests)\(letter.id)", metadataKey])
+    func remove(_ letters: [DeadLetter]) async throws {
+        try await delete(
+            letters.flatMap {
+                partKeys(of: $0) + ["\(keys.requests)\($0.id)", "\(keys.deadLetters)\($0.id)"]
+            })
     }
 
     /// A consistent view of the replay and discard requests by letter id; nil if they are changing.
@@ -127,6 +133,16 @@ struct DeadLetterStore: Sendable {
 
     private func partKeys(of letter: DeadLetter) -> [String] {
         (0..<letter.parts).map { keys.payload(letter.id, part: $0) }
+    }
+
+    private func write(_ writes: [BatchWrite]) async throws {
+        let sizes: [Int] = writes.map { $0.key.utf8.count + ($0.base64?.utf8.count ?? 0) }
+        guard let largest = sizes.max() else { return }
+        for chunk in writes.chunks(
+            of: min(Self.batchWritesMax, max(1, Self.batchBytesMax / largest)))
+        {
+            _ = try await mesh.writeBatch(Array(chunk), ack: ack)
+        }
     }
 
     private func delete(_ keys: [String]) async throws {

@@ -16,6 +16,7 @@ struct DeadLettersFull: Error, CustomStringConvertible {
 actor DeadLetters<Payload: Codable & Sendable> {
     /// Delivers a payload again, and returns the reason if its letter must stay.
     typealias Replay = @Sendable (Payload, DeadLetterIndex.Entry) async throws -> String?
+    typealias Draft = (payload: Payload, id: String, subject: String, reason: String)
 
     private static var pollInterval: Duration { .seconds(2) }
     private static var cleanUpInterval: Duration { .seconds(15) }
@@ -47,6 +48,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
     }
 
     var isDue: Bool { !queue.isEmpty || .now >= nextPoll }
+    var parts: Int { index.parts }
 
     func contains(_ id: String) -> Bool { index.entries[id] != nil }
 
@@ -76,26 +78,59 @@ actor DeadLetters<Payload: Codable & Sendable> {
 
     /// Stores a letter as the latest. A repeated id replaces the earlier letter.
     func add(_ payload: Payload, id: String, subject: String, reason: String) async throws {
-        let parts = Array(try JSONEncoder().encode(payload)).chunks(
-            of: DeadLetterStore.partBytesMax)
-        var letter = DeadLetter(
-            id: id, subject: Self.truncate(subject), reason: Self.truncate(reason),
-            failedMs: WallClock.milliseconds, parts: parts.count)
-        letter.sequence = index.nextSequence
-        guard index.hasCapacity(for: letter) else { throw DeadLettersFull() }
-        // Replacing a letter changes the arrival order, so the next poll must rebuild the queue.
-        if contains(id) { queue = [] }
-        try await store.add(letter, parts: parts, replacing: index.entries[id]?.letter)
-        try await insert(letter, payload: payload)
-        guard ContinuousClock.now >= nextLog else { return }
-        nextLog = .now + .seconds(1)
-        Log.warning(monitor.name, "dead letter \(id): \(letter.subject): \(letter.reason)")
+        guard try await add([(payload, id, subject, reason)]).isEmpty else {
+            throw DeadLettersFull()
+        }
     }
 
-    func remove(_ id: String) async throws {
-        guard let letter = index.entries[id]?.letter else { return }
-        try await store.remove(letter)
-        index.remove(id)
+    /// Stores letters with distinct ids in few requests, and returns the ids that exceed the limit.
+    func add(_ drafts: [Draft]) async throws -> [String] {
+        var additions: [DeadLetterStore.Addition] = []
+        var payloads: [Payload] = []
+        var excess: [String] = []
+        var addedParts: Int = 0
+        for (payload, id, subject, reason) in drafts {
+            let parts = Array(try JSONEncoder().encode(payload)).chunks(
+                of: DeadLetterStore.partBytesMax)
+            var letter = DeadLetter(
+                id: id, subject: Self.truncate(subject), reason: Self.truncate(reason),
+                failedMs: WallClock.milliseconds, parts: parts.count)
+            letter.sequence = index.nextSequence &+ UInt64(additions.count)
+            guard index.hasCapacity(for: letter, reserving: addedParts) else {
+                excess.append(id)
+                continue
+            }
+            let old: DeadLetter? = index.entries[id]?.letter
+            // Replacing a letter changes the arrival order, so the next poll rebuilds the queue.
+            if old != nil { queue = [] }
+            addedParts += parts.count - (old?.parts ?? 0)
+            additions.append((letter, parts, old))
+            payloads.append(payload)
+        }
+        guard let first = additions.first?.letter else { return excess }
+        try await store.add(additions)
+        let storedMs: UInt64 = try await store.storedMs(of: first) ?? first.failedMs
+        for (addition, payload) in zip(additions, payloads) {
+            insert(addition.letter, payload: payload, storedMs: storedMs)
+        }
+        if ContinuousClock.now >= nextLog {
+            nextLog = .now + .seconds(1)
+            Log.warning(monitor.name, "dead letter \(first.id): \(first.subject): \(first.reason)")
+        }
+        return excess
+    }
+
+    func remove(_ id: String) async throws { try await remove([id]) }
+    func removeAll() async throws { try await remove(Array(index.entries.keys)) }
+
+    func remove(_ ids: [String], orAbout records: [RecordAddress] = [], except kept: [String] = [])
+        async throws
+    {
+        if index.entries.isEmpty { return }
+        let related: [String] = records.flatMap { index.letters(about: $0).map(\.id) }
+        let letters = Set(ids + related).subtracting(kept).compactMap { index.entries[$0]?.letter }
+        try await store.remove(letters)
+        for letter in letters { index.remove(letter.id) }
     }
 
     /// Removes the letters whose change was erased, or retracted (withdrawn from its author's log).
@@ -115,11 +150,6 @@ actor DeadLetters<Payload: Codable & Sendable> {
         let letters = Set(records).flatMap { index.letters(about: $0) }
         try await markSuperseded(
             letters.filter { letter in before.map { letter.arrived(before: $0) } ?? true })
-    }
-
-    func supersede(subjects: [String]) async throws {
-        try await markSuperseded(
-            index.entries.values.map(\.letter).filter { subjects.contains($0.subject) })
     }
 
     /// Carries out operators' requests for one time slice, if a poll is due.

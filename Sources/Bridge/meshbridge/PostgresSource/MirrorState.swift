@@ -66,26 +66,32 @@ struct MirrorState: Sendable {
     }
 
     /// Passes pages of the live records whose latest write came from this source to `consume`.
+    /// Returns the unavailable shards, whose records are left out.
     func readRecords(
         within checkpoint: ReplicationCheckpoint, isolation: isolated (any Actor)? = #isolation,
         consume: ([FeedEvent]) throws -> Void
-    ) async throws {
+    ) async throws -> [MissingRange] {
         let namespaces = try await mesh.site.ask { try await $0.namespaces() }.namespaces.filter {
             $0.current != false && $0.canMirrorTable && !$0.name.hasPrefix("_")
                 && checkpoint.covers(namespace: $0.name)
         }
-        guard !namespaces.isEmpty else { return }
+        guard !namespaces.isEmpty else { return [] }
         let request = FeedRequest(namespaces: namespaces.map(\.name), follow: false)
         var isComplete = false
+        var missing: [MissingRange] = []
         for try await page in try await mesh.site.ask({ try await $0.feed(request) }) {
-            if let missing = page.missing?.first { throw BridgeError(missing.message) }
+            missing = page.missing ?? []
             try consume(
                 page.events.filter {
                     $0.type == .change && $0.deleted != true && $0.origin == origin
                 })
             isComplete = page.caughtUp
         }
-        guard isComplete else { throw BridgeError("the mesh ended the list of records early") }
+        // A feed that lacks a shard never catches up.
+        guard isComplete || !missing.isEmpty else {
+            throw BridgeError("the mesh ended the list of records early")
+        }
+        return missing
     }
 }
 

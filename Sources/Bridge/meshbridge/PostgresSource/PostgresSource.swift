@@ -39,6 +39,7 @@ actor PostgresSource: RowSource {
     private var openDatabase: SourceDatabase?
     private var phase = Phase.idle
     private var checkpoint = ReplicationCheckpoint()
+    private var isSnapshotRequested: Bool = false
     private var checkpointETag: String?
     private var filterMatches: FilterMatches = FilterMatches()
     /// The position after the batch that is being written to the mesh.
@@ -88,6 +89,8 @@ actor PostgresSource: RowSource {
 
     func close() { (phase, openDatabase, unacknowledged) = (.idle, nil, nil) }
 
+    func requestSnapshot() { isSnapshotRequested = true }
+
     func receive() async throws -> Received {
         let received = try await nextBatch()
         (lastRead, expectedCheckpoints) = (.now, received.messages.isEmpty ? [] : [checkpoint])
@@ -96,6 +99,7 @@ actor PostgresSource: RowSource {
 
     private func nextBatch() async throws -> Received {
         do {
+            if exchange(&isSnapshotRequested, with: false) { throw SnapshotNeeded.omittedRows }
             if .now - lastInspected > Self.inspectionInterval { try await inspect() }
             switch phase {
             case .idle:
@@ -110,9 +114,9 @@ actor PostgresSource: RowSource {
             return Received()
         } catch let reason as SnapshotNeeded {
             Log.info(source.name, "taking a snapshot: \(reason)")
-            try await beginSnapshot()
+            let missing: [MissingRange] = try await beginSnapshot()
             // The snapshot rereads every row, so the table's dead letters are obsolete.
-            return Received(waiting: 1, supersededTopics: [settings.topic])
+            return Received(waiting: 1, supersededTopics: [settings.topic], missingShards: missing)
         }
     }
 
@@ -171,18 +175,21 @@ actor PostgresSource: RowSource {
         return received ?? Received(waiting: 1)
     }
 
-    private func beginSnapshot() async throws {
+    private func beginSnapshot() async throws -> [MissingRange] {
         (phase, checkpointETag) = (.idle, nil)
         checkpoint = try await mirrorState.reset(
             namespaces: checkpoint.namespaces.union([source.mapping.namespacePattern]))
         let inventory = try RecordInventory(
             database.connection, mapping: source.mapping, ownSite: identity.site)
-        try await mirrorState.readRecords(within: checkpoint) { try inventory.add($0) }
+        let missing = try await mirrorState.readRecords(within: checkpoint) {
+            try inventory.add($0)
+        }
         try inventory.analyze()
         let snapshot = try TableSnapshot(database, inventory: inventory) {
             monitor?.markWaiting("the snapshot waits for open transactions in PostgreSQL to end")
         }
         phase = .snapshot(snapshot)
+        return missing
     }
 
     private func store(_ position: ReplicationCheckpoint.Position) async throws {

@@ -87,6 +87,11 @@ extension PostgresConnection {
         guard PQserverVersion(handle) >= 130_000 else {
             throw BridgeError("a source needs PostgreSQL 13 or later")
         }
+        // The server would fail a whole snapshot or stream at one invalid byte.
+        if PQparameterStatus(handle, "server_encoding").map({ String(cString: $0) }) == "SQL_ASCII"
+        {
+            try run("SET client_encoding = SQL_ASCII")
+        }
         // The server's keepalives release the lock of a bridge whose host has lost power.
         try run(
             """
@@ -101,8 +106,9 @@ extension PostgresConnection {
     }
 
     /// Quotes text for a statement in a session with `standard_conforming_strings`.
-    static func constant(_ text: some Sequence<UInt8>) -> String {
+    static func constant(_ text: some Collection<UInt8>) -> String {
         let escaped = text.flatMap { $0 == UInt8(ascii: "'") ? [$0, $0] : [$0] }
-        return "'\(String(decoding: escaped, as: UTF8.self))'"
+        if let valid = String(validating: escaped, as: UTF8.self) { return "'\(valid)'" }
+        return "E'\(text.map { "\\x" + String($0, radix: 16) }.joined())'"
     }
 }

@@ -68,20 +68,18 @@ final class SourceDatabase {
             return
                 " AND \(PostgresConnection.identifier(name)) = \(PostgresConnection.constant(text))"
         }
-        let list = lookup.columns.map(PostgresConnection.identifier).map {
-            "num_nulls(\($0)), \($0)"
-        }
+        let list: [String] = lookup.columns.map(PostgresConnection.identifier)
         let sql = """
             SELECT xmin, pg_current_wal_insert_lsn() - '0/0', \(list.joined(separator: ", "))
             FROM \(table.reference) WHERE tableoid = '\(lookup.relation)'\(conditions.joined())
             """
-        guard let row = try connection.query(sql, []).first else { return nil }
-        guard let writer = UInt32(row[0]), let end = LSN(row[1]) else {
+        let statement = PostgresStatement(sql: sql, parameters: [])
+        guard let row = try connection.run([statement]).first?.first else { return nil }
+        let numbers: [String] = row.prefix(2).map { String(decoding: $0 ?? [], as: UTF8.self) }
+        guard let writer = UInt32(numbers[0]), let end = LSN(numbers[1]) else {
             throw BridgeError("PostgreSQL sent an invalid transaction id or WAL position")
         }
-        let values: [ColumnValue] = stride(from: 2, to: row.count, by: 2).map {
-            row[$0] == "1" ? .null : .text(ArraySlice(row[$0 + 1].utf8))
-        }
+        let values: [ColumnValue] = row.dropFirst(2).map { $0.map { .text($0[...]) } ?? .null }
         return CurrentRow(values: values, writer: writer, walEnd: end)
     }
 

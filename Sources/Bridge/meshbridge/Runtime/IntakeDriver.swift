@@ -16,13 +16,16 @@ struct IntakeDriver {
     private let mapper: MessageMapper
     private let writer: MessageWriter
     private let letters: DeadLetters<Message>
+    /// Nil for a broker.
+    private let rows: RowLedger?
     private let monitor: Monitor
 
     init(
         plan: RequestPlan, mapper: MessageMapper, writer: MessageWriter,
-        letters: DeadLetters<Message>, monitor: Monitor
+        letters: DeadLetters<Message>, rows: RowLedger?, monitor: Monitor
     ) {
         intake = IntakeQueue(plan: plan)
+        self.rows = rows
         (self.mapper, self.writer, self.letters, self.monitor) = (mapper, writer, letters, monitor)
     }
 
@@ -35,7 +38,7 @@ struct IntakeDriver {
         }
         if !received.supersededTopics.isEmpty {
             try await retrying(connection) {
-                try await letters.supersede(subjects: received.supersededTopics)
+                try await rows?.reset(missing: received.missingShards)
             }
         }
         // A source that reads table rows has filtered them already, and counts its own matches.
@@ -45,6 +48,7 @@ struct IntakeDriver {
             monitor.setWarning("no_match", matches.warning(for: mapper.mapping))
         }
         intake.load(received.messages, mapping: mapper.write)
+        await omitUnreachableRows()
         defer { monitor.setBlocking(nil, subject: nil) }
         let batchID = UUID().uuidString
         var backoff = Backoff()
@@ -54,6 +58,11 @@ struct IntakeDriver {
             case .write(let queues):
                 guard let error = try await write(queues, batchID: batchID, connection: connection)
                 else { continue }
+                let pending: [MappedWrite] = intake.pending.map(\.write)
+                try await retrying(connection) {
+                    try await rows?.omitMissingShards(blocking: pending)
+                }
+                if await omitUnreachableRows() { continue }
                 try await backOff(&backoff, after: error, connection: connection)
             case .storeLetter(let message, let reason):
                 try await storeLetter(message, reason: reason, connection: connection)
@@ -61,6 +70,7 @@ struct IntakeDriver {
                 intake.proceed(after: try await pause(reason, for: delay, connection: connection))
             }
         }
+        try await settleRows(received.messages, connection: connection)
     }
 
     /// Replays or discards dead letters on request. A failure only sets a warning, because it is no
@@ -95,6 +105,27 @@ struct IntakeDriver {
             intake.record(outcome, at: position)
         }
         return reports.compactMap(\.failure).first
+    }
+
+    /// Returns whether the batch had pending rows for an unavailable shard.
+    @discardableResult
+    private mutating func omitUnreachableRows() async -> Bool {
+        guard let omitted = await rows?.omitted, !omitted.shards.isEmpty else { return false }
+        let ownSite: String = mapper.identity.site
+        return intake.omit { omitted.covers($0, ownSite: ownSite) }
+    }
+
+    private func settleRows(_ batch: [Message], connection: SourceConnection) async throws {
+        guard let rows, !batch.isEmpty else { return }
+        if !intake.refusedRows.isEmpty {
+            // If the rows are not at fault, this throws, and the source later reads them again.
+            try await writer.mesh.requireWriteAccess(for: mapper.mapping)
+            try await Task.sleep(for: Self.clockTick)
+        }
+        try await connection.requireLock()
+        try await retrying(connection) {
+            try await rows.settle(batch, refusals: intake.refusedRows)
+        }
     }
 
     private mutating func storeLetter(

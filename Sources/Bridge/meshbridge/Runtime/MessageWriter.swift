@@ -16,8 +16,8 @@ struct MessageWriter: Sendable {
     let source: String
     let origin: String
     let ack: String?
-    /// True for a table's rows. A broker's message is an event even if it repeats a value.
-    let skipsUnchanged: Bool
+    /// Unchanged rows are skipped, but a broker's message is an event even if it repeats a value.
+    let writesRows: Bool
 
     /// Nil if the namespace does not exist, or if no source may write to it.
     func mergeKind(for write: MappedWrite) async throws -> String? {
@@ -25,7 +25,7 @@ struct MessageWriter: Sendable {
         return try await mesh.mergeKind(of: write.namespace)
     }
 
-    /// Sends requests in order, up to the first write that is refused or fails.
+    /// Sends requests in order, until one fails or a broker's message is refused.
     ///
     /// - Parameter batchID: the prefix of idempotency keys, which must be the same for retries.
     func write(queue: [RequestPlan.Request], batchID: String) async -> Report {
@@ -41,6 +41,7 @@ struct MessageWriter: Sendable {
                 }
                 if request.count == 1 {
                     report.outcomes.append((first.position, .refused(reason)))
+                    if writesRows { continue }
                     break
                 }
                 // Halving isolates a refused write, and also fits a request to the server's limits.
@@ -111,7 +112,7 @@ struct MessageWriter: Sendable {
             (operation.ifMatch, operation.ifAbsent) = (ifMatch, ifAbsent ? true : nil)
             batch.writes.append(operation)
         }
-        options.skipsUnchanged = skipsUnchanged && ifMatch == nil
+        options.skipsUnchanged = writesRows && ifMatch == nil
         let result: WriteView = try await client.batch(batch, options: options)
         guard options.skipsUnchanged, !result.reached, result.sequences.contains(0) else {
             return result

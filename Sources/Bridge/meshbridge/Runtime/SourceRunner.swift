@@ -13,6 +13,8 @@ struct SourceRunner: Sendable {
     private let monitor: Monitor
     private let mapper: MessageMapper
     private let letters: DeadLetters<Message>
+    /// Nil for a broker.
+    private let rows: RowLedger?
 
     init(
         _ source: any Source, settings: SourceSettings, identity: BridgeIdentity, mesh: MeshSession,
@@ -25,21 +27,27 @@ struct SourceRunner: Sendable {
         letters = DeadLetters(mesh: mesh, monitor: monitor, ack: settings.ack) { message in
             mapper.address(of: message).map { DeadLetterChange(to: $0) }
         }
+        rows =
+            mapper.readsRows
+            ? RowLedger(
+                mapper: mapper, letters: letters, mesh: mesh, monitor: monitor, ack: settings.ack)
+            : nil
     }
 
     func run() async throws {
         let writer = MessageWriter(
             mesh: mesh, monitor: monitor, source: settings.name,
             origin: mapper.identity.origin(of: settings.name),
-            ack: settings.ack, skipsUnchanged: mapper.readsRows)
+            ack: settings.ack, writesRows: mapper.readsRows)
         var driver = IntakeDriver(
             plan: RequestPlan(concurrency: settings.concurrency, batchesWrites: mapper.readsRows),
-            mapper: mapper, writer: writer, letters: letters, monitor: monitor)
+            mapper: mapper, writer: writer, letters: letters, rows: rows, monitor: monitor)
         try await monitor.retrying {
-            try await requireWriteAccess()
+            try await mesh.requireWriteAccess(for: settings.mapping)
             try await letters.load()
             do {
                 try await source.open()
+                try await rows?.load()
                 monitor.markConnected()
                 try await consume(with: &driver)
             } catch {
@@ -62,6 +70,9 @@ struct SourceRunner: Sendable {
                 try await Task.sleep(for: Self.pauseInterval)
                 continue
             }
+            if let table = source as? any RowSource, await rows?.isSnapshotDue() == true {
+                await table.requestSnapshot()
+            }
             let received = try await source.receive()
             if !received.messages.isEmpty {
                 let since = behindSince ?? .now
@@ -74,23 +85,6 @@ struct SourceRunner: Sendable {
             if received.waiting == 0 { behindSince = nil }
             monitor.setLag(events: received.waiting, age: behindSince.map { .now - $0 })
             monitor.markRunning(events: received.messages.count)
-        }
-    }
-
-    /// Throws if the mesh would refuse every write, so that the messages stay at the broker.
-    private func requireWriteAccess() async throws {
-        let target = settings.mapping.namespace.constant
-        try await mesh.require([target].compactMap(\.self))
-        do {
-            if let token = try await mesh.site.ask({ try await $0.caller() }).token {
-                try WriteGrants(token.allow).require(target: target, letters: mesh.namespace)
-            }
-            guard let (namespace, site, key) = settings.mapping.sample else { return }
-            try await mesh.probeWrite(key, in: namespace, site: site)
-        } catch let problem as Problem
-            where problem.refusesRequest && problem.code != ErrorCode.notGranted.rawValue
-        {
-            // Other refusals may concern only the sample key, or come from an old server.
         }
     }
 }

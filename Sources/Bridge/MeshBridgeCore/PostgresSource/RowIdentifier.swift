@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Identifies a row that has no valid address, equally in a snapshot and in the stream, so that its
+/// next change finds its dead letter.
+///
+/// The address's columns are unique unless one is NULL. Only `REPLICA IDENTITY FULL` allows that,
+/// so the stream then also has the old primary key. Without one, the selected columns must do.
+struct RowIdentifier: Sendable {
+    /// The selected columns, followed by any others that identify a row.
+    let columns: [SourceTable.Column]
+    private let addressIndexes: [Int]
+    let addressEncoder: RowEncoder
+    private let keyEncoder: RowEncoder
+
+    init(_ table: SourceTable, selection: [SourceTable.Column], addressFields: Set<String>) {
+        let primaryKey: Set<String>? = table.uniqueIndexes.first { index in
+            index.isPrimary && index.columns.isSubset(of: table.columns.map(\.name))
+                && table.partitions.allSatisfy { index.columns.isSubset(of: $0.identity) }
+        }?.columns
+        let unselected: Set<String> = (primaryKey ?? []).subtracting(selection.map(\.name))
+        columns = selection + table.columns.filter { unselected.contains($0.name) }
+        addressIndexes = selection.indices.filter { addressFields.contains(selection[$0].name) }
+        addressEncoder = RowEncoder(columns, only: addressFields)
+        keyEncoder = RowEncoder(columns, only: primaryKey)
+    }
+
+    func id(of row: [ColumnValue]) -> String {
+        let hasNull: Bool = addressIndexes.contains { row[$0] == .null }
+        return Fingerprint.of([], body: (hasNull ? keyEncoder : addressEncoder).json(row))
+    }
+}
