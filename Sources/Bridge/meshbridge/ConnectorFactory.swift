@@ -26,13 +26,16 @@ func makeSink(_ settings: SinkSettings, identity: BridgeIdentity) -> any Sink {
 }
 
 func makeSource(
-    _ settings: SourceSettings, identity: BridgeIdentity, mesh: MeshSession?, monitor: Monitor?
+    _ settings: SourceSettings, identity: BridgeIdentity, mesh: MeshSession?, monitor: Monitor?,
+    databases: SharedDatabases? = nil
 ) -> any Source {
     let client = identity.clientName(of: settings.name)
     let record = SessionRecord(mesh: mesh, monitor: monitor)
     return switch settings.target {
     case .postgres(let target):
-        PostgresSource(target, source: settings, identity: identity, mesh: mesh, monitor: monitor)
+        PostgresSource(
+            target, source: settings, identity: identity, mesh: mesh, monitor: monitor,
+            databases: databases)
     case .nats(let target, let subject, let consumer):
         NATSSource(target, subject: subject, consumer: consumer ?? client, record: record)
     case .rabbitmq(let target, let queue): RabbitMQSource(target, queue: queue, client: client)

@@ -42,7 +42,7 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
         self.follow()
         slot = self.slot("slot_name")
         self.runner.stop()
-        self.runner.settings["sources"] = {"renamed": self.source}
+        self.runner.settings["sources"] = {"moved": self.source | {"url": self.source["url"] + "_other"}}
         self.runner.start()
         advice = f"SELECT pg_drop_replication_slot('{slot}');"
         eventually(lambda: advice in self.log(), "the advice after a restart")
@@ -461,7 +461,9 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
     @pytest.mark.release
     def test_a_stalled_snapshot_does_not_hold_back_vacuum(self):
         self.stall_snapshot()
-        eventually(lambda: not self.sql("TABLE pg_stat_replication"), "the end of the snapshot's transaction", 90)
+        snapshots = "SELECT 1 FROM pg_stat_activity WHERE starts_with(query, 'COPY') AND backend_xmin IS NOT NULL"
+        self.assertTrue(self.sql(snapshots))
+        eventually(lambda: not self.sql(snapshots), "the end of the snapshot's transaction", 90)
         self.start_meshd(self.second)
         self.assert_mirrors()
 

@@ -14,7 +14,7 @@ import Testing
         -> ReplicationCursor
     {
         try ReplicationCursor(
-            position, slot: ReplicationSlot(confirmed: slot, end: end), server: "s", version: "v")
+            position, slot: ReplicationSlot(confirmed: slot, end: end), slotName: "n", server: "s")
     }
 
     /// Streams the prices 0 to 8 of one record, three per transaction, in batches of `size`, and
@@ -58,7 +58,7 @@ import Testing
         #expect(throws: SnapshotNeeded.noPosition) { try resume(nil, slot: 5) }
         #expect(throws: SnapshotNeeded.slotLost) { try resume(start, slot: nil) }
         #expect(throws: SnapshotNeeded.slotAhead) { try resume(start, slot: 6) }
-        #expect(throws: SnapshotNeeded.otherHistory) { try resume(start, slot: 4) }
+        #expect(throws: SnapshotNeeded.otherHistory) { try resume(start, slot: 4, end: 4) }
     }
 
     @Test(arguments: [LSN(29), 30, 31])

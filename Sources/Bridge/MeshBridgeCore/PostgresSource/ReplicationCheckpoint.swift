@@ -6,6 +6,7 @@ package enum SnapshotNeeded: String, Error, CustomStringConvertible {
     case definitionChanged = "the table, its publication or the mapping has changed"
     case truncated = "the table was truncated"
     case incompleteRow = "a change lacks a column of its replica identity"
+    case undecodable = "PostgreSQL cannot decode a part of the WAL"
     case slotLost = "the replication slot is missing or invalid"
     case slotAhead = "the replication slot is ahead of the mesh"
     case omittedRows = "rows that were left out can now be stored"
@@ -14,12 +15,12 @@ package enum SnapshotNeeded: String, Error, CustomStringConvertible {
     package var description: String { rawValue }
 }
 
-/// A source's row of `pg_replication_slots`.
+/// A row of `pg_replication_slots`.
 package struct ReplicationSlot: Decodable, Sendable {
     /// Nil if the slot cannot be used.
     package let confirmed: LSN?
     /// The end of the server's WAL.
-    let end: LSN
+    package let end: LSN
     package let retainedBytes: UInt64
 
     package init(confirmed: LSN?, end: LSN, retainedBytes: UInt64 = 0) {
@@ -44,9 +45,13 @@ package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
     package struct Position: Codable, Equatable, Sendable {
         /// The server's system identifier and timeline.
         let server: String
+        /// The `ReplicationNames.sharedSlot`. Like `view`, it is nil in a checkpoint of 0.3.0.
+        package internal(set) var slot: String?
         /// The `RowMapper.version` with which the records were written.
-        package var version: String
+        var version: String
+        /// Where the stream began after the snapshot.
         let snapshot: LSN
+        package let view: SnapshotView?
         /// All transactions before this are in the mesh. The slot is never advanced beyond it.
         package internal(set) var confirmed: LSN
         /// The last change that is in the mesh.
@@ -56,10 +61,16 @@ package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
         /// The columns that had to be queried from the table, each with the WAL's end at that time.
         var readAhead: [String: LSN] = [:]
 
-        package init(server: String, version: String, snapshot: LSN) {
-            (self.server, self.version, self.snapshot, confirmed) = (
-                server, version, snapshot, snapshot
-            )
+        package init(
+            server: String, slot: String? = nil, version: String, snapshot: LSN,
+            view: SnapshotView? = nil
+        ) {
+            self.server = server
+            self.slot = slot
+            self.version = version
+            self.snapshot = snapshot
+            self.view = view
+            confirmed = snapshot
         }
     }
 

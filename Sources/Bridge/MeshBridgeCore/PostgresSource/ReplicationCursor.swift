@@ -20,25 +20,29 @@ package struct ReplicationCursor: Sendable {
     private var lastAdmitted: Change?
 
     package init(
-        _ position: ReplicationCheckpoint.Position?, slot: ReplicationSlot?, server: String,
-        version: String
+        _ position: ReplicationCheckpoint.Position?, slot: ReplicationSlot?, slotName: String,
+        server: String
     ) throws(SnapshotNeeded) {
-        guard let position else { throw .noPosition }
+        guard var position else { throw .noPosition }
         guard position.server == server else { throw .otherHistory }
-        guard position.version == version else { throw .definitionChanged }
+        guard position.slot ?? slotName == slotName else { throw .slotLost }
         guard let slot, let start = slot.confirmed else { throw .slotLost }
         guard start <= position.confirmed else { throw .slotAhead }
         let checkpointed = [position.applied, position.attempted].compactMap(\.self)
-        // A slot before the snapshot, or a WAL that lacks known positions, suggests a restore.
-        guard start >= position.snapshot, position.confirmed <= slot.end,
+        // A WAL that lacks known positions suggests a restore.
+        guard position.confirmed <= slot.end, position.view?.end ?? 0 <= slot.end,
             checkpointed.allSatisfy({ $0.commit < slot.end })
         else { throw .otherHistory }
-        (self.position, readEnd, lastAdmitted) = (position, start, position.applied)
+        position.slot = slotName
+        self.position = position
+        readEnd = max(start, position.snapshot)
+        lastAdmitted = position.applied
         expected = checkpointed.filter { $0.commit >= start }
     }
 
     package var mayEndBatch: Bool { expected.isEmpty }
     package var isInTransaction: Bool { current != nil }
+    package var isAtSnapshot: Bool { readEnd == position.snapshot }
 
     /// The columns for which some record may already hold a value from a later transaction. They
     /// must be queried from the table, because the stream's value could be older.
@@ -46,7 +50,19 @@ package struct ReplicationCursor: Sendable {
         Set(position.readAhead.filter { $0.value > (current?.commit ?? readEnd) }.keys)
     }
 
-    package mutating func adopt(version: String) { position.version = version }
+    package mutating func adopt(_ mapper: RowMapper) throws(SnapshotNeeded) {
+        guard mapper.continues(from: position.version) else { throw .definitionChanged }
+        position.version = mapper.version
+    }
+
+    /// Whether a transaction was neither read before the stream restarted nor seen by the snapshot.
+    package func needs(transaction: UInt32, commit: LSN) -> Bool {
+        commit >= readEnd
+            && position.view?.includes(transaction: transaction, commit: commit) != true
+    }
+
+    /// Prepares for a restarted stream, which repeats an unfinished transaction from its start.
+    package mutating func rewind() { current = nil }
 
     package mutating func markReadAhead(_ columns: [String], until end: LSN) {
         for column in columns { position.readAhead[column] = end }

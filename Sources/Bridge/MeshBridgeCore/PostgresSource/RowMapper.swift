@@ -151,7 +151,7 @@ package struct RowLookup: Sendable {
 
 /// Where the selected columns are in the rows of a relation. Partitions can differ in their order.
 package struct RowLayout: Sendable {
-    let relation: Relation
+    package let relation: Relation
     let indexes: [Int]
     let conditionIndexes: Set<Int>
     /// Whether the replica identity has the columns of `filter` and `delete_when`.

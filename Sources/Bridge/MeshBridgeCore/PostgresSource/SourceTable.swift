@@ -36,7 +36,7 @@ package struct SourceTable: Decodable, Sendable {
     }
 
     let quotedName: String
-    let isPartitioned: Bool
+    package let isPartitioned: Bool
     package let estimatedRows: UInt64
     let isOwned: Bool
     let isSchemaUsable: Bool

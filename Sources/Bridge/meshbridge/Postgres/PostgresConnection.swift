@@ -7,6 +7,7 @@ import MeshPQ
 extension PQError {
     var isDataException: Bool { sqlState.hasPrefix("22") }
     var isDivisionByZero: Bool { sqlState == "22012" }
+    var isLockTimeout: Bool { sqlState == "55P03" }
     var isViolation: Bool { sqlState.hasPrefix("23") }
 
     /// Whether the values are at fault: a data exception, a violated constraint, an exceeded

@@ -15,6 +15,13 @@ struct MirrorState: Sendable {
     let origin: String
     let ack: String?
 
+    init(mesh: MeshSession, identity: BridgeIdentity, source: String, ack: String?) {
+        self.mesh = mesh
+        self.ack = ack
+        key = ConnectorKeys(bridge: identity.bridge, connector: source).progress + "postgres"
+        origin = identity.origin(of: source)
+    }
+
     func load() async throws -> (checkpoint: ReplicationCheckpoint, etag: String?) {
         guard let value = try await mesh.value(key) else { return (ReplicationCheckpoint(), nil) }
         do {

@@ -10,22 +10,25 @@ import MeshClient
 /// backlog is unknown, so `Received(waiting: 1)` only says that more rows are to come.
 actor PostgresSource: RowSource {
     private enum Phase {
-        /// Neither a stream nor a snapshot is open. The next `receive` opens a stream.
+        /// The source is detached from the database's stream. The next `receive` attaches it.
         case idle
+        /// A snapshot waits for its turn, or for the table's writers.
+        case queued(WriterBarrier?)
         case snapshot(TableSnapshot)
         /// A snapshot was abandoned because it would delete every record. It is retried later.
         case withheld(until: ContinuousClock.Instant)
-        case stream(ChangeStream)
+        case stream
     }
 
-    private static let inspectionInterval = Duration.seconds(2)
-    /// The delay before a withheld snapshot is retried. That replaces the slot, and so frees WAL.
+    private static let waitReason: String =
+        "the snapshot waits for open transactions in PostgreSQL to end"
+    /// The delay before a withheld snapshot is retried.
     private static let withheldInterval: Duration = .seconds(300)
-    /// While only other tables change, the checkpoint is stored after this time or this much WAL.
-    private static let idleLimit = (time: Duration.seconds(15), bytes: LSN(1) << 20)
-    /// An unread stream delays a shutdown of PostgreSQL, and an unread snapshot holds back `VACUUM`
-    /// in the whole database, so they are closed after these times.
+    /// An unread stream blocks the other sources, and an unread snapshot holds back `VACUUM` in the
+    /// whole database, so the source gives them up after these times.
     private static let unreadLimit = (stream: Duration.seconds(20), snapshot: Duration.seconds(60))
+    /// A source that is paused or failing makes way for the others sooner.
+    private static let stalledLimit = (stream: Duration.seconds(2), snapshot: Duration.seconds(10))
 
     private let executor = BlockingExecutor("postgres-source")
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -36,7 +39,8 @@ actor PostgresSource: RowSource {
     private let names: ReplicationNames
     private let mesh: MeshSession?
     private let monitor: Monitor?
-    private var openDatabase: SourceDatabase?
+    private let databases: SharedDatabases?
+    private var openDatabase: SharedDatabase?
     private var phase = Phase.idle
     private var checkpoint = ReplicationCheckpoint()
     private var isSnapshotRequested: Bool = false
@@ -51,47 +55,56 @@ actor PostgresSource: RowSource {
     private var lastInspected = ContinuousClock.now
     private var lastRead = ContinuousClock.now
 
-    /// Only `check` works without `mesh`.
+    /// Only `check` works without `mesh` and `databases`.
     init(
         _ settings: PostgresSourceSettings, source: SourceSettings, identity: BridgeIdentity,
-        mesh: MeshSession?, monitor: Monitor?
+        mesh: MeshSession?, monitor: Monitor?, databases: SharedDatabases?
     ) {
+        self.databases = databases
         (self.settings, self.source, self.identity) = (settings, source, identity)
         (self.mesh, self.monitor) = (mesh, monitor)
         names = ReplicationNames(settings, identity: identity, source: source.name)
     }
 
-    private var database: SourceDatabase { get throws { try openDatabase.requireOpen() } }
+    private var database: SharedDatabase { get throws { try openDatabase.requireOpen() } }
 
     private var mirrorState: MirrorState {
         get throws {
-            let keys = ConnectorKeys(bridge: identity.bridge, connector: source.name)
-            return MirrorState(
-                mesh: try mesh.requireOpen(), key: keys.progress + "postgres",
-                origin: identity.origin(of: source.name), ack: source.ack)
+            MirrorState(
+                mesh: try mesh.requireOpen(), identity: identity, source: source.name,
+                ack: source.ack)
         }
     }
 
     func check() async throws {
         try await checkNamespace()
-        _ = try SourceDatabase(settings, names: names, mapping: source.mapping).requirements()
+        _ = try SourceDatabase(
+            PostgresConnection(source: settings), settings: settings, names: names,
+            mapping: source.mapping
+        ).requirements()
         _ = try ReplicationConnection(settings)
     }
 
     func open() async throws {
         try await finishBatch()
         try await checkNamespace()
-        openDatabase = try SourceDatabase(settings, names: names, mapping: source.mapping)
-        try reportRetainedWAL()
-        try database.connection.takeLock(named: names.slot)
+        openDatabase = try await databases.requireOpen().database(
+            for: settings, identity: identity, mesh: mesh.requireOpen())
+        try await database.join(source, settings: settings)
+        try await reportRetainedWAL()
         (checkpoint, checkpointETag) = try await mirrorState.load()
     }
 
-    func close() { (phase, openDatabase, unacknowledged) = (.idle, nil, nil) }
+    func close() async {
+        await detach()
+        unacknowledged = nil
+        await openDatabase.take()?.leave(source.name)
+    }
 
     func requestSnapshot() { isSnapshotRequested = true }
 
     func receive() async throws -> Received {
+        lastRead = .now
         let received = try await nextBatch()
         (lastRead, expectedCheckpoints) = (.now, received.messages.isEmpty ? [] : [checkpoint])
         return received
@@ -99,97 +112,142 @@ actor PostgresSource: RowSource {
 
     private func nextBatch() async throws -> Received {
         do {
-            if exchange(&isSnapshotRequested, with: false) { throw SnapshotNeeded.omittedRows }
-            if .now - lastInspected > Self.inspectionInterval { try await inspect() }
+            let pacing: SourcePacing = try await database.pacing
+            let interval: Duration =
+                if case .snapshot = phase { .seconds(2) } else { pacing.inspectionInterval }
+            if .now - lastInspected > interval { try await inspect() }
             switch phase {
+            case .queued(let barrier): return try await beginSnapshot(after: barrier)
+            case _ where isSnapshotRequested: throw SnapshotNeeded.omittedRows
             case .idle:
-                phase = .stream(try ChangeStream(database, from: checkpoint.position))
-            case .stream(let stream): return try await receive(from: stream)
+                try await database.attach(source.name, at: checkpoint.position)
+                phase = .stream
+                return Received()
+            case .stream: return try await receiveChanges(pacing: pacing)
             case .snapshot(let snapshot): return try await receive(from: snapshot)
             case .withheld(let end):
                 try await Task.sleep(for: .seconds(1))
                 if .now > end { phase = .idle }
-                return Received(waiting: 1)
             }
-            return Received()
         } catch let reason as SnapshotNeeded {
             Log.info(source.name, "taking a snapshot: \(reason)")
-            let missing: [MissingRange] = try await beginSnapshot()
-            // The snapshot rereads every row, so the table's dead letters are obsolete.
-            return Received(waiting: 1, supersededTopics: [settings.topic], missingShards: missing)
+            checkpointETag = nil
+            await detach()
+            checkpoint = try await mirrorState.reset(
+                namespaces: checkpoint.namespaces.union([source.mapping.namespacePattern]))
+            try await database.setHold(.released, of: source.name)
+            phase = .queued(nil)
         }
+        return Received(waiting: 1)
     }
 
     func acknowledge() async throws {
         try await finishBatch(storing: unacknowledged.take())
-        if case .stream(let stream) = phase { try stream.confirm(checkpoint.position) }
+        if case .stream = phase {
+            try await database.confirm(source.name, stored: checkpoint.position)
+        }
     }
 
     func keepAlive() async throws {
-        try reportRetainedWAL()
-        let unread = ContinuousClock.now - lastRead
+        try await reportRetainedWAL()
+        let unread: Duration = .now - lastRead
+        let isStalled: Bool = monitor?.reading.status.state == .retrying
+        let limit = isStalled ? Self.stalledLimit : Self.unreadLimit
         switch phase {
-        case .snapshot(let snapshot) where snapshot.isReading:
-            guard try unread > Self.unreadLimit.snapshot || snapshot.blocksOthers() else { return }
+        case .snapshot(let snapshot):
+            let isOverdue: Bool =
+                try await database.isSnapshotAwaited
+                ? unread > limit.snapshot : snapshot.isReading && unread > Self.unreadLimit.snapshot
+            guard try isOverdue || snapshot.blocksOthers() else { return }
             Log.info(source.name, "the snapshot has stalled or blocks a statement; it will restart")
-            phase = .idle
-        case .idle, .snapshot, .withheld: break
-        case .stream where unread > Self.unreadLimit.stream: phase = .idle
-        case .stream(let stream): try stream.confirm(checkpoint.position)
+            await detach()
+        case .stream, .queued: if unread > limit.stream { await detach() }
+        case .idle, .withheld: break
         }
+    }
+
+    /// Leaves the stream, or gives up a snapshot along with the WAL that was kept for it.
+    private func detach() async {
+        switch exchange(&phase, with: .idle) {
+        case .queued, .snapshot: await openDatabase?.setHold(.released, of: source.name)
+        case .idle, .stream, .withheld: break
+        }
+        monitor?.setDelay(nil)
+        await openDatabase?.detach(source.name)
     }
 
     private func receive(from snapshot: TableSnapshot) async throws -> Received {
         if let warning = snapshot.massDeletionWarning(for: source.mapping) {
             monitor?.setWarning("no_match", warning)
+            await detach()
             phase = .withheld(until: .now + Self.withheldInterval)
+            try await database.dropSlotIfUnused()
             return Received(waiting: 1)
         }
         if let received = try snapshot.next() { return received }
+        phase = .idle
+        try await database.detach(source.name)
         try await store(snapshot.position)
         Log.info(source.name, "the snapshot is complete")
-        (phase, filterMatches) = (.idle, snapshot.matches)
+        filterMatches = snapshot.matches
         return Received()
     }
 
-    private func receive(from stream: ChangeStream) async throws -> Received {
-        // The result is nil while the stream rereads changes that are already checkpointed.
-        let received = try stream.next(matches: &filterMatches)
+    private func receiveChanges(pacing: SourcePacing) async throws -> Received {
+        guard let batch = try await database.nextBatch(for: source.name) else {
+            return Received(waiting: 1)
+        }
+        filterMatches.add(batch.rows.matches)
         monitor?.setWarning("no_match", filterMatches.warning(for: source.mapping))
-        monitor?.setWarning("table", stream.mapper.warning)
-        if received?.messages.isEmpty == false {
+        monitor?.setWarning("table", batch.tableWarning)
+        let messages: [Message] = batch.rows.messages
+        if messages.isEmpty {
+            if pacing.shouldStore(batch.applied, over: checkpoint.position, age: .now - lastStored)
+            {
+                try await store(batch.applied)
+            }
+            try await database.confirm(source.name, stored: checkpoint.position)
+        } else {
             // Store the batch's end first, so that a restart knows it may be partly written. The
             // position that marks it as applied is stored only by `acknowledge`.
-            stream.cursor.markAttempted()
-            try await store(stream.cursor.position)
-            stream.cursor.markApplied()
-            unacknowledged = stream.cursor.position
-        } else if received != nil {
-            stream.cursor.markApplied()
-            let position = stream.cursor.position
-            let bytes = position.confirmed - (checkpoint.position?.confirmed ?? 0)
-            let isDue = bytes > Self.idleLimit.bytes || .now - lastStored > Self.idleLimit.time
-            if bytes > 0, isDue || stream.isReplyWanted { try await store(position) }
+            try await store(batch.attempted)
+            unacknowledged = batch.applied
         }
-        try stream.confirm(checkpoint.position)
-        return received ?? Received(waiting: 1)
+        return Received(messages: messages, waiting: batch.mayHaveBacklog ? 1 : 0)
     }
 
-    private func beginSnapshot() async throws -> [MissingRange] {
-        (phase, checkpointETag) = (.idle, nil)
-        checkpoint = try await mirrorState.reset(
-            namespaces: checkpoint.namespaces.union([source.mapping.namespacePattern]))
+    private func beginSnapshot(after earlier: WriterBarrier?) async throws -> Received {
+        guard let turn = try await database.takeSnapshotTurn(source.name) else {
+            return Received(waiting: 1)
+        }
+        let own = SourceDatabase(
+            try turn.connect(settings), settings: settings, names: names, mapping: source.mapping)
+        let mapper: RowMapper = try own.prepare()
+        try turn.createSlot(settings) { monitor?.markWaiting(Self.waitReason) }
+        var barrier = WriterBarrier(mapper)
+        if let earlier, earlier.version == mapper.version, turn.slotToCreate == nil {
+            barrier = earlier
+        }
+        guard let start = try own.pass(&barrier) else {
+            // Other tables can take their snapshots in the meantime.
+            try await database.detach(source.name)
+            monitor?.setDelay(Self.waitReason)
+            phase = .queued(barrier)
+            return Received(waiting: 1)
+        }
+        monitor?.setDelay(nil)
+        try await database.setHold(.from(start), of: source.name)
         let inventory = try RecordInventory(
-            database.connection, mapping: source.mapping, ownSite: identity.site)
-        let missing = try await mirrorState.readRecords(within: checkpoint) {
+            own.connection, mapping: source.mapping, ownSite: identity.site)
+        let missing: [MissingRange] = try await mirrorState.readRecords(within: checkpoint) {
             try inventory.add($0)
         }
         try inventory.analyze()
-        let snapshot = try TableSnapshot(database, inventory: inventory) {
-            monitor?.markWaiting("the snapshot waits for open transactions in PostgreSQL to end")
-        }
-        phase = .snapshot(snapshot)
-        return missing
+        phase = .snapshot(
+            try TableSnapshot(own, mapper: mapper, inventory: inventory, turn: turn, start: start))
+        isSnapshotRequested = false
+        // The snapshot rereads every row, so the table's dead letters are obsolete.
+        return Received(waiting: 1, supersededTopics: [settings.topic], missingShards: missing)
     }
 
     private func store(_ position: ReplicationCheckpoint.Position) async throws {
@@ -221,13 +279,13 @@ actor PostgresSource: RowSource {
         defer { lastInspected = .now }
         try await keepAlive()
         try await mirrorState.require(oneOf: [checkpoint])
-        if case .stream(let stream) = phase { try stream.rereadCatalog() }
+        if case .stream = phase { try await database.inspectTable(of: source.name) }
     }
 
-    private func reportRetainedWAL() throws {
-        let slot = try database.slot()
+    private func reportRetainedWAL() async throws {
+        let (name, slot) = try await database.slotStatus()
         monitor?.setRetainedBytes(slot?.retainedBytes ?? 0)
-        monitor?.setWarning("wal", slot?.warning(name: names.slot, settings: settings))
+        monitor?.setWarning("wal", slot?.warning(name: name, settings: settings))
     }
 
     private func checkNamespace() async throws {

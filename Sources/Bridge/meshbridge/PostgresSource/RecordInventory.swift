@@ -20,14 +20,13 @@ final class RecordInventory {
 
     init(_ connection: PostgresConnection, mapping: Mapping, ownSite: String) throws {
         (self.connection, self.mapping, self.ownSite) = (connection, mapping, ownSite)
-        try drop()
         try connection.run(
             #"CREATE TABLE \#(Self.table) (record text COLLATE "C" PRIMARY KEY, digest text)"#)
     }
 
     var hadRecords: Bool { !isPerSite.isEmpty }
 
-    func drop() throws { try connection.run("DROP TABLE IF EXISTS \(Self.table)") }
+    func drop() throws { try connection.run("DROP TABLE \(Self.table)") }
     func analyze() throws { try connection.run("ANALYZE \(Self.table)") }
 
     func add(_ events: [FeedEvent]) throws {

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CLibPQ
+import FoundationEssentials
 import Glibc
 import MeshBridgeCore
 import MeshPQ
 
-/// A connection to a WAL sender. It reads a snapshot or the stream, one row at a time.
+/// A connection that reads a snapshot or the stream, one row at a time.
 final class ReplicationConnection {
     enum Item {
         case data([UInt8])
@@ -15,16 +16,33 @@ final class ReplicationConnection {
 
     private let connection: PostgresConnection
     private var handle: OpaquePointer { connection.handle }
-    /// The system identifier and the timeline.
-    let server: String
 
-    init(_ settings: PostgresSourceSettings) throws {
-        connection = try PostgresConnection(source: settings, replication: "database")
-        server = try connection.rows(of: PQexec(connection.handle, "IDENTIFY_SYSTEM"))
-            .flatMap { $0.prefix(2) }.joined(separator: "/")
+    init(_ connection: PostgresConnection) { self.connection = connection }
+
+    /// Connects to a WAL sender.
+    convenience init(_ settings: PostgresSourceSettings) throws {
+        self.init(try PostgresConnection(source: settings, replication: "database"))
     }
 
     var processID: Int32 { PQbackendPID(handle) }
+    var socket: Int32 { PQsocket(handle) }
+
+    /// Returns the system identifier and the timeline.
+    func identifyServer() throws -> String {
+        try connection.rows(of: PQexec(handle, "IDENTIFY_SYSTEM"))
+            .flatMap { $0.prefix(2) }.joined(separator: "/")
+    }
+
+    func startReplication(slot: String, at start: LSN, publications: Set<String>) throws {
+        let names: String = publications.sorted().map(PostgresConnection.identifier).joined(
+            separator: ",")
+        let position = "\(String(start >> 32, radix: 16))/\(String(start & 0xFFFF_FFFF, radix: 16))"
+        try run(
+            """
+            START_REPLICATION SLOT \(slot) LOGICAL \(position) \
+            (proto_version '1', publication_names \(PostgresConnection.constant(names.utf8)))
+            """)
+    }
 
     /// Runs a command that may wait for other sessions, or starts one that sends data.
     func run(_ command: String, whileWaiting report: () -> Void = {}) throws {
@@ -48,7 +66,9 @@ final class ReplicationConnection {
         }
     }
 
-    func send(_ bytes: [UInt8]) throws {
+    func confirm(_ position: LSN) throws {
+        let bytes: [UInt8] = ReplicationMessage.confirmation(
+            of: position, unixMs: WallClock.milliseconds)
         let queued = PQputCopyData(
             handle, bytes.map { CChar(truncatingIfNeeded: $0) }, Int32(bytes.count))
         try connection.require(queued == 1 && PQflush(handle) == 0)
@@ -103,6 +123,22 @@ extension PostgresConnection {
                 'statement_timeout', 'lock_timeout', 'transaction_timeout',
                 'idle_in_transaction_session_timeout', 'idle_session_timeout')
             """)
+    }
+
+    /// Connects for short queries. A commit waits for the server's disk, but for no replica.
+    convenience init(queries settings: PostgresSourceSettings, lockTimeout: String) throws {
+        try self.init(source: settings)
+        try run(
+            """
+            SET statement_timeout = '30s'; SET lock_timeout = '\(lockTimeout)';
+            SET synchronous_commit = local
+            """)
+    }
+
+    /// Runs a query that returns one JSON value. No row counts as `null`.
+    func decode<Value: Decodable>(_ sql: String, text parameters: String...) throws -> Value {
+        let json: String = try query(sql, parameters.map { Array($0.utf8) }).first?.first ?? "null"
+        return try JSONDecoder().decode(Value.self, from: Data(json.utf8))
     }
 
     /// Quotes text for a statement in a session with `standard_conforming_strings`.

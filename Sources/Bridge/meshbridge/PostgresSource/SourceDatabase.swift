@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import MeshBridgeCore
 
-/// A PostgreSQL source's SQL connection, as opposed to its replication connection. It reads the
-/// catalog, and holds the advisory lock that keeps other bridges on standby.
+/// A source's queries about its table, on a connection that other sources may use too.
 final class SourceDatabase {
     struct CurrentRow {
         let values: [ColumnValue]
@@ -18,22 +16,30 @@ final class SourceDatabase {
     let names: ReplicationNames
     private let mapping: Mapping
 
-    init(_ settings: PostgresSourceSettings, names: ReplicationNames, mapping: Mapping) throws {
-        (self.settings, self.names, self.mapping) = (settings, names, mapping)
-        connection = try PostgresConnection(source: settings)
-        try connection.run("SET statement_timeout = '30s'")
+    init(
+        _ connection: PostgresConnection, settings: PostgresSourceSettings, names: ReplicationNames,
+        mapping: Mapping
+    ) {
+        self.connection = connection
+        self.settings = settings
+        self.names = names
+        self.mapping = mapping
     }
 
     func requirements() throws -> SourceRequirements {
-        let rows = try connection.query(
+        let catalog: SourceCatalog = try connection.decode(
             CatalogQuery.source, text: settings.schema, settings.table, names.publication,
             names.slot)
-        return try SourceRequirements(Self.decode(rows), settings: settings, mapping: mapping)
+        return try SourceRequirements(catalog, settings: settings, mapping: mapping)
     }
 
     /// Reads the table's definition, after publishing the table if necessary.
     func prepare() throws -> RowMapper {
-        if let setup = try requirements().setup { try connection.run(setup) }
+        let requirements: SourceRequirements = try requirements()
+        guard let setup = requirements.setup else {
+            return RowMapper(requirements.table, settings: settings, mapping: mapping)
+        }
+        try connection.run(setup)
         return try mapper()
     }
 
@@ -41,9 +47,33 @@ final class SourceDatabase {
         guard try mapper().version == known.version else { throw SnapshotNeeded.definitionChanged }
     }
 
-    func slot() throws -> ReplicationSlot? {
-        let rows = try connection.query(CatalogQuery.slot, text: names.slot)
-        return rows.isEmpty ? nil : try Self.decode(rows) as ReplicationSlot
+    /// Throws if the database was restored to a time before the snapshot. PostgreSQL forgets the
+    /// outcome of a very old transaction, which is no sign of a restore.
+    func requireHistory(of view: SnapshotView) throws {
+        let sql = """
+            SELECT CASE WHEN $1::text::xid8 < pg_snapshot_xmax(pg_current_snapshot())
+              THEN coalesce(pg_xact_status($1::text::xid8), 'aborted') END
+            """
+        guard try connection.query(sql, text: "\(view.marker)") == [["aborted"]] else {
+            throw SnapshotNeeded.otherHistory
+        }
+    }
+
+    /// Waits up to a second for the table's writers, and returns the barrier's LSN once they end.
+    func pass(_ barrier: inout WriterBarrier) throws -> LSN? {
+        let sql = """
+            SELECT virtualtransaction FROM pg_locks JOIN pg_database d ON d.oid = database
+            WHERE datname = current_database() AND relation = ANY ($1::text[]::oid[])
+              AND granted AND mode IN ('RowExclusiveLock', 'AccessExclusiveLock')
+            """
+        let relations: [UInt8] = PostgresArray.text(barrier.relations) { "\($0)" }
+        for _ in 0..<50 {
+            let walEnd: LSN = try connection.decode("SELECT pg_current_wal_lsn() - '0/0'")
+            let writers: Set<String> = Set(try connection.query(sql, [relations]).joined())
+            if let start = barrier.observe(walEnd: walEnd, writers: writers) { return start }
+            if !writers.isEmpty { try connection.run("SELECT pg_sleep(0.02)") }
+        }
+        return nil
     }
 
     /// Whether some session waits for a lock that a server process holds.
@@ -87,7 +117,4 @@ final class SourceDatabase {
         RowMapper(try requirements().table, settings: settings, mapping: mapping)
     }
 
-    private static func decode<Value: Decodable>(_ rows: [[String]]) throws -> Value {
-        try JSONDecoder().decode(Value.self, from: Data(rows.joined().joined().utf8))
-    }
 }

@@ -2,7 +2,7 @@
 
 import MeshBridgeCore
 
-/// Copies a table as of a new replication slot, and yields the writes that bring the mesh in sync.
+/// Copies a table in one transaction, and yields the writes that bring the mesh in sync.
 final class TableSnapshot {
     /// Where the stream continues once the snapshot is in the mesh.
     let position: ReplicationCheckpoint.Position
@@ -14,27 +14,44 @@ final class TableSnapshot {
     private var rowsRead: UInt64 = 0
     private(set) var matches: FilterMatches = .wholeTable
 
-    init(_ database: SourceDatabase, inventory: RecordInventory, whileWaiting report: () -> Void)
-        throws
-    {
-        let (mapper, slot) = (try database.prepare(), database.names.slot)
-        let connection = try ReplicationConnection(database.settings)
-        if try database.slot() != nil {
-            try connection.run("DROP_REPLICATION_SLOT \(slot) WAIT", whileWaiting: report)
-        }
+    /// - Parameter start: the result of a `WriterBarrier` for `mapper`.
+    init(
+        _ database: SourceDatabase, mapper: RowMapper, inventory: RecordInventory,
+        turn: SnapshotTurn, start: LSN
+    ) throws {
+        let session: PostgresConnection = try turn.connect(database.settings)
+        let view: SnapshotView = try Self.begin(in: session, marking: database.connection)
+        let connection = ReplicationConnection(session)
         let columns = mapper.columns.map(\.quotedName).joined(separator: ", ")
-        let select = "SELECT \(columns) FROM \(mapper.table.reference)"
-        for command in [
-            "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ",
-            "CREATE_REPLICATION_SLOT \(slot) LOGICAL pgoutput USE_SNAPSHOT",
-            "COPY (\(select)) TO STDOUT",
-        ] { try connection.run(command, whileWaiting: report) }
+        try connection.run("COPY (SELECT \(columns) FROM \(mapper.table.reference)) TO STDOUT")
         // A table that was rewritten before COPY locked it looks empty to this transaction.
         try database.requireUnchanged(mapper)
-        guard let start = try database.slot()?.confirmed else { throw SnapshotNeeded.slotLost }
-        position = .init(server: connection.server, version: mapper.version, snapshot: start)
-        (self.database, self.mapper, self.inventory) = (database, mapper, inventory)
+        position = .init(
+            server: turn.server, slot: turn.sharedSlot, version: mapper.version, snapshot: start,
+            view: view)
+        self.database = database
+        self.mapper = mapper
+        self.inventory = inventory
         self.connection = connection
+    }
+
+    private static func begin(in session: PostgresConnection, marking other: PostgresConnection)
+        throws -> SnapshotView
+    {
+        // The first query fixes what the transaction sees.
+        try session.run("SET statement_timeout = 0")
+        try session.run("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SELECT")
+        try other.run("BEGIN")
+        let marker: UInt64 = try other.decode("SELECT pg_current_xact_id()")
+        try other.run("ROLLBACK")
+        return try session.decode(
+            """
+            SELECT json_build_object(
+              'xmax', pg_snapshot_xmax(s)::xid::text::bigint,
+              'inProgress', ARRAY(SELECT pg_snapshot_xip(s)::xid::text::bigint),
+              'end', pg_current_wal_insert_lsn() - '0/0', 'marker', \(marker))
+            FROM pg_current_snapshot() s
+            """)
     }
 
     var isReading: Bool { connection != nil }
@@ -78,6 +95,7 @@ final class TableSnapshot {
             Message(topic: topic, row: nil, record: $0)
         }
         guard removals.isEmpty else { return Received(messages: removals, waiting: 1) }
+        // This commit also flushes the WAL, so a crash cannot undo what the snapshot saw.
         try inventory.drop()
         return nil
     }

@@ -18,6 +18,7 @@ actor Bridge {
     private let mesh: MeshSession
     private let instance = UUID().uuidString
     private let monitors = MonitorList()
+    private let databases: SharedDatabases = SharedDatabases()
     private let reloads = AsyncStream.makeStream(
         of: Reload.self, bufferingPolicy: .bufferingNewest(16))
     private var settings: BridgeSettings
@@ -36,7 +37,7 @@ actor Bridge {
     func requestReload() { reloads.continuation.yield(Reload()) }
 
     func run() async throws {
-        startConnectors()
+        await startConnectors()
         try await withThrowingTaskGroup(of: Void.self) { group in
             if let (host, port) = settings.metrics {
                 let page = MetricsPage(monitors: monitors)
@@ -86,10 +87,11 @@ actor Bridge {
         settings = new
         reloadCount += 1
         for monitor in monitors.all { monitor.endPause() }
-        startConnectors()
+        await startConnectors()
     }
 
-    private func startConnectors() {
+    private func startConnectors() async {
+        await databases.configure(settings.sources)
         let info = ProcessInfo.processInfo
         let process = "\(info.hostName), process \(info.processIdentifier)"
         var all = monitors.all.filter { tasks[$0.name] != nil }
@@ -97,7 +99,7 @@ actor Bridge {
             let monitor = connector.monitor
             guard tasks[monitor.name] == nil else { continue }
             monitor.update { ($0.reported.instance, $0.reported.process) = (instance, process) }
-            tasks[monitor.name] = Task { try await connector.run() }
+            tasks[monitor.name] = Task { try await connector.run(databases: databases) }
             all.append(monitor)
         }
         monitors.all = all

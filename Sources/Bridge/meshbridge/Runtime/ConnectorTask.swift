@@ -20,7 +20,7 @@ struct ConnectorTask: Sendable {
     }
 
     /// Throws only on cancellation.
-    func run() async throws {
+    func run(databases: SharedDatabases) async throws {
         let reporter = StatusReporter(monitor: monitor, mesh: mesh)
         try await monitor.retrying { try await reporter.load() }
         // Clear any error from waiting for the mesh, so that the first status describes the target.
@@ -39,7 +39,9 @@ struct ConnectorTask: Sendable {
             }
             for source in settings.sources where source.name == monitor.name {
                 try await SourceRunner(
-                    makeSource(source, identity: identity, mesh: mesh, monitor: monitor),
+                    makeSource(
+                        source, identity: identity, mesh: mesh, monitor: monitor,
+                        databases: databases),
                     settings: source, identity: identity, mesh: mesh, monitor: monitor
                 ).run()
             }

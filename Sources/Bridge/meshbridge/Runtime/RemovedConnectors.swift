@@ -24,11 +24,17 @@ struct RemovedConnectors: Sendable {
         if let orphan = status.asRemovedSink { try await mesh.reportOrphanedTarget(orphan) }
         guard status.direction == .source, status.type == "postgres" else { return }
         let identity: BridgeIdentity = try await mesh.identify()
-        let slot: String = ReplicationNames.slot(of: status.connector, identity: identity)
+        let state = MirrorState(mesh: mesh, identity: identity, source: status.connector, ack: nil)
+        var advice = "drop the slot that pg_replication_slots shows as inactive"
+        if let position = try await state.load().checkpoint.position {
+            let slot: String =
+                position.slot ?? ReplicationNames.slot(of: status.connector, identity: identity)
+            advice = "run: SELECT pg_drop_replication_slot('\(slot)');"
+        }
         Log.warning(
             status.connector,
-            "the source was removed, but its replication slot remains and retains WAL; "
-                + "to drop it, run: SELECT pg_drop_replication_slot('\(slot)');")
+            "the source was removed; if no other source uses its replication slot, "
+                + "that retains WAL until you \(advice)")
     }
 
     private func retire(_ status: ConnectorStatus) async throws {
