@@ -5,6 +5,7 @@ package struct ConnectorKeys: Sendable {
     package static let defaultNamespace = "meshbridge"
     package static let statusPrefix = "status/"
     package static let controlPrefix = "control/"
+    package static let deadLetterPrefix: String = "dead/"
 
     private let bridge: String
     private let path: String
@@ -25,9 +26,11 @@ package struct ConnectorKeys: Sendable {
     package var controls: String { "\(Self.controlPrefix)\(path)/" }
     /// Holds a `ConnectorGap`, which describes the events or messages that the connector has lost.
     package var gap: String { controls + "gap" }
+    /// Holds the fencing token of the source that took the lock last.
+    package var fence: String { "fence/\(path)" }
     package var progress: String { "progress/\(path)/" }
     /// Followed by an id, holds a `DeadLetter`.
-    package var deadLetters: String { "dead/\(path)/" }
+    package var deadLetters: String { "\(Self.deadLetterPrefix)\(path)/" }
     /// Followed by a dead letter's id, holds a `DeadLetter.Request` as text.
     package var requests: String { "request/\(path)/" }
 
@@ -38,7 +41,9 @@ package struct ConnectorKeys: Sendable {
     }
 
     /// Holds one part of a dead letter's message.
-    package func payload(_ id: String, part: Int) -> String { "payload/\(path)/\(id)/\(part)" }
+    package func payload(_ id: String, part: Int) -> String { payloadPrefix(id) + "\(part)" }
+
+    package func payloadPrefix(_ id: String) -> String { "payload/\(path)/\(id)/" }
 }
 
 /// What a connector reports about itself, on every change of state and every 15 seconds.

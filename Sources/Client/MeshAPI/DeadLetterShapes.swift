@@ -5,6 +5,18 @@ package struct DeadLetter: Codable, Sendable {
     /// What an operator asks the connector to do with a dead letter.
     package enum Request: String, Sendable { case replay, discard }
 
+    package struct Record: Codable, Equatable, Sendable {
+        package let namespace: String
+        package let site: String?
+        package let key: String
+
+        package init(namespace: String, site: String?, key: String) {
+            self.namespace = namespace
+            self.site = site
+            self.key = key
+        }
+    }
+
     package var id: String
     /// The scope and key of an event, or the topic of a message.
     package var subject: String
@@ -16,6 +28,8 @@ package struct DeadLetter: Codable, Sendable {
     package var sequence: UInt64?
     /// True once the source has written a later message to the same record.
     package var superseded: Bool?
+    /// The record that the letter concerns, if known. `meshctl erase` finds the letter by it.
+    package var record: Record?
 
     package init(id: String, subject: String, reason: String, failedMs: UInt64, parts: Int) {
         self.id = id

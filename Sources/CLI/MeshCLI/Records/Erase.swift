@@ -38,7 +38,8 @@ struct Erase: AsyncParsableCommand {
 
     /// One erasure to sign.
     private struct Draft {
-        let selection: ErasureSelection
+        var keys: [String] = []
+        let prefixes: [String]
         let matches: ErasurePreview.Matches
         let before: UInt64
     }
@@ -55,6 +56,7 @@ struct Erase: AsyncParsableCommand {
     func run() async throws {
         let client = try connection.client()
         let drafts = try await preview(client)
+        let letterDrafts: [Draft] = try await previewLetters(of: drafts, client)
         if dryRun { return }
         guard yes || consent.isGiven || Console.isInteractive else {
             throw Failure("no terminal to confirm on; give --yes. Nothing was erased", code: 64)
@@ -64,8 +66,14 @@ struct Erase: AsyncParsableCommand {
         let root = try folder.root()
         let key = try folder.enrolKey(of: root)
         let erasures = try drafts.map { try sign($0, with: key, mesh: root.meshID) }
+        let letters = try letterDrafts.map { try sign($0, with: key, mesh: root.meshID) }
         if !yes || consent.isGiven {
             try consent.require(namespace, to: "erase these keys for good")
+        }
+        // The letters go first, so that the keys still match if the command has to be repeated.
+        for erasure in letters {
+            _ = try await client.erase(erasure.encoded)
+            Console.report("erasure \(erasure.id) accepted for dead letters in \(erasure.scope)")
         }
         for erasure in erasures {
             _ = try await client.erase(erasure.encoded)
@@ -75,7 +83,10 @@ struct Erase: AsyncParsableCommand {
         guard waiting.wait != nil else {
             return Console.report("to see which servers have erased, run: meshctl erasures")
         }
-        let ids = erasures.map(\.id)
+        try await awaitCompletion(of: (erasures + letters).map(\.id), client)
+    }
+
+    private func awaitCompletion(of ids: [String], _ client: NodeClient) async throws {
         var reports = try await ErasureReports(
             connection, keys: keys, skipsTicketCheck: waiting.knownOnly)
         let open = try await waiting.incomplete(of: ids, &reports)
@@ -141,8 +152,14 @@ struct Erase: AsyncParsableCommand {
                 namespace: namespace, site: site.name, keys: batch, prefix: prefix)
             let preview = try await client.previewErasure(of: selection)
             let before = try Self.time(checkedAgainst: preview.timeMs)
-            drafts += preview.scopes.map {
-                Draft(selection: selection, matches: $0, before: before)
+            drafts += try preview.scopes.map { matches in
+                // A server must not obtain a signature for something that was not selected.
+                guard let scope = Scope(matches.scope), scope.namespace == namespace,
+                    site.name.map({ scope.audience == .site($0) }) ?? true
+                else { throw Failure("the server's preview names an unexpected scope") }
+                return Draft(
+                    keys: batch ?? [], prefixes: prefix.map { [$0] } ?? [], matches: matches,
+                    before: before)
             }
             unmatched += preview.unmatched
         }
@@ -153,6 +170,19 @@ struct Erase: AsyncParsableCommand {
         }
         show(drafts.map(\.matches), unmatched: unmatched)
         return drafts
+    }
+
+    private func previewLetters(of drafts: [Draft], _ client: NodeClient) async throws -> [Draft] {
+        let search = DeadLetterSearch(
+            selection: ErasureSelection(
+                namespace: namespace, site: site.name, keys: targets, prefix: prefix),
+            scopes: drafts.compactMap { Scope($0.matches.scope) })
+        let (batches, count) = try await search.run(at: client)
+        if count > 0 { Console.report("dead letters that hold these keys: \(count)") }
+        let before: UInt64 = drafts.map(\.before).max() ?? 0
+        return batches.map {
+            Draft(prefixes: $0.prefixes, matches: $0.matches, before: min($0.latestMs, before))
+        }
     }
 
     private func abbreviated(_ names: [String], of count: Int) -> String {
@@ -194,10 +224,9 @@ struct Erase: AsyncParsableCommand {
     }
 
     private func sign(_ draft: Draft, with key: SigningKey, mesh: MeshID) throws -> Erasure {
-        // A server must not obtain a signature for something that was not selected.
-        guard let scope = Scope(draft.matches.scope), scope.namespace == namespace,
-            site.name.map({ scope.audience == .site($0) }) ?? true
-        else { throw Failure("the server's preview names an unexpected scope") }
+        guard let scope = Scope(draft.matches.scope) else {
+            throw Failure("the server's preview is malformed")
+        }
         // In the API, `places` are positions in logs, and `life` is a writer generation.
         let dots = try draft.matches.places.map { position in
             guard let node = Hex.decode(position.node).flatMap({ NodeID($0) }),
@@ -207,9 +236,11 @@ struct Erase: AsyncParsableCommand {
                 author: Author(node: node, generation: WriterGeneration(generation)),
                 sequence: position.sequence)
         }
-        let targets =
-            try prefix.map { [Erasure.Target(prefix: Array($0.utf8)[...], in: scope, mesh: mesh)] }
-            ?? Set((draft.selection.keys ?? []).map { try RecordKey($0) }).sorted().map {
+        let targets: [Erasure.Target] =
+            try draft.prefixes.map {
+                Erasure.Target(prefix: Array($0.utf8)[...], in: scope, mesh: mesh)
+            }
+            + Set(draft.keys.map { try RecordKey($0) }).sorted().map {
                 Erasure.Target(key: $0, in: scope, mesh: mesh)
             }
         do {
