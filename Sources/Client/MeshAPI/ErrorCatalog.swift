@@ -33,7 +33,7 @@ enum ErrorCatalog {
             400, "Bad request", meaning: "The content type is too long or not ASCII."),
         .badCondition: Entry(
             400, "Bad request",
-            meaning: "A write has two mutually exclusive conditions, or the route supports none."),
+            meaning: "Conditions are malformed or mutually exclusive, or the route supports none."),
         .badIfMatch: Entry(
             400, "Bad request", meaning: "`If-Match` must be `*` or a list of entity tags."),
         .badIfNoneMatch: Entry(
@@ -136,6 +136,9 @@ enum ErrorCatalog {
             meaning:
                 "The namespace's merge kind does not support this operation; `detail` names the kind."
         ),
+        .lockLost: Entry(
+            409, "Lock lost",
+            meaning: "Another writer has stored a higher number than the `Mesh-Fencing-Token`."),
         .counterFull: Entry(
             409, "Counter overflow",
             meaning: "The counter would leave its range of ±(2⁵³ − 1)."),

@@ -68,6 +68,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case exists
     /// The namespace's merge kind, such as register or counter, does not support the operation.
     case wrongMerge = "wrong_merge"
+    case lockLost = "lock_lost"
     case counterFull = "counter_full"
     /// A decrement could take a bounded counter below zero.
     case floor

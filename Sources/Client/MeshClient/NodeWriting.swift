@@ -33,6 +33,8 @@ extension NodeClient {
         public var retry: Bool = false
         /// Whether a batch may skip the puts that would not change their register.
         public var skipUnchanged: Bool = false
+        /// `NAMESPACE/KEY=NUMBER`. A batch or patch fails if that record holds a higher number.
+        package var fencingToken: String?
 
         /// Creates the default options.
         public init() {}
@@ -190,6 +192,7 @@ extension APICall {
             headers.append(("If-Match", tag == "*" ? tag : "\"\(tag.unquoted)\""))
         }
         if let origin = options.origin { headers.append(("Mesh-Origin", origin)) }
+        if let token = options.fencingToken { headers.append(("Mesh-Fencing-Token", token)) }
         if options.skipUnchanged { headers.append(("Prefer", WriteCounts.preference)) }
         if options.ifAbsent { headers.append(("If-None-Match", "*")) }
         if let name = options.idempotencyKey ?? defaultKey {

@@ -51,6 +51,7 @@ extension StoreError {
         case .notFields: .badFields
         case .missingIdempotencyKey: .idempotencyKeyNeeded
         case .amount: .badAmount
+        case .lockLost: .lockLost
         case .counterFull: .counterFull
         case .floor, .fenced(.floor): .floor
         case .outcomeUnknown: .outcomeUnknown

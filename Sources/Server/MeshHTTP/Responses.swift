@@ -11,6 +11,7 @@ extension FieldName {
     static let author = FieldName("Mesh-Author")
     static let cursor = FieldName("Mesh-Cursor")
     static let expires = FieldName("Mesh-Expires")
+    static let fencingToken: FieldName = FieldName("Mesh-Fencing-Token")
     static let numbers: FieldName = FieldName("Mesh-Numbers")
     static let release = FieldName("Mesh-Release")
     static let siblings = FieldName("Mesh-Siblings")

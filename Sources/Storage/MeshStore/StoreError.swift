@@ -28,6 +28,7 @@ package enum StoreError: Error, Hashable {
     /// A write-once key already exists.
     case exists(RecordKey)
     case idempotencyMismatch
+    case lockLost
     /// The namespace's merge kind does not support such a write.
     case wrongMerge(String)
     /// A write to a `fields` namespace is not a JSON object with valid field names.
@@ -94,6 +95,7 @@ extension StoreError {
         case .floor(let shortage): self = .floor(shortage)
         case .fenced(let reason): self = .fenced(reason)
         case .outcomeUnknown(let cause): self = .outcomeUnknown(cause)
+        case .lockLost: self = .lockLost
         case .generationEnded: self = .busy
         case .limit(let message): self = .limit(message)
         case .objection(let message): self = .schemaViolation(message)
@@ -127,6 +129,7 @@ extension StoreError: CustomStringConvertible {
         case .preconditionFailed(let current):
             "the key's current version is \(current ?? "none"), which does not match the condition"
         case .exists(let key): "'\(key)' already exists, and the namespace is write-once"
+        case .lockLost: "another writer has taken over, with a higher fencing token"
         case .idempotencyMismatch: "the idempotency key was already used for a different request"
         case .wrongMerge(let message), .notFields(let message), .amount(let message),
             .counterFull(let message), .limit(let message), .schemaViolation(let message):

@@ -39,6 +39,7 @@ WITHOUT_CALL = {
 OMITTED = {
     r".* (get|get_file|list|query) option If-(None-)?Match": "The clients keep no cache to validate.",
     r".* option Last-Event-ID": "It is how EventSource resumes. The clients resume by themselves.",
+    r".* option Mesh-Fencing-Token": "It serves connectors that hold a lock at another system.",
     r".* (get option (siblings|after)|get_file option upload)": "The clients only count siblings; HTTP reads them.",
     r".* get_file option (If-)?Range": "The call fetches a whole file. Python has no call for a part of one.",
     r".* list (option limit|member next)": "The call reads all pages.",

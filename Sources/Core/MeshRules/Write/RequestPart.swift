@@ -18,6 +18,7 @@ final class RequestPart: Sendable {
     let requestWriteCount: Int
     let identity: RequestIdentity?
     let requiredAuthor: Author?
+    let fencingToken: FencingToken?
     let isDryRun: Bool
     let isRetry: Bool
     let skipsUnchanged: Bool
@@ -34,6 +35,7 @@ final class RequestPart: Sendable {
         (identity, requiredAuthor, origin) = (
             request.identity, request.requiredAuthor, request.origin
         )
+        fencingToken = request.fencingToken
         isRetry = request.isRetry
         skipsUnchanged = request.skipsUnchanged
         guard let requestID = request.identity?.id else {

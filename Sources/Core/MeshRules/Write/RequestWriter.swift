@@ -43,6 +43,7 @@ struct RequestWriter {
     }
 
     static func addReads(of parts: [RequestPart], at node: NodeID, to reads: inout ReadSet) {
+        if let token = parts.first?.fencingToken { reads.keys.insert(token.record) }
         for part in parts {
             reads.keys.reserveCapacity(reads.keys.count + part.writes.count + 1)
             for index in part.writes.indices {
@@ -74,6 +75,7 @@ struct RequestWriter {
         else {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWritesMax) writes")
         }
+        if first.fencingToken?.isSuperseded(in: work) == true { throw .lockLost }
         // To make a refusal final, this server may have promised never to apply the request.
         try replays.checkFence(of: parts, in: work)
         var plans: [PartPlan]

@@ -32,6 +32,8 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     case outcomeUnknown(UnknownOutcome)
     /// The writer generation that the request requires has ended.
     case generationEnded
+    /// A higher number has superseded the request's `FencingToken`.
+    case lockLost
     case limit(String)
     /// The value violates its schema. See `WriteRequest.Part.validationError`.
     case objection(String)

@@ -135,6 +135,7 @@ package struct WriteRequest: Sendable {
     /// If set, the request is refused unless this server still writes as this author. That puts the
     /// records in the same log as earlier ones, as the chunks of a file require.
     package var requiredAuthor: Author?
+    package var fencingToken: FencingToken?
     /// Whether to validate without writing. Only writes that were applied before get receipts.
     package var isDryRun: Bool = false
     /// Whether a put needs no record if the register has its value already. See `UnchangedPuts`.

@@ -113,6 +113,8 @@ public struct MeshWriteOptions: Sendable {
     public var isRetry: Bool = false
     /// Whether a batch may skip the puts that would not change their register.
     package var skipsUnchanged: Bool = false
+    /// `NAMESPACE/KEY=NUMBER`. The write is refused if that record holds a higher number.
+    package var fencingToken: String?
 
     /// Creates options.
     public init(

@@ -59,6 +59,7 @@ package struct RecordWriter: Sendable {
         try schemas.validate(&part)
         var request = WriteRequest(part)
         request.isRetry = options.isRetry
+        request.fencingToken = try options.fencingToken.map { try fencingToken($0, of: access) }
         try options.requireKey(for: [write])
         request.origin = try Self.origin(options, of: request, by: access)
         if let key = options.idempotencyKey {
@@ -111,6 +112,7 @@ package struct RecordWriter: Sendable {
         var request = WriteRequest(first, Array(parts.dropFirst()))
         request.skipsUnchanged = options.skipsUnchanged
         request.isRetry = options.isRetry
+        request.fencingToken = try options.fencingToken.map { try fencingToken($0, of: access) }
         try options.requireKey(for: writes)
         request.origin = try Self.origin(options, of: request, by: access)
         if let key = options.idempotencyKey {
@@ -281,6 +283,18 @@ package struct RecordWriter: Sendable {
                 in: namespace, policy: ScopeResolver(store: store).policy(of: namespace))
         }
         part.writes.append(write)
+    }
+
+    private func fencingToken(_ text: String, of access: Access) throws -> FencingToken {
+        guard let slash = text.firstIndex(of: "/"), let equals = text.lastIndex(of: "="),
+            slash < equals, let number = UInt64(text[equals...].dropFirst())
+        else { throw MeshError(.badCondition, "a fencing token must be NAMESPACE/KEY=NUMBER") }
+        let namespace = String(text[..<slash])
+        let key = try RecordKey(String(text[slash..<equals].dropFirst()))
+        // A refusal reveals something about the record's value.
+        try access.requireReading(namespace, key.utf8)
+        let scope: Scope = try ScopeResolver(store: store).scope(of: namespace, site: nil)
+        return FencingToken(number, in: KeyName(scope: scope, key: key))
     }
 
     private static func denied(_ namespace: String) -> MeshError {

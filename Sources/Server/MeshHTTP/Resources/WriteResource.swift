@@ -44,7 +44,8 @@ final class WriteResource: Sendable {
         guard type.prefix(while: { $0 != ";" && $0 != " " }).lowercased() == wanted else {
             throw Problem(.patchTypeRefused, "a patch must have the type \(wanted), not '\(type)'")
         }
-        return try write(.patch(call.request.body), call)
+        return try write(
+            .patch(call.request.body), call, fencingToken: call.request.headers[.fencingToken])
     }
 
     func increment(_ call: Call) throws -> HandlerResult {
@@ -105,6 +106,7 @@ final class WriteResource: Sendable {
         var options = try MeshWriteOptions(call)
         options.site = batch.site ?? options.site
         options.skipsUnchanged = skipsUnchanged
+        options.fencingToken = call.request.headers[.fencingToken]
         let prepared = try writer.prepare(
             batch: batch.writes, content: call.request.body, options, as: call.access)
         let isOverridden: Bool = call.site != nil && call.site != options.site
@@ -115,9 +117,13 @@ final class WriteResource: Sendable {
         return (prepared, batch.writes.contains { $0.series != nil }, warning)
     }
 
-    private func write(_ operation: MeshWrite.Operation, _ call: Call) throws -> HandlerResult {
-        let prepared = try writer.prepare(
-            try parse(operation, call), try MeshWriteOptions(call), as: call.access)
+    private func write(_ operation: MeshWrite.Operation, _ call: Call, fencingToken: String? = nil)
+        throws -> HandlerResult
+    {
+        let write: MeshWrite = try parse(operation, call)
+        var options = try MeshWriteOptions(call)
+        options.fencingToken = fencingToken
+        let prepared = try writer.prepare(write, options, as: call.access)
         return submit(prepared, respond: try responder(to: call))
     }
 
@@ -254,7 +260,7 @@ extension WriteResource {
             .PATCH, "/v1/records/\(.namespace)/\(rest: .key)",
             summary: "Update some fields of an object in a `fields` namespace.",
             permission: .authenticated, placement: .site,
-            parameters: keyParameters + [idempotencyKey, origin, .ttl],
+            parameters: keyParameters + [idempotencyKey, origin, fencingToken, .ttl],
             body: RequestBody(
                 content: ["application/merge-patch+json": RecordSchemas.fields], limit: .record),
             responses: [written(200, "The patch was applied."), pending],
@@ -277,7 +283,7 @@ extension WriteResource {
             summary: "Apply several writes of one site atomically, in one or more namespaces.",
             permission: .authenticated, placement: .site, traits: [.siteInBody, .conditionsInBody],
             parameters: [
-                .site, .ack, .wait, idempotencyKey, retry, origin,
+                .site, .ack, .wait, idempotencyKey, retry, origin, fencingToken,
                 .header(
                     "Prefer",
                     """
@@ -301,7 +307,7 @@ extension WriteResource {
             summary: "Check a batch without writing it. It fails as the batch would now.",
             permission: .authenticated, placement: .site,
             traits: [.siteInBody, .conditionsInBody, .unaudited],
-            parameters: [.site, .ack, .wait, idempotencyKey, origin],
+            parameters: [.site, .ack, .wait, idempotencyKey, origin, fencingToken],
             body: .json(RecordSchemas.batch, limit: .batch),
             responses: [.status(204, "The batch would be accepted.")],
             handler: .inline { try $0.writes.dryRun($1) }),
@@ -325,6 +331,10 @@ extension WriteResource {
     private static let origin: Parameter = .header(
         "Mesh-Origin", "Marks the write in the change feed.", schema: .string(matching: Syntax.name)
     )
+    private static let fencingToken: Parameter = .header(
+        "Mesh-Fencing-Token",
+        "`NAMESPACE/KEY=NUMBER`: refuse the write if that record holds a higher number.",
+        schema: .string(matching: "\(Syntax.namespace)(/\(Syntax.name)){1,4}=[0-9]{1,19}"))
     private static let retry: Parameter = .header(
         "Mesh-Retry",
         "`true` if an earlier attempt got no definite response. A refusal then rules out that attempt too. It needs an `Idempotency-Key`.",

@@ -58,7 +58,7 @@ extension StoreError {
         switch self {
         case .preconditionFailed, .exists, .notGranted, .unknownNamespace, .revoked, .limit,
             .idempotencyMismatch, .wrongMerge, .notFields, .missingIdempotencyKey, .amount,
-            .counterFull, .floor,
+            .counterFull, .floor, .lockLost,
             .fenced, .outcomeUnknown, .diskFull, .busy, .leaving:
             true
         default: false

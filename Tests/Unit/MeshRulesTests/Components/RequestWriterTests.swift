@@ -43,6 +43,24 @@ private let scope: Scope = RulesFixture.registers
         #expect(throws: WriteRefusal.notGranted(foreign)) { try fixture.write(request) }
     }
 
+    @Test func `refuses only a fencing token that is below the stored number`() throws {
+        var fixture = try RulesFixture()
+        func write(token: UInt64) throws {
+            var request = WriteRequest(
+                scope: scope, writes: [try RulesFixture.put("a", "\(token)")])
+            let record = KeyName(scope: scope, key: try RecordKey("lock"))
+            request.fencingToken = FencingToken(token, in: record)
+            try fixture.write(request)
+        }
+        try write(token: 9)
+        try fixture.ingest(
+            fixture.neighbour.message(scope, [try fixture.neighbour.record("lock", "10")]))
+        try write(token: 11)
+        try write(token: 10)
+        #expect(throws: WriteRefusal.lockLost) { try write(token: 9) }
+        #expect(try fixture.values("a") == ["10"])
+    }
+
     @Test func `supersedes the version of a neighbour`() throws {
         var fixture = try RulesFixture()
         try fixture.ingest(
