@@ -45,10 +45,16 @@ extension CheckpointingSink {
 }
 
 protocol Source: Connector {
+    /// Whether `open` has taken a lock that keeps other bridges on standby.
+    var holdsLock: Bool { get async }
     /// Waits up to a second for messages.
     func receive() async throws -> Received
     /// Tells the broker that the messages of the last `receive` are stored.
     func acknowledge() async throws
+}
+
+extension Source {
+    var holdsLock: Bool { self is any RowSource }
 }
 
 /// A source of table rows. It stores its own position, so its writes need no individual

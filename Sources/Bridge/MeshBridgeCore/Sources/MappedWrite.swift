@@ -45,7 +45,7 @@ extension Problem {
     /// Whether the request itself is at fault, so that a retry would get the same response.
     package var refusesRequest: Bool {
         switch ErrorCode(rawValue: code) {
-        case .unauthorised, .revoked, .hostRefused, .tooSlow: false
+        case .unauthorised, .revoked, .hostRefused, .tooSlow, .lockLost: false
         // A response without a Holdfast error code came from a proxy.
         case nil: status == 413
         default: (400..<500).contains(status) && status != 429

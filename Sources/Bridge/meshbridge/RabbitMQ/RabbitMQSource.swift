@@ -27,6 +27,8 @@ actor RabbitMQSource: RelockingSource {
         topology = RabbitMQTopology(settings, client: client)
     }
 
+    var holdsLock: Bool { topology.holdsLock }
+
     func check() throws { try RabbitMQPermissions(settings).checkConsumer(of: queue) }
     func open() throws { connection = try topology.connect() }
     func close() { (connection, depth, isConsuming, prefetched) = (nil, nil, false, []) }

@@ -14,6 +14,8 @@ struct RabbitMQTopology {
     private var hasWarned = false
     private var hasSeenQueue = false
     private var boundAt = ContinuousClock.now
+    /// False if the user may not declare the lock.
+    private(set) var holdsLock: Bool = false
     /// A data loss message, set when the queue was deleted. The connector reports and clears it.
     var gap: String?
 
@@ -51,6 +53,7 @@ struct RabbitMQTopology {
             try connection.declareQueue(
                 name, isExclusive: true, arguments: ["x-queue-type": .text("classic")])
         }
+        holdsLock = refusal == nil
         guard let refusal else { return }
         if refusal.code == AMQP_RESOURCE_LOCKED { throw Standby() }
         if !hasWarned { Log.warning(client, "running without a lock for a standby: \(refusal)") }

@@ -73,8 +73,8 @@ struct IntakeDriver {
         try await settleRows(received.messages, connection: connection)
     }
 
-    /// Replays or discards dead letters on request. A failure only sets a warning, because it is no
-    /// reason to reconnect or to delay messages.
+    /// Replays or discards dead letters on request. Unless the lock is lost, a failure only sets a
+    /// warning, because it is no reason to reconnect or to delay messages.
     func serveRequests() async throws {
         guard await letters.isDue else { return }
         do {
@@ -83,6 +83,8 @@ struct IntakeDriver {
             monitor.setWarning("letter_requests", nil)
         } catch {
             try Task.checkCancellation()
+            writer.fence.observe(error)
+            try writer.fence.requireCurrent()
             monitor.setWarning("letter_requests", "cannot serve dead letters: \(describe(error))")
         }
     }

@@ -13,6 +13,7 @@ struct MessageWriter: Sendable {
 
     let mesh: MeshSession
     let monitor: Monitor
+    let fence: SourceFence
     let source: String
     let origin: String
     let ack: String?
@@ -47,7 +48,10 @@ struct MessageWriter: Sendable {
                 // Halving isolates a refused write, and also fits a request to the server's limits.
                 stack += [request.dropFirst(request.count / 2), request.prefix(request.count / 2)]
             }
-        } catch { report.failure = error }
+        } catch {
+            fence.observe(error)
+            report.failure = error
+        }
         return report
     }
 
@@ -95,6 +99,7 @@ struct MessageWriter: Sendable {
         var options = NodeClient.WriteOptions()
         (options.site, options.origin) = (writes.first?.site, origin)
         (options.ack, options.wait, options.idempotencyKey) = (ack, MeshSession.ackWait, requestKey)
+        options.fencingToken = fence.token
         var batch = BatchRequest(namespace: writes.first?.namespace, writes: [])
         for write in writes {
             var operation: BatchWrite

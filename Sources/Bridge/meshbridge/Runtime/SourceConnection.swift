@@ -20,11 +20,13 @@ final class SourceConnection: Sendable {
     }
 
     private let source: any Source
+    private let fence: SourceFence
     private let usesLock: Bool
     private let state = Mutex(State())
 
-    init(_ source: any Source) {
+    init(_ source: any Source, fence: SourceFence) {
         self.source = source
+        self.fence = fence
         usesLock = source is any RowSource || source is any RelockingSource
     }
 
@@ -44,6 +46,7 @@ final class SourceConnection: Sendable {
     /// be writing newer values.
     func requireLock() async throws {
         try Task.checkCancellation()
+        try fence.requireCurrent()
         while usesLock {
             let current = state.withLock { $0 }
             if current.isClosed, let error = current.loss { throw error }

@@ -35,8 +35,9 @@ struct SourceRunner: Sendable {
     }
 
     func run() async throws {
+        let fence = SourceFence(mesh: mesh, key: monitor.keys.fence)
         let writer = MessageWriter(
-            mesh: mesh, monitor: monitor, source: settings.name,
+            mesh: mesh, monitor: monitor, fence: fence, source: settings.name,
             origin: mapper.identity.origin(of: settings.name),
             ack: settings.ack, writesRows: mapper.readsRows)
         var driver = IntakeDriver(
@@ -47,9 +48,10 @@ struct SourceRunner: Sendable {
             try await letters.load()
             do {
                 try await source.open()
+                try await fence.claim(for: source)
                 try await rows?.load()
                 monitor.markConnected()
-                try await consume(with: &driver)
+                try await consume(SourceConnection(source, fence: fence), with: &driver)
             } catch {
                 await source.close()
                 throw error
@@ -57,8 +59,7 @@ struct SourceRunner: Sendable {
         }
     }
 
-    private func consume(with driver: inout IntakeDriver) async throws {
-        let connection = SourceConnection(source)
+    private func consume(_ connection: SourceConnection, with driver: inout IntakeDriver) async throws {
         var behindSince: ContinuousClock.Instant?
         while true {
             try Task.checkCancellation()

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshClient
+import Synchronization
+
+/// Holds a source's fencing token, by which the servers refuse its writes once a standby has taken
+/// over. Checking the lock is not enough, because the process can be frozen after any check.
+final class SourceFence: Sendable {
+    private let mesh: MeshSession
+    private let key: String
+    private let state: Mutex<(token: String?, refusal: Problem?)> = Mutex((nil, nil))
+
+    init(mesh: MeshSession, key: String) {
+        self.mesh = mesh
+        self.key = key
+    }
+
+    /// Nil if the source has no lock.
+    var token: String? { state.withLock { $0.token } }
+
+    /// Supersedes the tokens of the lock's earlier holders. The source must not have received yet.
+    func claim(for source: any Source) async throws {
+        state.withLock { $0 = (nil, nil) }
+        guard await source.holdsLock else { return }
+        let body: [UInt8] = try await mesh.value(key)?.body ?? []
+        let previous: UInt64 = UInt64(String(decoding: body, as: UTF8.self)) ?? 0
+        // The clock keeps the numbers rising if this server lacks the latest one.
+        let number: UInt64 = max(previous &+ 1, WallClock.milliseconds)
+        try await mesh.write([.put(key, String(number).utf8, type: "text/plain")])
+        state.withLock { $0.token = "\(mesh.namespace)/\(key)=\(number)" }
+    }
+
+    /// Remembers an error that says that the token is superseded.
+    func observe(_ error: any Error) {
+        guard let problem = error as? Problem, problem.code == ErrorCode.lockLost.rawValue else {
+            return
+        }
+        state.withLock { $0.refusal = problem }
+    }
+
+    func requireCurrent() throws {
+        if let refusal = state.withLock({ $0.refusal }) { throw refusal }
+    }
+}
