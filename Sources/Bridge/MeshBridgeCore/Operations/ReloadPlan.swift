@@ -42,12 +42,9 @@ extension ConnectorStatus {
 }
 
 extension BridgeSettings {
-    /// Whether `status` belongs to a connector that these settings no longer contain. It is false
-    /// while another process with the same bridge name still runs that connector.
-    package func hasRemoved(_ status: ConnectorStatus, instance: String, nowMs: UInt64) -> Bool {
-        let hasEnded =
-            status.instance == instance || status.state == .stopped || status.isStale(nowMs: nowMs)
-        return status.bridge == name && definitions[status.connector] == nil && hasEnded
+    /// Whether `status` belongs to a connector that these settings no longer contain.
+    package func hasRemoved(_ status: ConnectorStatus) -> Bool {
+        status.bridge == name && definitions[status.connector] == nil
     }
 
     /// The sources whose writes a sink skips, because they read from the sink's own broker.

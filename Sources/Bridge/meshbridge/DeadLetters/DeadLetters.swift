@@ -65,7 +65,6 @@ actor DeadLetters<Payload: Codable & Sendable> {
             let hasActivePeer: Bool = siteConnectors.contains {
                 $0.name == own.name && $0.instance != own.instance && $0.secondary != true
                     && [.running, .retrying].contains($0.state)
-                    && !$0.isStale(nowMs: WallClock.milliseconds)
             }
             if hasActivePeer { return }
         }

@@ -25,8 +25,7 @@ actor Bridge {
     private var tasks: [String: Task<Void, any Error>] = [:]
     private var controlRecords: [String: Data] = [:]
     private var lastResponse: ConnectorRequest.Answer?
-    private var reloadCount: Int = 0
-    private var reviewedReloadCount: Int?
+    private var removalReview: Task<Void, Never>?
 
     init(_ settings: BridgeSettings, path: String, mesh: MeshSession) {
         self.settings = settings
@@ -38,6 +37,7 @@ actor Bridge {
 
     func run() async throws {
         await startConnectors()
+        reviewRemovals(retiring: false)
         try await withThrowingTaskGroup(of: Void.self) { group in
             if let (host, port) = settings.metrics {
                 let page = MetricsPage(monitors: monitors)
@@ -85,7 +85,7 @@ actor Bridge {
         await stopConnectors(except: plan.unchanged)
         if plan.changesServers || !session.hasToken(of: mesh) { mesh.adopt(session) }
         settings = new
-        reloadCount += 1
+        reviewRemovals(retiring: true)
         for monitor in monitors.all { monitor.endPause() }
         await startConnectors()
     }
@@ -106,6 +106,7 @@ actor Bridge {
     }
 
     private func stopConnectors(except unchanged: Set<String>) async {
+        removalReview?.cancel()
         let ending = tasks.filter { !unchanged.contains($0.key) }
         for task in ending.values { task.cancel() }
         for (name, task) in ending {
@@ -115,15 +116,22 @@ actor Bridge {
     }
 
     private func poll() async {
+        await repeating("serve requests") {
+            try await fetchControls()
+            return true
+        }
+    }
+
+    /// Repeats `work` while it returns true or fails, and logs each new failure.
+    private func repeating(_ purpose: String, _ work: () async throws -> Bool) async {
         var failure: String?
         repeat {
             do {
-                try await fetchControls()
-                try await reviewRemovals()
+                guard try await work() else { return }
                 failure = nil
             } catch {
                 if !Task.isCancelled, failure != describe(error) {
-                    Log.warning(settings.name, "cannot serve requests: \(describe(error))")
+                    Log.warning(settings.name, "cannot \(purpose): \(describe(error))")
                 }
                 failure = describe(error)
             }
@@ -145,11 +153,13 @@ actor Bridge {
     }
 
     /// Looks for connectors that are no longer configured, at the start and after each reload.
-    private func reviewRemovals() async throws {
-        let count: Int = reloadCount
-        guard count != reviewedReloadCount else { return }
-        try await RemovedConnectors(settings: settings, instance: instance, mesh: mesh)
-            .review(retiring: count > 0)  // Only a reload deletes their leftover records.
-        reviewedReloadCount = count
+    private func reviewRemovals(retiring: Bool) {
+        let removed = RemovedConnectors(settings: settings, instance: instance, mesh: mesh)
+        removalReview = Task {
+            await repeating("review removed connectors") {
+                try await removed.review(retiring: retiring)
+                return false
+            }
+        }
     }
 }

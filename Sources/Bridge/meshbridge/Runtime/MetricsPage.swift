@@ -94,8 +94,8 @@ struct MetricsPage: RequestHandler {
     }
 
     private static func problems(_ reading: Monitor.Reading) -> [Metric.Sample] {
-        let kinds = reading.status.problems(among: reading.site, nowMs: WallClock.milliseconds)
-            .map(\.kind)
+        // `site` has only live connectors. At time 0, none of their timestamps looks stale.
+        let kinds = reading.status.problems(among: reading.site, nowMs: 0).map(\.kind)
         // A process that serves its metrics is neither stopped nor stale.
         return ConnectorProblem.Kind.allCases.filter { $0 != .stopped && $0 != .stale }.map {
             .init(kinds.contains($0) ? 1 : 0, ("kind", $0.rawValue))

@@ -15,7 +15,7 @@ final class Monitor: Sendable {
         var condition: ConnectorCondition
         var events: UInt64 = 0
         var failures: UInt64 = 0
-        /// The statuses of the site's connectors. Only a standby reads them all.
+        /// The statuses of the site's live connectors. Only a standby reads them all.
         var site: [ConnectorStatus] = []
         /// Why the change feed omits some sites, if a shard of the centre is unavailable.
         fileprivate var missingShardReason: String?

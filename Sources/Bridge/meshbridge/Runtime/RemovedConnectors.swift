@@ -13,8 +13,27 @@ struct RemovedConnectors: Sendable {
     ///
     /// - Parameter retiring: whether to delete the records that no operator needs any more.
     func review(retiring: Bool) async throws {
-        for status in try await mesh.statuses(under: ConnectorKeys.statusPrefix)
-        where settings.hasRemoved(status, instance: instance, nowMs: WallClock.milliseconds) {
+        var removed: [ConnectorStatus] = try await statuses()
+        let endedCount: Int = removed.partition { $0.instance != instance && $0.state != .stopped }
+        try await cleanUp(Array(removed[..<endedCount]), retiring: retiring)
+        // Another process of this name may still run the rest. Its clock may be wrong, so only a
+        // status that stays unchanged proves that it has ended. Polling notices an outage of the
+        // mesh, which silences a live process too.
+        var silent: [ConnectorStatus] = Array(removed[endedCount...])
+        let deadline: ContinuousClock.Instant = .now + StatusWatch.silenceMax
+        while !silent.isEmpty, .now < deadline {
+            try await Task.sleep(for: StatusClaim.reportInterval)
+            silent = try await statuses().filter(silent.contains)
+        }
+        try await cleanUp(silent, retiring: retiring)
+    }
+
+    private func statuses() async throws -> [ConnectorStatus] {
+        try await mesh.statuses(under: ConnectorKeys.statusPrefix).filter(settings.hasRemoved)
+    }
+
+    private func cleanUp(_ statuses: [ConnectorStatus], retiring: Bool) async throws {
+        for status in statuses {
             if status.secondary != true { try await reportLeftovers(of: status) }
             if retiring, status.deadLetters == 0, status.gap == nil { try await retire(status) }
         }

@@ -18,6 +18,7 @@ actor StatusReporter {
     private let mesh: MeshSession
     private let started = ContinuousClock.now
     private var nextRead = ContinuousClock.now
+    private var watch: StatusWatch = StatusWatch()
     private var claim: StatusClaim  // Decides which status record to write, and when.
 
     init(monitor: Monitor, mesh: MeshSession) {
@@ -93,7 +94,7 @@ actor StatusReporter {
         if let duplicate, before.reported.duplicate == nil {
             Log.warning(monitor.name, "a second bridge of this name is running: \(duplicate)")
         }
-        monitor.setSite(siteStatuses)
+        monitor.setSite(watch.live(among: siteStatuses, now: .now - started))
         monitor.setWarning("requests", controls.unreadable.map { "cannot read the record \($0)" })
         monitor.update { condition in
             condition.reported.duplicate = duplicate
