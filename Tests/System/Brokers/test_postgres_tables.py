@@ -23,15 +23,29 @@ SAMPLES = {
     "integer": ('"450"', 450, ["4.5", "3000000000", '""']),
     "bigint": ("9223372036854775807", 2**63 - 1, ["9223372036854775808"]),
     "numeric": ("0.12345678901234567890123", Decimal("0.12345678901234567890123"), ['"NaN"', '"4,50"']),
-    "numeric(4,2)": ("99.990", Decimal("99.99"), ["4.505", "100"]),
-    "double precision": ("0.1", 0.1, ["9007199254740993"]),
+    "numeric(4,2)": ("99.990", Decimal("99.99"), ["99.995", "100"]),
+    "double precision": ("0.1", 0.1, ["1e309"]),
     "date": ('"2024-02-29"', date(2024, 2, 29), ['"today"', '"01/02/2024"', '"2024-02-29T10:00:00Z"']),
     "timestamptz": (
         '"2026-03-01T12:00:00.000001+01:00"',
         datetime(2026, 3, 1, 11, 0, 0, 1, UTC),
-        ['"2026-03-01T12:00:00"', '"2026-03-01T12:00:00.0000005Z"'],
+        ['"2026-03-01T12:00:00"'],
     ),
     "uuid": (f'"{UUID(int=255)}"', UUID(int=255), ["255"]),
+}
+# Values at the edges of rounding. PostgreSQL decides what becomes of each.
+EDGES = {
+    "numeric(4,2)": ["3.3000000000000003", "4.505", "-4.505", "99.99499", "-99.995", "9.999", "1e-30", "99995e-3"],
+    "numeric(2,2)": ["0", "0.994", "0.995", "0.0999", "1"],
+    "numeric(1,0)": ["0.5", "9.49", "9.5"],
+    "double precision": ["9007199254740993", "0.10000000000000001", "3e-324", "2e-324", "0e-400", "1.8e308"],
+    "integer": ["4", "4.5"],
+    "timestamptz": [
+        "2026-03-01T12:00:00.1234567+01:00",
+        "2026-03-01T12:00:00.0000005Z",
+        "2026-12-31T23:59:59.999999999Z",
+        *(f"2026-03-01T12:00:00.{'7' * digits}Z" for digits in (64, 200)),
+    ],
 }
 
 
@@ -64,7 +78,7 @@ class TableTests(PostgresFixture, unittest.TestCase):
     def refused_keys(self, count):
         return {letter["subject"].partition("/")[2] for letter in self.dead_letters("out", count)}
 
-    def test_typed_columns_hold_values_exactly_or_refuse_them(self):
+    def test_typed_columns_hold_values_or_refuse_them(self):
         orders = self.namespace(self.name, "log")
         columns, expected, misfits = {}, [], set()
         for number, (kind, (fitting, read, others)) in enumerate(SAMPLES.items()):
@@ -77,6 +91,25 @@ class TableTests(PostgresFixture, unittest.TestCase):
         self.assert_becomes(lambda: self.rows(", ".join(columns)), expected)
         self.assertEqual(self.refused_keys(len(misfits)), misfits)
         self.assertEqual(bridge.check().returncode, 0)
+
+    def test_typed_columns_round_as_postgresql_does(self):
+        orders = self.namespace(self.name, "log")
+        columns, expected, misfits = {}, {}, set()
+        for number, (kind, texts) in enumerate(EDGES.items()):
+            columns[f"c{number}"] = kind
+            for index, text in enumerate(texts):
+                key = f"{number}-{index}"
+                self.put(orders, key, {f"c{number}": text})
+                try:
+                    [(expected[key],)] = self.sql(f"SELECT '{text}'::{kind}::text")
+                except psycopg.DataError:
+                    misfits.add(key)
+        self.start_sinks(out=self.sink(orders) | {"columns": columns})
+        self.assert_becomes(lambda: dict(self.rows(f"key, concat({', '.join(columns)})")), expected)
+        self.assertEqual(self.refused_keys(len(misfits)), misfits)
+        # The bridge must refuse them itself, because PostgreSQL's error would stop the filling of a new column.
+        for letter in self.dead_letters("out", len(misfits)):
+            self.assertIn("does not fit", letter["reason"])
 
     def test_added_column_is_filled_from_the_stored_rows(self):
         orders = self.namespace(self.name, "log")

@@ -3,15 +3,15 @@
 import MeshBridgeCore
 import Testing
 
-/// The PostgreSQL sink can copy JSON fields into typed columns, and must never round them.
-/// `input(for:)` returns the text to store, or nil if the column cannot hold the value exactly.
+/// The PostgreSQL sink can copy JSON fields into typed columns.
+/// `input(for:)` returns the text to store, or nil if the column cannot hold the value.
 @Suite struct ColumnTypeTests {
-    @Test func `a number is accepted only if the column holds it without loss`() {
+    @Test func `a number is accepted if it is in range after rounding, but no integer is rounded`() {
         let price = ColumnType.fixed(precision: 3, scale: 2)
-        // Try -11 to 11 in steps of 0.025, in exponent notation and with trailing zeros.
-        for thousandths in stride(from: -11_000, through: 11_000, by: 25) {
+        // Try -11 to 11 in steps of 0.005, in exponent notation and with trailing zeros.
+        for thousandths in stride(from: -11_000, through: 11_000, by: 5) {
             let integer: String? = thousandths % 1000 == 0 ? String(thousandths / 1000) : nil
-            let fits: Bool = thousandths % 10 == 0 && abs(thousandths) < 10_000
+            let fits: Bool = abs(thousandths) < 9995
             for text in ["\(thousandths)e-3", "\(Double(thousandths) / 1000)00"] {
                 #expect(ColumnType.integer.input(for: text) == integer)
                 #expect((price.input(for: text) != nil) == fits)

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// A PostgreSQL type, and the values that it holds exactly.
+/// A PostgreSQL type, and the values that it accepts. PostgreSQL does the rounding.
 ///
-/// PostgreSQL's own casts round numbers and times, and accept words such as `today`.
+/// PostgreSQL alone would also accept text whose meaning depends on the session, such as `today`.
 package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
     case text, boolean, smallint, integer, bigint, double, numeric, date, timestamptz, uuid
     case fixed(precision: Int, scale: Int)
 
     private static let precisionMax = 1000
+    /// PostgreSQL's parsers refuse far longer numbers and fractions of a second.
+    private static let numberLengthMax: Int = 10_000
+    private static let secondDigitsMax: Int = 64
     private static let simple: [ColumnType] = [
         .text, .boolean, .smallint, .integer, .bigint, .double, .numeric, .date, .timestamptz,
         .uuid,
@@ -51,7 +54,7 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Returns the input for PostgreSQL, or nil if the column would not give the same value back.
+    /// Returns the input for PostgreSQL, or nil if the value is malformed or out of range.
     package func input(for text: String) -> String? {
         let fits: Bool
         switch self {
@@ -63,10 +66,10 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
         case .numeric: fits = text.utf8.count <= Self.precisionMax && ExactDecimal(text) != nil
         case .fixed(let precision, let scale):
             guard let number = ExactDecimal(text) else { return nil }
-            fits = number.fractionDigits <= scale && number.integerDigits <= precision - scale
+            fits = text.utf8.count <= Self.numberLengthMax && number.fits(precision: precision, scale: scale)
         case .double:
             guard let number = ExactDecimal(text), let nearest = Double(text) else { return nil }
-            fits = ExactDecimal(nearest.description) == number
+            fits = nearest.isFinite && nearest.isZero == number.isZero
         case .date: fits = Self.isDate(ArraySlice(text.utf8))
         case .timestamptz: fits = Self.isTimestamp(ArraySlice(text.uppercased().utf8))
         case .uuid:
@@ -102,7 +105,7 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
         return year > 0 && (1...12).contains(month) && (1...lengths[month - 1]).contains(day)
     }
 
-    /// Accepts RFC 3339 within PostgreSQL's limits: whole microseconds, and no leap second.
+    /// Accepts RFC 3339 within PostgreSQL's limits, except for leap seconds.
     private static func isTimestamp(_ text: ArraySlice<UInt8>) -> Bool {
         let clock = text.dropFirst(10).prefix(9)  // It follows "YYYY-MM-DD".
         guard isDate(text.prefix(10)),
@@ -113,9 +116,7 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
         var zone = text.dropFirst(19)  // It follows "YYYY-MM-DDThh:mm:ss".
         if zone.first == UInt8(ascii: ".") {
             let fraction = zone.dropFirst().prefix(while: isDigit)
-            guard (1...9).contains(fraction.count),
-                fraction.dropFirst(6).allSatisfy({ $0 == UInt8(ascii: "0") })
-            else { return false }
+            guard (1...secondDigitsMax).contains(fraction.count) else { return false }
             zone = zone.dropFirst(1 + fraction.count)
         }
         let offset = numbers(in: zone, pattern: "+00:00") ?? numbers(in: zone, pattern: "-00:00")

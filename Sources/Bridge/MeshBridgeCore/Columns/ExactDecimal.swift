@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// A decimal number of any length. Equal numbers have one representation.
-struct ExactDecimal: Equatable {
+struct ExactDecimal {
     private static let zero = UInt8(ascii: "0")
     private static let exponentMax = 1000
 
@@ -29,8 +29,16 @@ struct ExactDecimal: Equatable {
         isNegative = hasSign && !digits.isEmpty
     }
 
-    var integerDigits: Int { max(0, digits.count + exponent) }
-    var fractionDigits: Int { max(0, -exponent) }
+    var isZero: Bool { digits.isEmpty }
+
+    /// Whether the number has at most `precision` digits after rounding it to `scale` decimal
+    /// places, with ties away from zero.
+    func fits(precision: Int, scale: Int) -> Bool {
+        let keptCount: Int = digits.count + exponent + scale
+        guard keptCount == precision else { return keptCount < precision }
+        let firstOverflow: [UInt8] = Array((String(repeating: "9", count: precision) + "5").utf8)
+        return digits.lexicographicallyPrecedes(firstOverflow)
+    }
 
     var integer: Int64? {
         guard exponent >= 0 else { return nil }

@@ -109,7 +109,7 @@ package struct TypedColumn: Sendable {
         if field == null { return nil }
         // The error omits the value, because it is logged and a later erasure cannot clean logs.
         guard let text = JSONObject.scalar(of: field), let input = type.input(for: text) else {
-            throw conversionError("the field '\(path)' does not fit \(type) exactly")
+            throw conversionError("the field '\(path)' does not fit \(type)")
         }
         return input
     }
