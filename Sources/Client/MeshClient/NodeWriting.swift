@@ -48,8 +48,7 @@ extension NodeClient {
     ) async throws -> WriteView {
         try await write(
             "PUT", APICall.target(namespace, key, site: options.site), body: body,
-            type: contentType,
-            options: options)
+            type: contentType, options: options)
     }
 
     /// Writes a value as JSON.

@@ -6,7 +6,8 @@ import Testing
 /// The PostgreSQL sink can copy JSON fields into typed columns.
 /// `input(for:)` returns the text to store, or nil if the column cannot hold the value.
 @Suite struct ColumnTypeTests {
-    @Test func `a number is accepted if it is in range after rounding, but no integer is rounded`() {
+    @Test func `a number is accepted if it is in range after rounding, but no integer is rounded`()
+    {
         let price = ColumnType.fixed(precision: 3, scale: 2)
         // Try -11 to 11 in steps of 0.005, in exponent notation and with trailing zeros.
         for thousandths in stride(from: -11_000, through: 11_000, by: 5) {

@@ -66,7 +66,9 @@ package enum ColumnType: Equatable, Sendable, CustomStringConvertible {
         case .numeric: fits = text.utf8.count <= Self.precisionMax && ExactDecimal(text) != nil
         case .fixed(let precision, let scale):
             guard let number = ExactDecimal(text) else { return nil }
-            fits = text.utf8.count <= Self.numberLengthMax && number.fits(precision: precision, scale: scale)
+            fits =
+                text.utf8.count <= Self.numberLengthMax
+                && number.fits(precision: precision, scale: scale)
         case .double:
             guard let number = ExactDecimal(text), let nearest = Double(text) else { return nil }
             fits = nearest.isFinite && nearest.isZero == number.isZero

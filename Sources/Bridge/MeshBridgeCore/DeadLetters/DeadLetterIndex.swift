@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshAPI
+internal import MeshCore
 
 /// An in-memory index of a connector's dead letters, by id and by the record that they concern.
 package struct DeadLetterIndex: Sendable {
@@ -52,6 +53,17 @@ package struct DeadLetterIndex: Sendable {
         if idsByRecord[record]?.isEmpty == true { idsByRecord[record] = nil }
     }
 
+    /// Corrected copies of the entries whose letter does not name its record, because an older
+    /// release or another mapping stored it.
+    package var relabelledEntries: [Entry] {
+        entries.values.compactMap { entry in
+            guard let label = entry.change?.label, label != entry.letter.record else { return nil }
+            var corrected: Entry = entry
+            corrected.letter.record = label
+            return corrected
+        }
+    }
+
     /// Sorts ids by the arrival of their letters. Ids without a letter come last.
     package func inArrivalOrder(_ ids: [String]) -> [String] {
         ids.compactMap { entries[$0]?.letter }.sorted { $0.arrived(before: $1) }.map(\.id)
@@ -92,6 +104,16 @@ package struct DeadLetterChange: Sendable {
     private(set) var author: String?
     private(set) var generation: String?
     private(set) var sequence: UInt64?
+
+    /// The record as its letter names it. A mapping can produce invalid names of any length, which
+    /// are cut beyond the longest valid one so that the letter can still be stored.
+    package var label: DeadLetter.Record {
+        func cut(_ text: String) -> String {
+            String(text.unicodeScalars.prefix(RecordKey.byteCountMax + 1))
+        }
+        return DeadLetter.Record(
+            namespace: cut(record.namespace), site: record.site.map(cut), key: cut(record.key))
+    }
 
     package init(to record: RecordAddress) { self.record = record }
 

@@ -12,12 +12,16 @@ package struct StatusWatch: Sendable {
     package init() {}
 
     /// Returns the statuses that are neither stopped nor known to be stale. `now` is monotonic.
-    package mutating func live(among statuses: [ConnectorStatus], now: Duration) -> [ConnectorStatus] {
+    package mutating func live(among statuses: [ConnectorStatus], now: Duration)
+        -> [ConnectorStatus]
+    {
         let earlier = exchange(&seen, with: [:])
         var live: [ConnectorStatus] = []
         for status in statuses where status.state != .stopped {
-            let key: String = status.secondary == true ? status.keys.secondaryStatus : status.keys.status
-            let since: Duration = earlier[key].flatMap { $0.status == status ? $0.since : nil } ?? now
+            let key: String =
+                status.secondary == true ? status.keys.secondaryStatus : status.keys.status
+            let since: Duration =
+                earlier[key].flatMap { $0.status == status ? $0.since : nil } ?? now
             seen[key] = (status, since)
             if now - since < Self.silenceMax { live.append(status) }
         }

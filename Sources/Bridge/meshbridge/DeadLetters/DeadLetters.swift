@@ -95,6 +95,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
                 id: id, subject: Self.truncate(subject), reason: Self.truncate(reason),
                 failedMs: WallClock.milliseconds, parts: parts.count)
             letter.sequence = index.nextSequence &+ UInt64(additions.count)
+            letter.record = changeInPayload(payload)?.label
             guard index.hasCapacity(for: letter, reserving: addedParts) else {
                 excess.append(id)
                 continue
@@ -260,6 +261,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
             try await erase(erasure)
             appliedErasures.insert(erasure.id)
         }
+        if mayReplay { try await update(index.relabelledEntries) }
         return mayReplay
     }
 
@@ -277,6 +279,10 @@ actor DeadLetters<Payload: Codable & Sendable> {
     private func markSuperseded(_ letters: [DeadLetter]) async throws {
         var entries = letters.filter { $0.superseded != true }.compactMap { index.entries[$0.id] }
         for position in entries.indices { entries[position].letter.superseded = true }
+        try await update(entries)
+    }
+
+    private func update(_ entries: [DeadLetterIndex.Entry]) async throws {
         try await store.update(entries.map(\.letter))
         for entry in entries { index.insert(entry) }
     }

@@ -59,7 +59,9 @@ struct SourceRunner: Sendable {
         }
     }
 
-    private func consume(_ connection: SourceConnection, with driver: inout IntakeDriver) async throws {
+    private func consume(_ connection: SourceConnection, with driver: inout IntakeDriver)
+        async throws
+    {
         var behindSince: ContinuousClock.Instant?
         while true {
             try Task.checkCancellation()
