@@ -39,30 +39,60 @@ struct Check: AsyncParsableCommand {
             let target = makeSink(sink, identity: identity)
             results.append(await Self.passes("sink \(sink.name)") { try await target.check() })
         }
-        for source in settings.sources {
-            let target = makeSource(source, identity: identity, mesh: session, monitor: nil)
-            let isReady = await Self.passes("source \(source.name)") {
-                if let session { try await Self.checkAck(of: source, session) }
-                if let session { try await Self.check(source.mapping, session) }
-                try await target.check()
-            }
-            results.append(isReady)
-        }
+        results += await Self.check(settings.sources, identity: identity, mesh: session)
         if !isMeshReady { Self.printSetup(settings) }
         if results.contains(false) { throw ExitCode.failure }
     }
 
-    private static func passes(_ name: String, _ check: () async throws -> Void) async -> Bool {
-        do { try await check() } catch let unmet as UnmetRequirements {
-            Log.print("failed  \(name): the database is not prepared:", to: .output)
-            for line in unmet.script { Log.print("  \(line)", to: .output) }
-            return false
-        } catch {
-            Log.print("failed  \(name): \(describe(error))", to: .output)
-            return false
+    private static func check(
+        _ sources: [SourceSettings], identity: BridgeIdentity, mesh: MeshSession?
+    ) async -> [Bool] {
+        // The names of the bridge's slots depend on the mesh.
+        if mesh != nil {
+            let survey = SlotSurvey(sources)
+            for report in await survey.run(identity: identity, toleratesOtherBridges: false) {
+                for text in report.leftovers + report.failures {
+                    warn("source \(report.source)", text)
+                }
+            }
         }
-        Log.print("ok      \(name)", to: .output)
-        return true
+        let audit = await PostgresCheck().run(
+            sources, identity: identity, isIdentified: mesh != nil)
+        var results: [Bool] = []
+        for source in sources {
+            let name: String = "source \(source.name)"
+            warn(name, audit.warnings[source.name])
+            var failures: [any Error] = []
+            do {
+                if let mesh { try await checkAck(of: source, mesh) }
+                if let mesh { try await check(source.mapping, mesh) }
+                try await makeSource(source, identity: identity, mesh: mesh, monitor: nil).check()
+            } catch {
+                failures.append(error)
+            }
+            if let failure = audit.failures[source.name] { failures.append(failure) }
+            results.append(report(name, failures))
+        }
+        return results
+    }
+
+    private static func passes(_ name: String, _ check: () async throws -> Void) async -> Bool {
+        do { try await check() } catch { return report(name, [error]) }
+        return report(name, [])
+    }
+
+    /// Prints the outcome, and returns whether it is a success.
+    private static func report(_ name: String, _ failures: [any Error]) -> Bool {
+        if failures.isEmpty { Log.print("ok      \(name)", to: .output) }
+        for failure in failures {
+            if let unmet = failure as? UnmetRequirements {
+                Log.print("failed  \(name): the database is not prepared:", to: .output)
+                for line in unmet.script { Log.print("  \(line)", to: .output) }
+            } else {
+                Log.print("failed  \(name): \(describe(failure))", to: .output)
+            }
+        }
+        return failures.isEmpty
     }
 
     private static func warn(_ name: String, _ warning: String?) {

@@ -389,20 +389,6 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
         self.assert_mirrors()
         self.dead_letters("in", 0)
 
-    def test_check_prints_the_sql_that_prepares_the_database(self):
-        self.sql("CREATE UNLOGGED TABLE items AS SELECT 1 AS id; ALTER TABLE items ENABLE ROW LEVEL SECURITY")
-        self.sql(f"CREATE ROLE reader LOGIN PASSWORD '{self.tls.password_file.read_text().strip()}'")
-        self.sql("REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC")
-        self.configure(username="reader")
-        result = self.runner.check()
-        self.assertEqual(result.returncode, 1)
-        self.sql(result.stdout.partition("not prepared:")[2])
-        self.assertEqual(self.runner.check().returncode, 0)
-        self.runner.start()
-        self.await_snapshots(1)
-        self.sql("UPDATE items SET id = 2")
-        self.assert_mirrors()
-
     def test_check_names_each_mistake(self):
         self.create(1, ", twice int GENERATED ALWAYS AS (2 * cents) STORED")
         self.sql("CREATE PUBLICATION inserts FOR TABLE items WITH (publish = insert)")

@@ -11,7 +11,7 @@ package struct PostgresSourceSettings: Sendable {
     let columns: [String]
     /// A publication that the operator maintains.
     let publication: String?
-    let walWarningBytes: UInt64
+    package let walWarningBytes: UInt64
     /// A hash of the settings that affect the mirrored records.
     let version: String
 
@@ -80,7 +80,11 @@ package struct ReplicationNames: Sendable {
         -> String
     {
         let fields: [String] = [identity.meshID, identity.site, identity.bridge, database, user]
-        return "\(stem(identity.bridge, "").prefix(51))\(Fingerprint.of(fields).prefix(12))"
+        return slotPrefix(of: identity) + Fingerprint.of(fields).prefix(12)
+    }
+
+    static func slotPrefix(of identity: BridgeIdentity) -> String {
+        String(stem(identity.bridge, "").prefix(51))
     }
 
     /// The slot that a source had to itself up to 0.3.0. Its advisory lock still has this name.

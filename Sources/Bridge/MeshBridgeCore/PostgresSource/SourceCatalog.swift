@@ -9,12 +9,14 @@ package struct SourceCatalog: Decodable, Sendable {
     let walLevel: String
     let isReplica: Bool
     let synchronousStandbys: String
-    let slotsMax: Int
-    let otherSlots: Int
+    /// Whether anything but a bridge has a slot for reading this database's publications.
+    let hasSubscribers: Bool
     let mayReplicate: Bool
     let mayCreate: Bool
     let mayUseTemporaryTables: Bool
     /// Nil if the publication does not exist.
     let ownsPublication: Bool?
     let table: SourceTable?
+    /// The keys are the quoted names of the table's partitions.
+    let identities: [String: ReplicaIdentity]
 }

@@ -2,32 +2,68 @@
 
 /// Decides whether a source can follow its table without losing a change.
 package struct SourceRequirements {
-    private static let indexAdvice = "use REPLICA IDENTITY USING INDEX, without generated columns"
+    /// A statement gives up rather than let others queue behind its request for a lock. The limit
+    /// exceeds the default `deadlock_timeout`, after which autovacuum gives way.
+    private static let lockTimeout: String = "lock_timeout = '2s'"
 
     private let catalog: SourceCatalog
     private let settings: PostgresSourceSettings
-    private var problems: [UnmetRequirements.Problem] = []
+    private(set) var problems: [UnmetRequirements.Problem] = []
 
     package let table: SourceTable
-    /// The statement that adds the table to the publication, or nil if it is there already.
+    /// The SQL, to be sent as one query, that publishes the table; nil if it is published already.
     package private(set) var setup: String?
 
     /// - Throws: `UnmetRequirements`, or `BridgeError` if the settings do not fit the table.
     package init(_ catalog: SourceCatalog, settings: PostgresSourceSettings, mapping: Mapping)
         throws
     {
+        try self.init(catalog, settings: settings, mapping: mapping, identities: [:])
+        guard problems.isEmpty else { throw UnmetRequirements(problems: problems) }
+    }
+
+    /// Collects the problems instead of throwing them.
+    ///
+    /// - Parameter identities: the columns that other sources need in each partition's identity.
+    init(
+        _ catalog: SourceCatalog, settings: PostgresSourceSettings, mapping: Mapping,
+        identities: [UInt32: Set<String>]
+    ) throws {
         guard let table = catalog.table else {
             throw BridgeError(
                 "the database \(catalog.quotedDatabase) has no table \(settings.topic)")
         }
-        (self.catalog, self.settings, self.table) = (catalog, settings, table)
+        self.catalog = catalog
+        self.settings = settings
+        self.table = table
         try requireColumns(at: mapping.paths)
         checkServer()
         checkPrivileges()
-        checkKeys(mapping)
-        // This fix comes last: UPDATE fails on a published table that lacks a replica identity.
+        checkUniqueness(mapping)
+        let required: Set<String> = table.requiredIdentity(for: mapping)
+        for partition in table.partitions {
+            require(
+                partition.isLogged,
+                "The WAL omits \(partition.quotedName); make it LOGGED while nothing uses it")
+            guard !required.isSubset(of: partition.identity) else { continue }
+            widenIdentity(of: partition, by: required.union(identities[partition.id] ?? []))
+        }
         checkPublication()
-        guard problems.isEmpty else { throw UnmetRequirements(problems: problems) }
+    }
+
+    /// The publications because of which PostgreSQL already refuses the application's updates.
+    var failingUpdates: [UnmetRequirements.Problem] {
+        table.partitions.flatMap { partition -> [UnmetRequirements.Problem] in
+            guard let identity = catalog.identities[partition.quotedName] else { return [] }
+            return identity.publications
+                .filter { !$0.permits(partition.identity, isFull: identity.isFull) }
+                .map {
+                    UnmetRequirements.Problem(
+                        text: "Updates of \(table.quotedName) fail: the publication "
+                            + "\($0.quotedName) needs a replica identity that is an index within "
+                            + "any column list, and covers any row filter")
+                }
+        }
     }
 
     private func requireColumns(at paths: [[String]]) throws(BridgeError) {
@@ -48,7 +84,7 @@ package struct SourceRequirements {
     }
 
     private mutating func require(_ isMet: Bool, _ problem: String, fix: String? = nil) {
-        if !isMet { problems.append((problem, fix)) }
+        if !isMet { problems.append(UnmetRequirements.Problem(text: problem, fix: fix)) }
     }
 
     private func sqlList(_ names: Set<String>) -> String {
@@ -63,9 +99,6 @@ package struct SourceRequirements {
         require(
             catalog.walLevel == "logical", "Enable logical decoding, and restart PostgreSQL",
             fix: "ALTER SYSTEM SET wal_level = logical")
-        require(
-            catalog.otherSlots < catalog.slotsMax, "Allow another slot, and restart PostgreSQL",
-            fix: "ALTER SYSTEM SET max_replication_slots = \(catalog.slotsMax + 10)")
     }
 
     private mutating func checkPrivileges() {
@@ -83,31 +116,38 @@ package struct SourceRequirements {
         require(!table.hidesRows, "Row security hides rows", fix: "ALTER ROLE \(user) BYPASSRLS")
     }
 
-    private mutating func checkKeys(_ mapping: Mapping) {
+    private mutating func checkUniqueness(_ mapping: Mapping) {
         // A partial index counts only if the mapping, too, selects a subset of the rows.
         let isUnique = table.uniqueIndexes.contains {
             $0.columns.isSubset(of: mapping.addressFields)
                 && (!$0.isPartial || !mapping.conditionFields.isEmpty)
         }
         require(
-            isUnique, "Two rows could share a record; change the key or add an index",
-            fix: "CREATE UNIQUE INDEX ON \(table.quotedName) (\(sqlList(mapping.addressFields)))")
-        for partition in table.partitions {
-            let name = partition.quotedName
-            require(
-                partition.isLogged, "The WAL omits \(name)", fix: "ALTER TABLE \(name) SET LOGGED")
-            let missing = table.requiredIdentity(for: mapping).subtracting(partition.identity)
-            let problem = "The replica identity lacks \(sqlList(missing))"
-            if table.barredFromIdentity.isEmpty {
-                require(missing.isEmpty, problem, fix: "ALTER TABLE \(name) REPLICA IDENTITY FULL")
-            } else {
-                require(missing.isEmpty, "\(problem); \(Self.indexAdvice)")
-            }
+            isUnique,
+            "Two rows could share a record; change the key or, if the application allows it, add a "
+                + "unique index on \(table.quotedName) (\(sqlList(mapping.addressFields)))")
+    }
+
+    /// The advice keeps the present columns, by which other consumers may find their rows.
+    private mutating func widenIdentity(of partition: SourceTable.Partition, by needed: Set<String>)
+    {
+        let name: String = partition.quotedName
+        let problem =
+            "The replica identity lacks \(sqlList(needed.subtracting(partition.identity)))"
+        guard let identity = catalog.identities[name] else { return require(false, problem) }
+        let columns: Set<String> = needed.union(partition.identity)
+        if let clause = identity.clause(covering: columns, barred: table.barredFromIdentity) {
+            let fix = "SET \(Self.lockTimeout); ALTER TABLE \(name) REPLICA IDENTITY \(clause)"
+            return require(false, problem, fix: fix)
         }
+        require(
+            false,
+            "\(problem), and FULL would fail the updates of \(table.quotedName). It needs "
+                + identity.remedy(covering: columns, sqlList: sqlList(columns)))
     }
 
     private mutating func checkPublication() {
-        let name = catalog.quotedPublication
+        let name: String = catalog.quotedPublication
         guard !table.isInPublication else {
             let columns = settings.selection(from: table).map(\.name)
             return require(
@@ -115,45 +155,42 @@ package struct SourceRequirements {
                 "The publication \(name) omits rows, columns or operations, "
                     + "or sets publish_via_partition_root; use another")
         }
-        // PostgreSQL 18 fails updates if a published replica identity has a generated column.
-        let generated = table.barredFromIdentity
-        let isSafe = table.partitions.allSatisfy {
-            generated.isEmpty || (!$0.identity.isEmpty && $0.identity.isDisjoint(with: generated))
-        }
-        guard isSafe else {
-            return require(
-                false, "Publishing the table would fail its updates; \(Self.indexAdvice)")
-        }
-        let isPublicationMissing = catalog.ownsPublication == nil
-        setup =
-            isPublicationMissing
+        if let danger = dangerOfPublishing { return require(false, danger) }
+        let isMissing: Bool = catalog.ownsPublication == nil
+        let isManagedByBridge: Bool = settings.publication == nil
+        let statement: String =
+            isMissing && isManagedByBridge
             ? "CREATE PUBLICATION \(name) FOR TABLE \(table.reference)"
             : "ALTER PUBLICATION \(name) ADD TABLE \(table.reference)"
-        if table.isPartitioned, !table.uniqueIndexes.contains(where: \.isPrimary) {
-            return require(
-                false, "Add a primary key, or give every future partition a replica identity",
-                fix: setup)
+        setup = "SET LOCAL \(Self.lockTimeout); \(statement)"
+        if isManagedByBridge, table.isOwned, catalog.ownsPublication ?? catalog.mayCreate { return }
+        // psql carries on after a failed fix, and would then publish a table without an identity.
+        guard table.partitions.allSatisfy({ $0.isLogged && !$0.identity.isEmpty }) else {
+            return require(false, "Run the check again afterwards, to publish the remaining tables")
         }
-        let isAllowed = table.isOwned && (catalog.ownsPublication ?? catalog.mayCreate)
-        let isManagedByBridge = settings.publication == nil
-        require(isManagedByBridge && isAllowed, "Publish the table", fix: setup)
-    }
-}
-
-/// What a database administrator has to change, in order.
-package struct UnmetRequirements: Error, CustomStringConvertible {
-    typealias Problem = (text: String, fix: String?)
-
-    let problems: [Problem]
-
-    package var description: String {
-        let more = problems.count > 1 ? " (meshbridge check lists \(problems.count - 1) more)" : ""
-        return problems.prefix(1).flatMap { [$0.text, $0.fix] }.compactMap(\.self).joined(
-            separator: ": ") + more
+        // Several sources may name this publication, so its creation is a fix of its own.
+        require(
+            !isMissing || isManagedByBridge, "Publish the table", fix: "CREATE PUBLICATION \(name)")
+        require(false, "Publish the table", fix: "SET \(Self.lockTimeout); \(statement)")
     }
 
-    /// Lines of SQL, with each problem as a comment.
-    package var script: [String] {
-        problems.flatMap { ["-- \($0.text).", $0.fix.map { "\($0);" }] }.compactMap(\.self)
+    private var dangerOfPublishing: String? {
+        let name: String = catalog.quotedPublication
+        if table.partitions.contains(where: {
+            !$0.identity.isDisjoint(with: table.barredFromIdentity)
+        }) {
+            return "Publishing \(table.quotedName) would fail its updates; "
+                + "use REPLICA IDENTITY USING INDEX, without generated columns"
+        }
+        if table.isPartitioned, !table.uniqueIndexes.contains(where: \.isPrimary) {
+            return "Add a primary key to \(table.quotedName), or give every future partition a "
+                + "replica identity and add the table to the publication \(name) yourself"
+        }
+        // A subscriber stops at the first change to a table that it lacks.
+        if settings.publication != nil, catalog.ownsPublication != nil, catalog.hasSubscribers {
+            return "Another consumer may read the publication \(name); name a new one, or add the "
+                + "missing tables yourself"
+        }
+        return nil
     }
 }

@@ -12,7 +12,7 @@ enum CatalogQuery {
         FROM pg_replication_slots WHERE slot_name = $1::text
         """
 
-    /// Takes the names of the schema, table, publication and slot, and returns a `SourceCatalog`.
+    /// Takes the names of the schema, table and publication, and returns a `SourceCatalog`.
     /// `root` is the table, and `family` adds its partitions. `attached` and `altered` hold
     /// transaction IDs, which change when a partition is reattached or the publication is altered.
     static let source = """
@@ -53,8 +53,14 @@ enum CatalogQuery {
           'quotedPublication', quote_ident($3::text),
           'walLevel', current_setting('wal_level'), 'isReplica', pg_is_in_recovery(),
           'synchronousStandbys', current_setting('synchronous_standby_names'),
-          'slotsMax', current_setting('max_replication_slots')::int,
-          'otherSlots', (SELECT count(*) FROM pg_replication_slots WHERE slot_name <> $4::text),
+          'hasSubscribers', EXISTS (
+            SELECT FROM pg_replication_slots WHERE plugin = 'pgoutput'
+              AND database = current_database() AND NOT starts_with(slot_name, 'meshbridge_')),
+          'identities', (
+            SELECT coalesce(json_object_agg(
+              format('%s.%I', c.relnamespace::regnamespace, c.relname),
+              \(ConsumerQuery.replicaIdentity)), '{}')
+            FROM family JOIN pg_class c USING (oid)),
           'mayReplicate', EXISTS (
             SELECT FROM pg_roles WHERE rolname = current_user AND (rolreplication OR rolsuper)
               OR rolname = 'rds_replication' AND pg_has_role(oid, 'USAGE')),

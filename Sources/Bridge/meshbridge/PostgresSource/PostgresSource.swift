@@ -76,14 +76,8 @@ actor PostgresSource: RowSource {
         }
     }
 
-    func check() async throws {
-        try await checkNamespace()
-        _ = try SourceDatabase(
-            PostgresConnection(source: settings), settings: settings, names: names,
-            mapping: source.mapping
-        ).requirements()
-        _ = try ReplicationConnection(settings)
-    }
+    /// `PostgresCheck` examines the database, for all sources together.
+    func check() async throws { try await checkNamespace() }
 
     func open() async throws {
         try await finishBatch()

@@ -28,8 +28,7 @@ final class SourceDatabase {
 
     func requirements() throws -> SourceRequirements {
         let catalog: SourceCatalog = try connection.decode(
-            CatalogQuery.source, text: settings.schema, settings.table, names.publication,
-            names.slot)
+            CatalogQuery.source, text: settings.schema, settings.table, names.publication)
         return try SourceRequirements(catalog, settings: settings, mapping: mapping)
     }
 

@@ -23,6 +23,7 @@ actor Bridge {
         of: Reload.self, bufferingPolicy: .bufferingNewest(16))
     private var settings: BridgeSettings
     private var tasks: [String: Task<Void, any Error>] = [:]
+    private var slotSurvey: Task<Void, any Error>?
     private var controlRecords: [String: Data] = [:]
     private var lastResponse: ConnectorRequest.Answer?
     private var removalReview: Task<Void, Never>?
@@ -103,10 +104,13 @@ actor Bridge {
             all.append(monitor)
         }
         monitors.all = all
+        let survey = SlotSurvey(settings.sources)
+        slotSurvey = Task { [all] in try await survey.watch(mesh: mesh, monitors: all) }
     }
 
     private func stopConnectors(except unchanged: Set<String>) async {
         removalReview?.cancel()
+        slotSurvey?.cancel()  // It is not awaited, because a host may keep it waiting.
         let ending = tasks.filter { !unchanged.contains($0.key) }
         for task in ending.values { task.cancel() }
         for (name, task) in ending {

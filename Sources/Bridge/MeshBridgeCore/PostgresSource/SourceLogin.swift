@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The PostgreSQL sources of a file that have the same URL and credentials.
+package struct SourceLogin: Sendable {
+    package struct Source: Sendable {
+        package let name: String
+        package let settings: PostgresSourceSettings
+        package let mapping: Mapping
+    }
+
+    package private(set) var sources: [Source]
+
+    /// The source that stands for all in what concerns their server.
+    package var first: Source { sources[0] }
+
+    package static func all(in sources: [SourceSettings]) -> [SourceLogin] {
+        var logins: [SourceLogin] = []
+        for source in sources {
+            guard case .postgres(let settings) = source.target else { continue }
+            let member = Source(name: source.name, settings: settings, mapping: source.mapping)
+            if let index = logins.firstIndex(where: { key($0.first.settings) == key(settings) }) {
+                logins[index].sources.append(member)
+            } else {
+                logins.append(SourceLogin(sources: [member]))
+            }
+        }
+        return logins
+    }
+
+    private static func key(_ settings: PostgresSourceSettings) -> [String?] {
+        let credentials: Credentials = settings.credentials
+        return [
+            settings.url, credentials.username, credentials.passwordFile, credentials.caFile,
+            credentials.identity?.certificate, credentials.identity?.key,
+        ]
+    }
+}
