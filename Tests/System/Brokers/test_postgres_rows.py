@@ -16,7 +16,12 @@ from .postgres_source import LARGE, SourceFixture
 INTEGER_CENTS = {"properties": {"cents": {"type": "integer"}}}
 
 
-class BadRows(SourceFixture, unittest.TestCase):
+class RowFixture(SourceFixture):
+    def warnings(self):
+        return self.status("in").get("warnings") or {}
+
+
+class BadRows(RowFixture, unittest.TestCase):
     def test_each_bad_row_has_one_letter_until_it_is_corrected_or_deleted(self):
         # Only the unselected primary key distinguishes the rows that lack an id.
         self.sql("CREATE TABLE items (n int PRIMARY KEY, id int UNIQUE, cents int, notes text)")
@@ -46,6 +51,7 @@ class BadRows(SourceFixture, unittest.TestCase):
         self.sql("TRUNCATE items")
         self.dead_letters("in", 0)
 
+    @pytest.mark.release
     def test_a_row_that_exceeds_a_letter_needs_no_operator(self):
         self.create(2, ", notes text")
         self.sql("UPDATE items SET notes = repeat('x', 9 << 20) WHERE id = 1; CLUSTER items USING items_pkey")
@@ -84,14 +90,11 @@ class BadRows(SourceFixture, unittest.TestCase):
 
     @pytest.mark.release
     def test_rows_beyond_the_limit_of_letters_are_reported_and_recovered(self):
-        def warnings():
-            return self.status("in").get("warnings", {})
-
         self.create(1)
         self.follow()
         self.first.admin("PUT", f"/v1/schemas/{self.name}", INTEGER_CENTS)
         self.sql("INSERT INTO items SELECT generate_series(2, 10101)")
-        eventually(lambda: "letter_limit" in warnings(), "the warning", 300)
+        eventually(lambda: "letter_limit" in self.warnings(), "the warning", 300)
         self.sql("UPDATE items SET cents = 5 WHERE id = 1")
         self.assert_mirrors("SELECT * FROM items WHERE id = 1")
         self.assertEqual(self.runner.metric("dead_letters", "in"), 10000)
@@ -102,7 +105,7 @@ class BadRows(SourceFixture, unittest.TestCase):
         self.await_snapshots(2)
         self.assert_mirrors()
         self.dead_letters("in", 0)
-        eventually(lambda: "letter_limit" not in warnings(), "the end of the warning")
+        eventually(lambda: "letter_limit" not in self.warnings(), "the end of the warning")
 
     def test_invalid_bytes_stop_only_a_row_that_would_send_them(self):
         self.sql("CREATE DATABASE legacy ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0")
@@ -129,7 +132,7 @@ class BadRows(SourceFixture, unittest.TestCase):
         self.assert_streamed()
 
 
-class DeadShard(SourceFixture, unittest.TestCase):
+class DeadShard(RowFixture, unittest.TestCase):
     """The centre has two shards, and the table has rows for a site of each."""
 
     LIVE, DEAD = (next(f"s{n}" for n in range(50) if slot(f"s{n}") >> 15 == half) for half in (0, 1))
@@ -163,7 +166,7 @@ class DeadShard(SourceFixture, unittest.TestCase):
     def assert_catches_up(self, snapshots):
         self.await_snapshots(snapshots)
         self.assert_site_mirrors(self.DEAD)
-        self.runner.wait_for("running", "in")
+        eventually(lambda: "shard" not in self.warnings(), "the end of the warning")
         self.assertNotIn("dead letter", self.log())
 
     def test_its_sites_catch_up_although_the_bridge_was_killed(self):
@@ -171,7 +174,7 @@ class DeadShard(SourceFixture, unittest.TestCase):
         for statement in ("DELETE FROM items WHERE id < 5", "UPDATE items SET cents = 2"):
             self.sql(statement)
             self.assert_site_mirrors(self.LIVE)
-        eventually(lambda: "partition p2" in self.status("in").get("error", ""), "the report")
+        eventually(lambda: "partition p2" in self.warnings().get("shard", ""), "the report")
         self.assert_streamed()
         self.kill()
         self.start_meshd(self.second)

@@ -17,7 +17,11 @@ package struct OmittedRows: Codable, Equatable, Sendable {
         self.exceedsLetters = exceedsLetters
     }
 
-    package var warning: String? {
+    package var shardWarning: String? {
+        shards.first.map { "\($0.message); a snapshot updates its sites when it returns" }
+    }
+
+    package var letterWarning: String? {
         guard exceedsLetters else { return nil }
         return "the dead letters have reached their limit, so some refused rows have none; "
             + "a snapshot retries those once half of the letters are gone"

@@ -31,17 +31,25 @@ struct MessageWriter: Sendable {
     /// - Parameter batchID: the prefix of idempotency keys, which must be the same for retries.
     func write(queue: [RequestPlan.Request], batchID: String) async -> Report {
         var (report, stack) = (Report(), queue.reversed().map { $0[...] })
+        var consecutiveRefusals: Int = 0
         do {
             while let request = stack.popLast(), let first = request.first {
+                // Within a run of refused rows, halving would send each of them ten times.
+                if consecutiveRefusals > 1, request.count > 1 {
+                    stack += [request.dropFirst(), request.prefix(1)]
+                    continue
+                }
                 let writes = request.map(\.write)
                 let requestKey = "\(batchID)/\(first.position)/\(request.count)"
                 guard let reason = try await writeOrRefusal(writes, fallbackKey: requestKey) else {
                     report.outcomes += request.map { ($0.position, .written) }
                     report.written += writes
+                    consecutiveRefusals = 0
                     continue
                 }
                 if request.count == 1 {
                     report.outcomes.append((first.position, .refused(reason)))
+                    consecutiveRefusals += 1
                     if writesRows { continue }
                     break
                 }

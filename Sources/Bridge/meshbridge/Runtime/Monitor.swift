@@ -101,7 +101,7 @@ final class Monitor: Sendable {
         markWaiting(describe(error))
     }
 
-    /// A connector counts as retrying while some shards of the centre are unavailable.
+    /// A sink counts as retrying while the events of some shards are unavailable.
     func setMissing(_ ranges: [MissingRange]) {
         state.withLock { $0.missingShardReason = ranges.first?.message }
     }

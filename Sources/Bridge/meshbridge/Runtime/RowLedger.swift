@@ -17,8 +17,8 @@ actor RowLedger {
     private var nextProbe: ContinuousClock.Instant = .now
     private(set) var omitted: OmittedRows = OmittedRows() {
         didSet {
-            monitor.setMissing(omitted.shards)
-            monitor.setWarning("letter_limit", omitted.warning)
+            monitor.setWarning("shard", omitted.shardWarning)
+            monitor.setWarning("letter_limit", omitted.letterWarning)
         }
     }
     /// Whether the stored value is invalid or has concurrent versions, so any row may be omitted.
