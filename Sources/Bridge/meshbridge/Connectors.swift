@@ -74,8 +74,8 @@ struct Received: Sendable {
     var waiting: UInt64 = 0
     /// Why earlier messages may be lost for good, such as a session that the broker has forgotten.
     var gap: String?
-    /// The topics whose earlier dead letters are outdated, such as a table that was truncated.
-    var supersededTopics: [String] = []
+    /// Whether every row of the table follows, which makes its dead letters obsolete.
+    var beginsSnapshot: Bool = false
     /// The shards whose records the snapshot that begins here could not list.
     var missingShards: [MissingRange] = []
 

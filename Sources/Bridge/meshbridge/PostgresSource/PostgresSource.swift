@@ -240,8 +240,7 @@ actor PostgresSource: RowSource {
         phase = .snapshot(
             try TableSnapshot(own, mapper: mapper, inventory: inventory, turn: turn, start: start))
         isSnapshotRequested = false
-        // The snapshot rereads every row, so the table's dead letters are obsolete.
-        return Received(waiting: 1, supersededTopics: [settings.topic], missingShards: missing)
+        return Received(waiting: 1, beginsSnapshot: true, missingShards: missing)
     }
 
     private func store(_ position: ReplicationCheckpoint.Position) async throws {

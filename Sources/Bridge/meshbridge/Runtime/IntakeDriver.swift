@@ -36,7 +36,7 @@ struct IntakeDriver {
             // would not report this gap.
             try await monitor.retrying { try await monitor.reportGap(gap) }
         }
-        if !received.supersededTopics.isEmpty {
+        if received.beginsSnapshot {
             try await retrying(connection) {
                 try await rows?.reset(missing: received.missingShards)
             }
