@@ -146,3 +146,35 @@ class SharedSlotTests(SourceFixture, unittest.TestCase):
         self.await_confirmation("UPDATE items SET cents = 7; UPDATE extra SET cents = 8")
         self.assert_items_flow()
         self.assert_extra_mirrors()
+
+    @pytest.mark.release
+    def test_publications_that_clash_lose_no_change(self):
+        self.sql(
+            """CREATE PUBLICATION clash FOR TABLE extra WITH (publish_via_partition_root);
+            CREATE TABLE parent (LIKE items INCLUDING ALL) PARTITION BY RANGE (id);
+            ALTER TABLE parent ATTACH PARTITION items DEFAULT"""
+        )
+        self.extra["publication"] = "clash"
+        self.add_extra()
+        for cents, table in enumerate(("parent", "items (id)")):
+            self.sql(f"ALTER PUBLICATION clash SET TABLE extra, {table}; UPDATE extra SET cents = {cents}")
+            self.assert_extra_mirrors()
+            self.assert_items_flow()
+        self.assertIn("hides the changes of in", self.log())
+        self.assert_snapshots(items=1, extra=1)
+
+    @pytest.mark.release
+    def test_a_commit_that_awaits_a_replica_is_not_lost_by_a_snapshot(self):
+        self.addCleanup(self.set_parameter, "synchronous_standby_names")
+        self.set_parameter("synchronous_standby_names", "absent")
+        waiting = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+        self.sql("CHECKPOINT")  # The checkpointer applies the setting.
+        with self.connect() as connection:
+            connection.pgconn.send_query(b"UPDATE extra SET cents = 7")
+            eventually(lambda: self.sql(f"SELECT 1 {waiting}"), "the commit to wait")
+            self.reload(extra=self.extra)
+            eventually(lambda: "extra: retrying: the snapshot waits" in self.log(), "the snapshot to wait")
+            self.sql(f"SELECT pg_cancel_backend(pid) {waiting}")
+            while connection.pgconn.get_result():
+                pass
+        self.assert_extra_mirrors()

@@ -24,6 +24,8 @@ package struct StreamPlan: Sendable {
 
     package init() {}
 
+    package var isSearching: Bool { searchEnd != nil }
+
     /// Whether the same WAL would fail again: an unsupported feature, bad data, a missing
     /// publication, an exceeded limit or damage.
     package static func isPermanent(sqlState: String) -> Bool {

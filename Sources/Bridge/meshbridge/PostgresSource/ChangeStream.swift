@@ -10,17 +10,26 @@ import MeshPQ
 final class ChangeStream {
     /// The limit for the changes of all sources together that are not in the mesh yet.
     private static let bufferedBytesMax: Int = 6 << 20
-    /// The sources that attach within this time share one restart.
+    /// A stream delivers new changes for at least this long before it restarts for another source.
     private static let restartInterval: Duration = .seconds(1)
+
+    private struct HiddenPartitions: Error, CustomStringConvertible { let description: String }
 
     private struct Session {
         let connection: ReplicationConnection
         let publicationCount: Int
         let slotStart: LSN
-        let opened: ContinuousClock.Instant = .now
+        /// From this LSN on, the session repeats nothing that a source has read before.
+        let catchUpEnd: LSN
+        var caughtUp: ContinuousClock.Instant?
         /// The server has sent all transactions from the stream's start up to here.
         var position: LSN
         var lastConfirmation: (position: LSN, time: ContinuousClock.Instant) = (0, .now)
+
+        mutating func reach(_ end: LSN) {
+            position = max(position, end)
+            if caughtUp == nil, position >= catchUpEnd { caughtUp = .now }
+        }
     }
 
     let slot: SharedSlot
@@ -86,7 +95,7 @@ final class ChangeStream {
     /// Reads what has arrived, for a short time, and returns how long to wait for more.
     func read() -> SocketWatcher.Pause {
         do {
-            let isDue: Bool = session.map { .now - $0.opened > Self.restartInterval } ?? true
+            let isDue: Bool = session?.caughtUp.map { .now - $0 > Self.restartInterval } ?? false
             if served.isEmpty || plan.endsTurn(of: served.map(\.reader)) || (needsRestart && isDue)
             {
                 try restart()
@@ -95,10 +104,10 @@ final class ChangeStream {
             do { return try read(from: connection) } catch let error as PQError
                 where StreamPlan.isPermanent(sqlState: error.sqlState)
             {
-                try recover(from: error)
-            }
+                try recover(from: error, isDamage: StreamPlan.isDamage(sqlState: error.sqlState))
+            } catch let error as HiddenPartitions { try recover(from: error, isDamage: false) }
         } catch { failAll(error) }
-        return .init(milliseconds: 0)
+        return .init(milliseconds: 200)
     }
 
     private func close() {
@@ -112,9 +121,13 @@ final class ChangeStream {
         needsRestart = false
         let readers: [StreamPlan.Reader] = plan.select(
             from: followers.values.filter { $0.failure == nil }.map(\.reader))
-        guard let start = readers.first?.position else { return }
+        guard let start = readers.first?.position, let newest = readers.last?.position else {
+            return
+        }
         try slot.awaitRelease()
-        guard let slotStart = try slot.status()?.confirmed else { throw SnapshotNeeded.slotLost }
+        guard let status = try slot.status(), let slotStart = status.confirmed else {
+            throw SnapshotNeeded.slotLost
+        }
         guard slotStart <= start else { throw BridgeError("another client has advanced the slot") }
         let connection = try ReplicationConnection(settings)
         guard try connection.identifyServer() == server else { throw BridgeError.otherServer }
@@ -122,7 +135,7 @@ final class ChangeStream {
         try connection.startReplication(slot: slot.name, at: start, publications: publications)
         session = Session(
             connection: connection, publicationCount: publications.count, slotStart: slotStart,
-            position: start)
+            catchUpEnd: min(newest &+ 1, status.end), position: start)
         served = readers.compactMap { followers[$0.source] }
         for follower in served { follower.rewind() }
     }
@@ -154,9 +167,26 @@ final class ChangeStream {
         }
         if case .keepalive(_, wantsReply: true) = message { session?.lastConfirmation.position = 0 }
         switch message {
-        case .keepalive(let end, _), .commit(let end):
-            if let position = session?.position { session?.position = max(position, end) }
+        case .keepalive(let end, _), .commit(let end): session?.reach(end)
+        case .relation(let relation): try requireNoHiddenPartitions(under: relation.id)
         default: break
+        }
+    }
+
+    /// With `publish_via_partition_root`, one source's publication can send the changes of another
+    /// source under their parent's name. The plan separates the two, as after a decoding error.
+    private func requireNoHiddenPartitions(under relation: UInt32) throws {
+        if served.contains(where: { $0.table.contains(relation: relation) }) { return }
+        let partitions: [UInt32] = try slot.connection.decode(
+            """
+            WITH RECURSIVE tree AS (
+              SELECT oid FROM pg_class WHERE oid = $1::text::oid AND relkind = 'p'
+              UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = oid)
+            SELECT to_json(ARRAY(SELECT oid::bigint FROM tree))
+            """, text: "\(relation)")
+        for follower in served where partitions.contains(where: follower.table.contains) {
+            throw HiddenPartitions(
+                description: "publish_via_partition_root hides the changes of \(follower.source)")
         }
     }
 
@@ -171,18 +201,20 @@ final class ChangeStream {
         self.session?.lastConfirmation = (position, .now)
     }
 
-    private func recover(from error: PQError) throws {
+    private func recover(from error: any Error, isDamage: Bool) throws {
         guard let position = session?.position, let count = session?.publicationCount,
             let walEnd = try slot.status()?.end
         else { throw error }
         // A source that is ahead of the stream may not need the WAL that failed.
         let stuck: [StreamPlan.Reader] = served.map(\.reader).filter { $0.position <= position }
         close()
+        if !plan.isSearching {
+            Log.warning(slot.name, "cannot decode all tables together: \(describe(error))")
+        }
         for source in plan.fail(stuck, publicationCount: count, walEnd: walEnd) {
-            Log.warning(source, describe(error))
             let follower: TableFollower = try follower(source)
             follower.failure = SnapshotNeeded.undecodable
-            if StreamPlan.isDamage(sqlState: error.sqlState), follower.cursor.isAtSnapshot {
+            if isDamage, follower.cursor.isAtSnapshot {
                 // A snapshot has not helped, because the server reads all WAL from the slot on.
                 try slot.drop()
                 throw SnapshotNeeded.undecodable

@@ -84,8 +84,8 @@ actor PostgresSource: RowSource {
         try await checkNamespace()
         openDatabase = try await databases.requireOpen().database(
             for: settings, identity: identity, mesh: mesh.requireOpen())
-        try await database.join(source, settings: settings)
         try await reportRetainedWAL()
+        try await database.join(source, settings: settings)
         (checkpoint, checkpointETag) = try await mirrorState.load()
     }
 

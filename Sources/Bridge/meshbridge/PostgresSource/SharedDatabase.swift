@@ -83,7 +83,10 @@ actor SharedDatabase {
     }
 
     func slotStatus() throws -> (name: String, slot: ReplicationSlot?) {
-        try (stream.slot.name, stream.slot.recentStatus())
+        if let slot = openStream?.slot { return (slot.name, try slot.recentStatus()) }
+        // A standby reports the slot too.
+        let name: String = try instance.requireOpen().slot(of: identity)
+        return (name, try connection.requireOpen().decode(CatalogQuery.slot, text: name))
     }
 
     /// Publishes the table if necessary, and follows it from `position`.

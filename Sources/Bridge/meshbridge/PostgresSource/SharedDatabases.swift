@@ -76,4 +76,8 @@ struct DatabaseInstance: Decodable, Equatable, Sendable {
               'database', current_database(), 'user', session_user)
             """)
     }
+
+    func slot(of identity: BridgeIdentity) -> String {
+        ReplicationNames.sharedSlot(identity: identity, database: database, user: user)
+    }
 }

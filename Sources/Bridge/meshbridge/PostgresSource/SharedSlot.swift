@@ -26,8 +26,7 @@ final class SharedSlot {
     {
         self.connection = connection
         self.identity = identity
-        sharedName = ReplicationNames.sharedSlot(
-            identity: identity, database: instance.database, user: instance.user)
+        sharedName = instance.slot(of: identity)
         name = sharedName
         try connection.takeLock(named: sharedName)
     }

@@ -45,6 +45,7 @@ final class TableFollower {
     var reader: StreamPlan.Reader {
         .init(source: source, publication: database.names.publication, position: cursor.readEnd)
     }
+    var table: SourceTable { mapper.table }
     var isFull: Bool { batch.isFull && cursor.mayEndBatch }
     /// The memory that the source can free without further messages.
     var bufferedBytes: Int { cursor.mayEndBatch ? batchBytes + unacknowledgedBytes : 0 }
