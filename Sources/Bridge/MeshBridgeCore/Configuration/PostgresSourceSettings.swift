@@ -67,11 +67,9 @@ package struct PostgresSourceSettings: Sendable {
 
 /// The names of a source's objects in PostgreSQL.
 package struct ReplicationNames: Sendable {
-    package let slot: String
     package let publication: String
 
     package init(_ settings: PostgresSourceSettings, identity: BridgeIdentity, source: String) {
-        slot = Self.slot(of: source, identity: identity)
         publication = settings.publication ?? String(Self.stem(identity.bridge, source).prefix(63))
     }
 

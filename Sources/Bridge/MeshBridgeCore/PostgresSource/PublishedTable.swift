@@ -10,13 +10,13 @@ package struct PublishedTable: Decodable, Sendable {
 }
 
 /// What one publication contributes to a stream that names several.
-package struct StreamedPublication: Sendable {
+struct StreamedPublication: Sendable {
     private let name: String
     private let tables: [UInt32: PublishedTable]
     private let mirrored: Set<UInt32>
 
     /// - Parameter table: the source's table. If it is not published yet, all its columns will be.
-    package init(name: String, contents: [PublishedTable], table: SourceTable) {
+    init(name: String, contents: [PublishedTable], table: SourceTable) {
         let planned: [PublishedTable] = table.partitions.map {
             PublishedTable(
                 id: $0.id, quotedName: $0.quotedName, columns: Set(table.columns.map(\.name)),
@@ -27,8 +27,8 @@ package struct StreamedPublication: Sendable {
         mirrored = Set(planned.map(\.id))
     }
 
-    /// Says why this publication would stop the other's source, or hide its changes.
-    package func conflict(with other: StreamedPublication) -> String? {
+    /// Says why this publication would break a stream with the other, or hide its changes.
+    func conflict(with other: StreamedPublication) -> String? {
         guard name != other.name else { return nil }
         return tables.values.compactMap { table -> String? in
             if !table.hiddenPartitions.isDisjoint(with: other.mirrored) {

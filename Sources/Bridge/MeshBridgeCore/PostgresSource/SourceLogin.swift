@@ -18,7 +18,8 @@ package struct SourceLogin: Sendable {
         for source in sources {
             guard case .postgres(let settings) = source.target else { continue }
             let member = Source(name: source.name, settings: settings, mapping: source.mapping)
-            if let index = logins.firstIndex(where: { key($0.first.settings) == key(settings) }) {
+            let index: Int? = logins.firstIndex { $0.first.settings.endpoint == settings.endpoint }
+            if let index {
                 logins[index].sources.append(member)
             } else {
                 logins.append(SourceLogin(sources: [member]))
@@ -26,11 +27,13 @@ package struct SourceLogin: Sendable {
         }
         return logins
     }
+}
 
-    private static func key(_ settings: PostgresSourceSettings) -> [String?] {
-        let credentials: Credentials = settings.credentials
-        return [
-            settings.url, credentials.username, credentials.passwordFile, credentials.caFile,
+extension PostgresSourceSettings {
+    /// The settings with which the source connects.
+    package var endpoint: [String?] {
+        [
+            url, credentials.username, credentials.passwordFile, credentials.caFile,
             credentials.identity?.certificate, credentials.identity?.key,
         ]
     }

@@ -2,16 +2,16 @@
 
 /// Decides whether a source can follow its table without losing a change.
 package struct SourceRequirements {
-    /// A statement gives up rather than let others queue behind its request for a lock. The limit
+    /// Advised SQL gives up rather than let others queue behind its request for a lock. The limit
     /// exceeds the default `deadlock_timeout`, after which autovacuum gives way.
-    private static let lockTimeout: String = "lock_timeout = '2s'"
+    private static let lockTimeout: String = "SET lock_timeout = '2s'"
 
     private let catalog: SourceCatalog
     private let settings: PostgresSourceSettings
     private(set) var problems: [UnmetRequirements.Problem] = []
 
     package let table: SourceTable
-    /// The SQL, to be sent as one query, that publishes the table; nil if it is published already.
+    /// The statement that adds the table to the publication, or nil if it is there already.
     package private(set) var setup: String?
 
     /// - Throws: `UnmetRequirements`, or `BridgeError` if the settings do not fit the table.
@@ -137,7 +137,7 @@ package struct SourceRequirements {
         guard let identity = catalog.identities[name] else { return require(false, problem) }
         let columns: Set<String> = needed.union(partition.identity)
         if let clause = identity.clause(covering: columns, barred: table.barredFromIdentity) {
-            let fix = "SET \(Self.lockTimeout); ALTER TABLE \(name) REPLICA IDENTITY \(clause)"
+            let fix = "\(Self.lockTimeout); ALTER TABLE \(name) REPLICA IDENTITY \(clause)"
             return require(false, problem, fix: fix)
         }
         require(
@@ -162,7 +162,7 @@ package struct SourceRequirements {
             isMissing && isManagedByBridge
             ? "CREATE PUBLICATION \(name) FOR TABLE \(table.reference)"
             : "ALTER PUBLICATION \(name) ADD TABLE \(table.reference)"
-        setup = "SET LOCAL \(Self.lockTimeout); \(statement)"
+        setup = statement
         if isManagedByBridge, table.isOwned, catalog.ownsPublication ?? catalog.mayCreate { return }
         // psql carries on after a failed fix, and would then publish a table without an identity.
         guard table.partitions.allSatisfy({ $0.isLogged && !$0.identity.isEmpty }) else {
@@ -171,7 +171,7 @@ package struct SourceRequirements {
         // Several sources may name this publication, so its creation is a fix of its own.
         require(
             !isMissing || isManagedByBridge, "Publish the table", fix: "CREATE PUBLICATION \(name)")
-        require(false, "Publish the table", fix: "SET \(Self.lockTimeout); \(statement)")
+        require(false, "Publish the table", fix: "\(Self.lockTimeout); \(statement)")
     }
 
     private var dangerOfPublishing: String? {

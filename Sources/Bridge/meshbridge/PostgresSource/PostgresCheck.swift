@@ -32,8 +32,7 @@ actor PostgresCheck {
         _ login: SourceLogin, identity: BridgeIdentity,
         into subjects: inout [String: SourceAudit.Subject]
     ) throws {
-        let connection = try PostgresConnection(source: login.first.settings)
-        try connection.run("SET statement_timeout = '30s'; SET lock_timeout = '2s'")
+        let connection = try PostgresConnection(queries: login.first.settings, lockTimeout: "2s")
         let server: ServerCatalog = try connection.decode(ConsumerQuery.server)
         var contents: [String: [PublishedTable]] = [:]
         for source in login.sources {

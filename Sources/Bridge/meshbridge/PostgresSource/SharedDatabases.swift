@@ -16,7 +16,7 @@ actor SharedDatabases {
         endpoints = [:]
         for source in sources {
             guard case .postgres(let settings) = source.target else { continue }
-            endpoints[source.name] = Self.endpoint(settings)
+            endpoints[source.name] = settings.endpoint
         }
         databases = databases.filter { endpoints.values.contains($0.key) }
     }
@@ -24,7 +24,7 @@ actor SharedDatabases {
     func database(for settings: PostgresSourceSettings, identity: BridgeIdentity, mesh: MeshSession)
         async throws -> SharedDatabase
     {
-        let endpoint: Endpoint = Self.endpoint(settings)
+        let endpoint: Endpoint = settings.endpoint
         if let known = connected(endpoint) { return known }
         if let attempt = attempts[endpoint] { return try await attempt.value }
         let attempt = Task {
@@ -41,7 +41,7 @@ actor SharedDatabases {
 
     /// The sources that connect with the same settings.
     func sources(like settings: PostgresSourceSettings) -> Set<String> {
-        Set(endpoints.filter { $0.value == Self.endpoint(settings) }.keys)
+        Set(endpoints.filter { $0.value == settings.endpoint }.keys)
     }
 
     /// The sources that are not connected to another database.
@@ -51,14 +51,6 @@ actor SharedDatabases {
 
     private func connected(_ endpoint: Endpoint) -> SharedDatabase? {
         databases[endpoint].flatMap { $0.instance == nil ? nil : $0 }
-    }
-
-    private static func endpoint(_ settings: PostgresSourceSettings) -> Endpoint {
-        let credentials: Credentials = settings.credentials
-        return [
-            settings.url, credentials.username, credentials.passwordFile, credentials.caFile,
-            credentials.identity?.certificate, credentials.identity?.key,
-        ]
     }
 }
 
