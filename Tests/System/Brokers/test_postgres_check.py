@@ -8,7 +8,7 @@ import unittest
 
 import psycopg
 import pytest
-from harness import eventually
+from harness import eventually, is_release_check
 from harness.brokers import Postgres
 
 from . import versions
@@ -43,11 +43,8 @@ class CheckTests(SourceFixture, unittest.TestCase):
         (server or self.server).tool("psql", "-X", f"-vON_ERROR_STOP={not may_fail}", "-f", file, "postgres")
 
     def write(self, *tables):
-        for table in tables:
-            self.sql(
-                f"""SET lock_timeout = '60s'; INSERT INTO {table} (id, cents) VALUES (7, 1), (8, 1);
-                UPDATE {table} SET cents = 2; DELETE FROM {table} WHERE id > 6"""
-            )
+        writes = "INSERT INTO {0} VALUES (7, 1), (8, 1); UPDATE {0} SET cents = 2; DELETE FROM {0} WHERE id > 6;"
+        self.sql("SET lock_timeout = '60s';" + "".join(map(writes.format, tables)))
 
     def follow_advice(self, *tables):
         """Write to the tables after every line, because an administrator may stop at any of them."""
@@ -113,7 +110,8 @@ class CheckTests(SourceFixture, unittest.TestCase):
         self.assertEqual(self.follow_advice(*tables).count("USING INDEX"), len(needing))
         self.assert_passes()
         self.runner.start()
-        self.await_snapshots(len(sources))
+        published = f"SELECT 1 FROM pg_publication WHERE starts_with(pubname, 'meshbridge_{self.name}_')"
+        eventually(lambda: len(self.sql(published)) == len(sources) - 1, "the bridge's own publications")
         self.write(*tables)
 
     def test_what_no_safe_statement_can_fix_is_put_in_words(self):
@@ -160,12 +158,12 @@ class CheckTests(SourceFixture, unittest.TestCase):
         self.assertIn(f"different columns of {self.name}.items", script)
         self.assertIn(f"hides the changes of {self.name}.parts", script)
 
-    def test_one_script_prepares_fifty_tables_and_leaves_room_for_a_backup(self):
+    def test_one_script_prepares_all_tables_and_leaves_room_for_a_backup(self):
         self.use_own_server()
         self.psql("ALTER SYSTEM SET max_wal_senders = 3; ALTER SYSTEM SET max_replication_slots = 2")
         self.restart()
         self.sql("SELECT pg_create_physical_replication_slot('replica')")
-        tables = [f"table{number}" for number in range(50)]
+        tables = [f"table{number}" for number in range(50 if is_release_check() else 3)]
         self.create_tables(*tables)
         self.configure(publication="shops")
         self.mirror(**{table: {} for table in tables})
@@ -177,14 +175,12 @@ class CheckTests(SourceFixture, unittest.TestCase):
         self.write(*tables)
         self.assert_passes()
 
-        # The least that the check accepts is enough, and the running bridge is not counted twice.
-        self.sql("SELECT pg_drop_replication_slot('replica')")
-        self.server.settings |= {"max_wal_senders": "3", "max_replication_slots": "2"}
-        self.restart()
-        self.mirror(table0={})
-        self.runner.start()
-        self.await_snapshots(1)
-        self.await_confirmation("INSERT INTO table0 VALUES (1)")
+    @pytest.mark.release
+    def test_the_lowest_accepted_limits_suffice_for_a_backup_beside_the_bridge(self):
+        self.use_own_server(wal_level="logical", max_wal_senders="3", max_replication_slots="2")
+        self.create()
+        self.follow()
+        self.await_confirmation("UPDATE items SET cents = 1")
         self.server.tool("pg_basebackup", "-N", "-c", "fast", "-D", self.server.folder / "backup")
         self.assertNotIn("warning source", self.assert_passes())
 
