@@ -235,20 +235,26 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.replay()
         self.assertEqual(self.values(), {"bob": "later", "cy": "kept"})
 
-    @pytest.mark.release
-    def test_bytes_of_a_removed_letter_go_with_the_erasure_of_its_records(self):
-        def is_on_disk():
-            return any(b"ann@example.org" in file.read_bytes() for file in self.sandbox.path.rglob("mesh.sqlite*"))
+    def test_one_erasure_removes_the_bytes_of_waiting_and_discarded_letters(self):
+        def on_disk():
+            stored = b"".join(file.read_bytes() for file in self.sandbox.path.rglob("mesh.sqlite*"))
+            return [text for text in secrets if text.encode() in stored]
 
-        bridge = self.source()
-        [letter] = self.seed([("ann", "ann@example.org")])
+        secrets = ["ann-miller", "from-an-old-release", "was-discarded", "still-waits", "belongs-to-bob"]
+        bridge = self.source(value="missing")
+        self.seed([("ann-miller", secrets[1])])
         self.start(bridge)
-        self.erase("ann")
-        self.dead_letters("in", 0)
-        self.assertTrue(is_on_disk())
-        prefix = f"--prefix=payload/{self.name}/in/{letter}/"
-        self.first.ctl("erase", "meshbridge", prefix, "--yes", "--wait=50", f"--keys={self.mesh.keys}")
-        self.assertFalse(is_on_disk())
+        self.send(("ann-miller", secrets[2]), ("ann-miller", "x" * 70_000 + secrets[3]), ("bob", secrets[4]))
+        self.command("discard", self.dead_letters("in", 4)[1]["id"])
+        kept = self.dead_letters("in", 3)[-1]["id"]
+        bridge.stop()
+        # A record that only resembles a letter must not widen the erasure.
+        self.put("meshbridge", f"dead/{self.name}/in/{kept[:2]}", 1)
+        self.first.http("DELETE", f"/v1/records/meshbridge/dead/{self.name}/in/{kept[:2]}")
+        self.assertEqual(on_disk(), secrets)
+        self.erase("--prefix=ann-", "--wait=50")
+        self.assertEqual(on_disk(), ["belongs-to-bob"])
+        self.assertEqual(self.dead_letters("in", 1)[0]["subject"], f"{self.name}/bob")
 
     def test_erasure_removes_the_letters_of_a_sink_whose_target_is_down(self):
         orders = self.namespace(self.name, "log")

@@ -7,6 +7,7 @@ import time
 import unittest
 
 import psycopg
+import pytest
 from harness import eventually, is_release_check, old_programs
 from harness.brokers import Bridge, Postgres
 
@@ -225,3 +226,31 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
             standby.start()
             self.expect("standby no_active")
             self.assertEqual(standby.metric("problem", "out", 'kind="no_active"'), 1)
+            self.report_twin("out", clock=1, bridge=f"{self.name}-slow")
+            eventually(lambda: not standby.metric("problem", "out", 'kind="no_active"'), "the slow bridge to count")
+
+    def report_twin(self, connector, clock, **members):
+        """Store the status of another process, whose clock shows the given milliseconds."""
+        status = {"bridge": self.name, "connector": connector, "direction": "sink", "type": "mqtt", "state": "running"}
+        status |= {"lag_events": 0, "lag_seconds": 0, "dead_letters": 0, "updated_ms": clock, "instance": "2"} | members
+        self.put("meshbridge", f"status/{status['bridge']}/{connector}", status)
+
+    def test_connector_of_a_twin_with_a_slow_clock_does_not_count_as_removed(self):
+        bridge = self.started()
+        self.report_twin("slow", clock=1)
+        self.report_twin("stopped", clock=1, state="stopped")
+        bridge.process.send_signal(signal.SIGHUP)
+        log = bridge.logs[-1]
+        eventually(lambda: "stopped: the sink was removed" in log.read_text(), "the review")
+        self.assertEqual(self.status("slow")["state"], "running")
+
+    @pytest.mark.release
+    def test_connector_of_a_silent_twin_counts_as_removed_despite_its_fast_clock(self):
+        bridge = self.started()
+        self.report_twin("alive", clock=1)
+        self.report_twin("dead", clock=2**60)
+        bridge.process.send_signal(signal.SIGHUP)
+        log = bridge.logs[-1]
+        with suite.continuously(lambda number: self.report_twin("alive", clock=number)):
+            eventually(lambda: "dead: the sink was removed" in log.read_text(), "a minute of silence", 120)
+        self.assertNotIn("alive:", log.read_text())

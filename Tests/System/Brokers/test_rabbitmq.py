@@ -268,8 +268,8 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
         eventually(lambda: "in a row" in bridge.logs[-1].read_text(), "the pause")
         return bridge
 
-    def test_source_drops_its_batch_when_a_standby_has_taken_over(self):
-        former = self.hold_a_price()
+    def freeze_and_replace(self, former):
+        """Return a standby that has taken over and written a newer price."""
         former.process.send_signal(signal.SIGSTOP)
         self.server.ctl("close_all_connections", "test")
         standby = self.bridge(f"{self.name}-standby", sources=former.settings["sources"])
@@ -277,6 +277,27 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
         standby.start()
         self.send(key="soup", cents=2)
         self.assert_becomes(lambda: self.records(self.name), [("soup", "2")])
+        return standby
+
+    def test_frozen_source_that_finds_its_lock_free_again_cannot_write_its_batch(self):
+        former = self.hold_a_price()
+        standby = self.freeze_and_replace(former)
+        # A later batch proves that the price is acknowledged, so no redelivery can repair it.
+        self.send(key="tea", cents=3)
+        self.assert_becomes(lambda: len(self.records(self.name)), 2)
+        standby.stop()
+        self.assert_becomes(self.consumer_count, 0)
+        former.process.send_signal(signal.SIGCONT)
+        eventually(lambda: self.status("in")["state"] != "stopped", "its report")
+        self.first.ctl("bridge", "resume", f"{self.name}/in")
+        self.send(key="wine", cents=4)
+        self.assert_becomes(lambda: len(self.records(self.name)), 3)
+        self.assertEqual(self.records(self.name), [("soup", "2"), ("tea", "3"), ("wine", "4")])
+        self.dead_letters("in", 11)
+
+    def test_source_drops_its_batch_when_a_standby_has_taken_over(self):
+        former = self.hold_a_price()
+        self.freeze_and_replace(former)
         former.process.send_signal(signal.SIGCONT)
         former.wait_for("standby", "in")
         self.assertEqual(self.records(self.name, self.first), [("soup", "2")])
@@ -300,6 +321,8 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
             bridge.start()
         self.assert_becomes(self.consumer_count, 3)
         self.assertIn("without a lock", reader.logs[-1].read_text())
+        tokens = [key for key, _ in self.records("meshbridge", self.first) if key.startswith("fence/")]
+        self.assertNotIn(f"fence/{reader.name}/in", tokens)
 
     def test_check_tests_each_permission_and_changes_nothing(self):
         orders, missing = self.namespace(self.name, "log"), f"{self.name}-missing"
