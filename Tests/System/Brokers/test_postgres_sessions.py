@@ -30,6 +30,7 @@ class SessionTests(SourceFixture, unittest.TestCase):
         copier.wait_for("running", "out")
         self.assert_becomes(lambda: self.sql("SELECT count(*) FROM copies"), [(3,)])
 
+    @pytest.mark.release
     def test_snapshot_outlasts_the_databases_timeouts(self):
         self.create(2100)
         names = ("statement", "lock", "transaction", "idle_in_transaction_session", "idle_session")

@@ -48,13 +48,13 @@ private let scope: Scope = RulesFixture.registers
         func write(token: UInt64) throws {
             var request = WriteRequest(
                 scope: scope, writes: [try RulesFixture.put("a", "\(token)")])
-            let record = KeyName(scope: scope, key: try RecordKey("lock"))
+            let record = KeyName(scope: scope, key: try RecordKey("b"))
             request.fencingToken = FencingToken(token, in: record)
             try fixture.write(request)
         }
         try write(token: 9)
         try fixture.ingest(
-            fixture.neighbour.message(scope, [try fixture.neighbour.record("lock", "10")]))
+            fixture.neighbour.message(scope, [try fixture.neighbour.record("b", "10")]))
         try write(token: 11)
         try write(token: 10)
         #expect(throws: WriteRefusal.lockLost) { try write(token: 9) }
