@@ -79,6 +79,23 @@ class Fleet(unittest.TestCase):
 
 
 class ErasingKeys(Fleet):
+    def test_deleted_letters_are_erased_once_and_only_where_a_bridge_reports(self):
+        letter = f"b/in/{'a' * 32}"
+        for name in ("jobs", "state", "diners"):
+            self.namespace(name, audience="site")
+        report = {"bridge": "b", "connector": "in", "direction": "source", "type": "mqtt", "state": "stopped"}
+        report |= {"lag_events": 0, "lag_seconds": 0, "dead_letters": 0, "updated_ms": 1}
+        put(self.shop, "state/status/b/in", report)
+        for name in ("jobs", "state"):
+            put(self.shop, f"{name}/payload/{letter}/0", 1)
+            put(self.shop, f"{name}/dead/{letter}", 1)
+            deletion = self.shop.http("DELETE", f"/v1/records/{name}/dead/{letter}?ack=central&wait=30s")
+            self.assertEqual(deletion.status, 200)
+        for scopes in (["state@site/s1"], []):
+            result = self.erase("diners", "dora", "--site=s1", "--yes", "--wait=60")
+            self.assertEqual(re.findall("for dead letters in (.*)", result.stderr), scopes)
+        self.assertEqual([status(self.shop, f"{name}/payload/{letter}/0") for name in ("jobs", "state")], [200, 404])
+
     def test_every_merge_kind(self):
         for merge in ("register", "fields", "counter", "log"):
             self.namespace(merge, merge, "site")

@@ -22,6 +22,7 @@ struct DeadLetterSearch {
     }
 
     private static let idLength: Int = 32
+    private static let statusesProbed: Int = 4
 
     let selection: ErasureSelection
     /// The scopes in which the keys are erased.
@@ -32,10 +33,10 @@ struct DeadLetterSearch {
         var batches: [Batch] = []
         var waiting: Int = 0
         for (scope, matches) in try await scopesWithLetters(at: client) {
-            let letters: [FeedEvent] = try await letters(in: scope, at: client)
-            let prefixes: [String] = letters.flatMap { Self.prefixes(ofLetter: $0.key ?? "") }
-            let latestMs: UInt64 = letters.compactMap(\.writtenMs).max() ?? 0
-            waiting += letters.count { $0.deleted != true }
+            let letters: [RecordView] = try await letters(in: scope, at: client)
+            let prefixes: [String] = letters.flatMap { Self.prefixes(ofLetter: $0.key) }
+            let latestMs: UInt64 = letters.map(\.writtenMs).max() ?? 0
+            waiting += letters.count { !$0.deleted }
             batches += stride(from: 0, to: prefixes.count, by: Erasure.targetsMax).map {
                 Batch(
                     matches: matches, prefixes: Array(prefixes[$0...].prefix(Erasure.targetsMax)),
@@ -50,19 +51,26 @@ struct DeadLetterSearch {
         -> [(Scope, ErasurePreview.Matches)]
     {
         let status = try await client.status()
+        let centre: String = status.centre ?? status.site
+        // A preview without a site needs every shard, but an erasure at one site does not.
+        let sites: [String?] = selection.site == nil ? [nil] : Array(Set([centre, selection.site]))
         var found: [(Scope, ErasurePreview.Matches)] = []
         for policy in try await client.namespaces().namespaces
         where policy.current != false && policy.audience == "site" && policy.merge == "register"
             && policy.name != selection.namespace && !policy.name.hasPrefix("_")
         {
-            let letters = ErasureSelection(
-                namespace: policy.name, site: nil, keys: nil, prefix: ConnectorKeys.deadLetterPrefix
-            )
-            for matches in try await client.previewErasure(of: letters).scopes {
+            var previews: [ErasurePreview.Matches] = []
+            for site in sites {
+                let letters = ErasureSelection(
+                    namespace: policy.name, site: site, keys: nil,
+                    prefix: ConnectorKeys.deadLetterPrefix)
+                previews += try await client.previewErasure(of: letters).scopes
+            }
+            for matches in previews where matches.keys > 0 {
                 // One shop's records cannot reach another shop's bridge.
                 guard let scope = Scope(matches.scope), let site = scope.siteName,
-                    site == status.centre ?? status.site
-                        || scopes.contains(where: { $0.siteName ?? site == site })
+                    site == centre || scopes.contains(where: { $0.siteName ?? site == site }),
+                    try await Self.hasBridge(scope, at: client)
                 else { continue }
                 found.append((scope, matches))
             }
@@ -70,29 +78,34 @@ struct DeadLetterSearch {
         return found
     }
 
-    /// Reads the change feed, because a list omits deleted keys.
-    private func letters(in scope: Scope, at client: NodeClient) async throws -> [FeedEvent] {
-        let request = FeedRequest(
-            namespaces: [scope.namespace], sites: scope.siteName.map { [$0] },
-            prefix: ConnectorKeys.deadLetterPrefix, follow: false)
-        var selected: [String: FeedEvent] = [:]
-        var isComplete: Bool = false
-        for try await page in try await client.feed(request) {
-            for event in page.events where event.type == .change {
-                guard let key = event.key, !Self.prefixes(ofLetter: key).isEmpty else { continue }
-                selected[key] = event.deleted == true || concernsSelection(event) ? event : nil
-            }
-            isComplete = page.caughtUp && (page.missing ?? []).isEmpty
-        }
-        guard isComplete else {
-            throw Failure("cannot read all dead letters of \(scope). Nothing was erased")
-        }
-        return Array(selected.values)
+    /// Outside the default namespace, an application's keys may look like those of letters.
+    private static func hasBridge(_ scope: Scope, at client: NodeClient) async throws -> Bool {
+        if scope.namespace == ConnectorKeys.defaultNamespace { return true }
+        return try await client.list(
+            scope.namespace, prefix: ConnectorKeys.statusPrefix, limit: statusesProbed,
+            site: scope.siteName
+        ).records.contains { (try? MeshJSON.decode(ConnectorStatus.self, from: $0.body)) != nil }
     }
 
-    private func concernsSelection(_ letter: FeedEvent) -> Bool {
+    /// Reads the change feed, because a list omits deleted keys. The letters are sorted, so that a
+    /// repeated command signs the same erasure.
+    private func letters(in scope: Scope, at client: NodeClient) async throws -> [RecordView] {
+        let lines: FeedLines = try await client.changes(
+            namespace: scope.namespace, follow: false,
+            options: FeedOptions(site: scope.siteName, prefix: ConnectorKeys.deadLetterPrefix))
+        var selected: [String: RecordView] = [:]
+        for try await case .change(let letter) in lines
+        where !Self.prefixes(ofLetter: letter.key).isEmpty {
+            // A deletion without an author reports a removal, such as an earlier erasure.
+            let isWanted: Bool = letter.deleted ? !letter.author.isEmpty : concernsSelection(letter)
+            selected[letter.key] = isWanted ? letter : nil
+        }
+        return selected.values.sorted { $0.key < $1.key }
+    }
+
+    private func concernsSelection(_ letter: RecordView) -> Bool {
         // The bridge reports a letter that cannot be decoded.
-        guard let record = try? MeshJSON.decode(DeadLetter.self, from: Data(letter.body)).record,
+        guard let record = try? MeshJSON.decode(DeadLetter.self, from: letter.body).record,
             record.namespace == selection.namespace,
             selection.site == nil || selection.site == record.site
         else { return false }

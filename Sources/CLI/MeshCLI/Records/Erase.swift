@@ -177,7 +177,7 @@ struct Erase: AsyncParsableCommand {
             selection: ErasureSelection(
                 namespace: namespace, site: site.name, keys: targets, prefix: prefix),
             scopes: drafts.compactMap { Scope($0.matches.scope) })
-        let (batches, count) = try await search.run(at: client)
+        let (batches, count) = try await search.run(at: client.quiet)
         if count > 0 { Console.report("dead letters that hold these keys: \(count)") }
         let before: UInt64 = drafts.map(\.before).max() ?? 0
         return batches.map {
