@@ -61,7 +61,7 @@ struct RemovedConnectors: Sendable {
         if status.secondary == true { return try await mesh.write([.delete(keys.secondaryStatus)]) }
         try await mesh.write([.delete(keys.control(.pause)), .delete(keys.control(.skip))])
         guard status.direction == .source else { return }
-        try await mesh.write([.delete(keys.session), .delete(keys.fence), .delete(keys.status)])
+        try await mesh.write([.delete(keys.session), .delete(keys.status)])
         Log.info(status.connector, "retired")
     }
 }

@@ -35,7 +35,7 @@ struct SourceRunner: Sendable {
     }
 
     func run() async throws {
-        let fence = SourceFence(mesh: mesh, key: monitor.keys.fence)
+        let fence = SourceFence(mesh: mesh, monitor: monitor)
         let writer = MessageWriter(
             mesh: mesh, monitor: monitor, fence: fence, source: settings.name,
             origin: mapper.identity.origin(of: settings.name),
