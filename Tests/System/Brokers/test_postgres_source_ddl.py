@@ -73,6 +73,12 @@ class TableTests(SourceFixture, unittest.TestCase):
                 attach(3),
             ],
             ["ALTER TABLE items DETACH PARTITION part3 CONCURRENTLY"],
+            [
+                partition(4) + "INSERT INTO items VALUES (40)",
+                "ALTER TABLE items DETACH PARTITION part4; DELETE FROM part4",
+                "VACUUM part4",
+                attach(4),
+            ],
         )
         for count, transactions in enumerate(histories, 2):
             self.change_while_down(*transactions)

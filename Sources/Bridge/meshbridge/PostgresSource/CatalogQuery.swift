@@ -123,13 +123,15 @@ enum CatalogQuery {
         """
 
     /// Row filters and column lists are read through JSON, because they are new in PostgreSQL 15.
-    /// A partition with a replaced file may have been filled while it was unlogged.
+    /// A partition with a replaced file may have been filled while it was unlogged. An empty one
+    /// with a free space map has had rows, and the stream may lack their deletion.
     private static let partitions = """
         SELECT json_build_object(
           'id', c.oid::bigint, 'quotedName', format('%s.%I', c.relnamespace::regnamespace, c.relname),
           'version', concat_ws(' ', c.oid, c.relfilenode, attached),
           'joinedEmpty', CASE WHEN c.relfilenode <> c.oid THEN false WHEN native THEN true
-            WHEN c.relpages > 0 THEN false ELSE (pg_relation_size(c.oid) = 0) IS TRUE END,
+            WHEN c.relpages > 0 THEN false
+            ELSE (pg_relation_size(c.oid) + pg_relation_size(c.oid, 'fsm') = 0) IS TRUE END,
           'isLogged', c.relpersistence = 'p' AND c.relkind = 'r',
           'identity', CASE c.relreplident WHEN 'f' THEN every.names ELSE ARRAY(
             SELECT unnest(keys.names) FROM keys WHERE indrelid = c.oid
