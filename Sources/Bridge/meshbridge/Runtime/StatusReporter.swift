@@ -85,8 +85,13 @@ actor StatusReporter {
     private func refreshFromMesh() async throws -> ConnectorStatus? {
         let (keys, before) = (monitor.keys, monitor.reading.condition)
         let controls = try await mesh.controls(keys)
+        // A bridge of another name may hold the lock. Every connector would read every status to
+        // find it, so a standby looks only while no bridge of its own name is active.
+        let hasTwin: Bool = monitor.reading.site.contains {
+            $0.name == before.reported.name && $0.state != .standby
+        }
         let siteStatuses = try await mesh.statuses(
-            under: before.role == .standby ? ConnectorKeys.statusPrefix : keys.status)
+            under: before.role == .standby && !hasTwin ? ConnectorKeys.statusPrefix : keys.status)
         let connectorStatuses = siteStatuses.filter { $0.name == before.reported.name }
         let primary = connectorStatuses.first { $0.secondary != true }
         claim.observe(connectorStatuses, as: before.role, now: .now - started)
