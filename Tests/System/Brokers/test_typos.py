@@ -26,6 +26,12 @@ class TypoTests(suite.Fixture, unittest.TestCase):
         self.source = database | {"table": self.name, "namespace": self.name, "key": "{json.id}"}
         self.sink = database | {"table": f"{self.name}_out", "namespaces": [self.name]}
         self.runner = self.bridge()
+        eventually(self.drop_slots, "the removal of earlier tests' slots")
+
+    def drop_slots(self):
+        with psycopg.connect(self.server.socket_url, autocommit=True) as connection:
+            connection.execute("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE NOT active")
+            return not connection.execute("TABLE pg_replication_slots").fetchall()
 
     def sql(self, statement):
         with psycopg.connect(self.server.socket_url, autocommit=True) as connection:
