@@ -18,6 +18,8 @@ from harness.brokers import Bridge, Postgres
 from .postgres_source import exact
 from .suite import continuously
 
+pytestmark = [pytest.mark.release, pytest.mark.early, pytest.mark.timeout(1200)]
+
 PLAIN = 48
 # The namespace of each table. Most share theirs, so a snapshot must spare the records of other tables.
 TABLES = {f"t{n}": f"group{n % 12}" for n in range(PLAIN)} | {"products": "products", "stock": "stock"}
@@ -216,7 +218,7 @@ def switch_over(application, fleet, replica):
     assert f"pg_drop_replication_slot('{left_behind}')" in result.stdout + result.stderr
 
 
-@pytest.mark.parametrize("version", ["debian", pytest.param("newest", marks=pytest.mark.release)])
+@pytest.mark.parametrize("version", ["debian", "newest"])
 def test_the_shops_follow_fifty_tables_and_no_statement_fails(sandbox, mesh, version):
     primary = Postgres(sandbox, name="primary")
     primary.is_newest = version == "newest"
