@@ -88,6 +88,13 @@ class SharedSlotTests(SourceFixture, unittest.TestCase):
         self.assert_extra_mirrors()
         self.assert_snapshots(items=1, extra=2)
 
+    def test_a_source_that_the_active_process_lacks_does_not_stand_by_silently(self):
+        other = self.bridge(f"{self.name}-other", sources={"extra": self.extra})
+        other.settings["name"] = self.name
+        other.start()
+        eventually(lambda: "give both the same sources" in other.logs[-1].read_text(), "the advice")
+        self.assert_items_flow()
+
     def test_a_restore_to_a_time_before_a_snapshot_is_noticed(self):
         data, backup = self.server.folder / "data", self.server.folder / "backup"
         self.kill()

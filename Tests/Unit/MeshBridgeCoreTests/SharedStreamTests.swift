@@ -51,6 +51,25 @@ import Testing
         #expect(holds.view(of: slot, for: "b")?.confirmed == 30)
     }
 
+    @Test func `a backlog gets as much time as rereading took before the next restart`() {
+        var progress = StreamProgress(start: 10, newest: 500, walEnd: 1000)
+        #expect(!progress.mayRestart(age: .seconds(59)))
+        progress.reach(501, age: .seconds(60))
+        #expect([62, 121].map { progress.mayRestart(age: .seconds($0)) } == [false, true])
+        progress.reach(1000, age: .seconds(62))
+        #expect(progress.mayRestart(age: .seconds(62)))
+    }
+
+    @Test func `a slot is replaced once it retains much WAL that no source needs`() {
+        let large = ReplicationSlot(confirmed: 5, end: 1000, retainedBytes: 995)
+        var holds = SlotHolds()
+        holds.sources = ["a"]
+        #expect(holds.isWorthKeeping(large, unusedBytesMax: 100))
+        holds["a"] = .released
+        #expect(holds.isWorthKeeping(slot, unusedBytesMax: 100))
+        #expect(!holds.isWorthKeeping(large, unusedBytesMax: 100))
+    }
+
     @Test func `an absent source holds only a slot from which it can continue`() {
         let ahead = ReplicationSlot(confirmed: 11, end: 1000)
         #expect(SlotHolds.Hold(start, slot: slot, name: "n", server: "s") == .pinned)

@@ -40,6 +40,12 @@ package struct SlotHolds: Sendable {
 
     package var isUnused: Bool { sources.allSatisfy { holds[$0] == .released } }
 
+    /// A slot advances only while it is streamed, so it must be replaced if snapshots keep failing.
+    package func isWorthKeeping(_ slot: ReplicationSlot?, unusedBytesMax: UInt64) -> Bool {
+        guard let slot, slot.confirmed != nil else { return false }
+        return !isUnused || slot.retainedBytes <= unusedBytesMax
+    }
+
     /// Starts again with another slot, on which every source has `hold`.
     package mutating func reset(to hold: Hold?) {
         confirmed = 0

@@ -10,8 +10,6 @@ import MeshPQ
 final class ChangeStream {
     /// The limit for the changes of all sources together that are not in the mesh yet.
     private static let bufferedBytesMax: Int = 6 << 20
-    /// A stream delivers new changes for at least this long before it restarts for another source.
-    private static let restartInterval: Duration = .seconds(1)
 
     private struct HiddenPartitions: Error, CustomStringConvertible { let description: String }
 
@@ -19,17 +17,11 @@ final class ChangeStream {
         let connection: ReplicationConnection
         let publicationCount: Int
         let slotStart: LSN
-        /// From this LSN on, the session repeats nothing that a source has read before.
-        let catchUpEnd: LSN
-        var caughtUp: ContinuousClock.Instant?
-        /// The server has sent all transactions from the stream's start up to here.
-        var position: LSN
+        let opened: ContinuousClock.Instant = .now
+        var progress: StreamProgress
         var lastConfirmation: (position: LSN, time: ContinuousClock.Instant) = (0, .now)
 
-        mutating func reach(_ end: LSN) {
-            position = max(position, end)
-            if caughtUp == nil, position >= catchUpEnd { caughtUp = .now }
-        }
+        mutating func reach(_ end: LSN) { progress.reach(end, age: .now - opened) }
     }
 
     let slot: SharedSlot
@@ -95,7 +87,7 @@ final class ChangeStream {
     /// Reads what has arrived, for a short time, and returns how long to wait for more.
     func read() -> SocketWatcher.Pause {
         do {
-            let isDue: Bool = session?.caughtUp.map { .now - $0 > Self.restartInterval } ?? false
+            let isDue: Bool = session.map { $0.progress.mayRestart(age: .now - $0.opened) } ?? false
             if served.isEmpty || plan.endsTurn(of: served.map(\.reader)) || (needsRestart && isDue)
             {
                 try restart()
@@ -135,7 +127,7 @@ final class ChangeStream {
         try connection.startReplication(slot: slot.name, at: start, publications: publications)
         session = Session(
             connection: connection, publicationCount: publications.count, slotStart: slotStart,
-            catchUpEnd: min(newest &+ 1, status.end), position: start)
+            progress: StreamProgress(start: start, newest: newest, walEnd: status.end))
         served = readers.compactMap { followers[$0.source] }
         for follower in served { follower.rewind() }
     }
@@ -165,7 +157,12 @@ final class ChangeStream {
                 served.removeAll { $0 === follower }
             }
         }
-        if case .keepalive(_, wantsReply: true) = message { session?.lastConfirmation.position = 0 }
+        if case .keepalive(_, wantsReply: true) = message {
+            // A server that shuts down waits until all WAL is confirmed, which a source may not
+            // allow. It has closed the SQL connection by then, so this query ends the stream.
+            _ = try slot.recentStatus()
+            session?.lastConfirmation.position = 0
+        }
         switch message {
         case .keepalive(let end, _), .commit(let end): session?.reach(end)
         case .relation(let relation): try requireNoHiddenPartitions(under: relation.id)
@@ -202,7 +199,7 @@ final class ChangeStream {
     }
 
     private func recover(from error: any Error, isDamage: Bool) throws {
-        guard let position = session?.position, let count = session?.publicationCount,
+        guard let position = session?.progress.position, let count = session?.publicationCount,
             let walEnd = try slot.status()?.end
         else { throw error }
         // A source that is ahead of the stream may not need the WAL that failed.

@@ -57,7 +57,8 @@ actor SharedDatabase {
         let connection: PostgresConnection = try connection.requireOpen()
         if openStream == nil {
             let slot = try SharedSlot(
-                connection, instance: instance.requireOpen(), identity: identity)
+                connection, instance: instance.requireOpen(), identity: identity,
+                source: source.name)
             openStream = ChangeStream(slot, settings: settings)
             tasks = [Task { await pump() }, Task { await reviewHolds() }]
         }
@@ -133,15 +134,16 @@ actor SharedDatabase {
         guard snapshotQueue.first == source else { return nil }
         let server: String = try stream.prepare()
         let slot: SharedSlot = try stream.slot
-        let isSlotLost: Bool = try slot.status()?.confirmed == nil
-        if isSlotLost {
+        let needsSlot: Bool = try !slot.holds.isWorthKeeping(
+            slot.status(), unusedBytesMax: stream.settings.walWarningBytes)
+        if needsSlot {
             try stream.failAll(SnapshotNeeded.slotLost)
             try slot.drop()
         }
         slot.holds[source] = .pinned
         return SnapshotTurn(
             instance: try instance.requireOpen(), server: server, sharedSlot: slot.sharedName,
-            slotToCreate: isSlotLost ? slot.name : nil)
+            slotToCreate: needsSlot ? slot.name : nil)
     }
 
     private func wait(until isSatisfied: @escaping () -> Bool) async {

@@ -20,15 +20,29 @@ final class SharedSlot {
     private var adoptedSources: Set<String> = []
     private var lastStatus: (slot: ReplicationSlot?, time: ContinuousClock.Instant)?
 
-    /// Throws `Standby` if another bridge uses the slot.
-    init(_ connection: PostgresConnection, instance: DatabaseInstance, identity: BridgeIdentity)
+    /// Throws `Standby` if another bridge uses the slot and has `source` too.
+    init(
+        _ connection: PostgresConnection, instance: DatabaseInstance, identity: BridgeIdentity,
+        source: String
+    )
         throws
     {
         self.connection = connection
         self.identity = identity
         sharedName = instance.slot(of: identity)
         name = sharedName
-        try connection.takeLock(named: sharedName)
+        do { try connection.takeLock(named: sharedName) } catch let standby as Standby {
+            let held: [[String]] = try connection.query(
+                """
+                SELECT name FROM unnest(ARRAY[$1::text, $2::text]) name JOIN pg_locks
+                ON (classid::bigint << 32) | objid::bigint = hashtextextended(name, 0)
+                WHERE locktype = 'advisory'
+                """, text: sharedName, ownSlot(of: source))
+            guard held == [[sharedName]] else { throw standby }
+            throw BridgeError(
+                "another process of this bridge reads the database without this source; "
+                    + "give both the same sources")
+        }
     }
 
     func lock(_ sources: Set<String>) throws {
