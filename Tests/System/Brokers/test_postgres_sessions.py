@@ -55,6 +55,17 @@ class SessionTests(SourceFixture, unittest.TestCase):
         self.assert_mirrors()
         self.dead_letters("in", 0)
 
+    def test_source_runs_unfenced_if_its_token_allows_only_older_prefixes(self):
+        self.create()
+        self.configure()
+        prefixes = ("status", "control", "progress", "dead", "payload", "request", "replay-dead")
+        grants = ["_mesh:r", "meshbridge:r", f"{self.name}:w", *(f"meshbridge:w:{prefix}/" for prefix in prefixes)]
+        token = self.first.admin("POST", "/v1/tokens", {"name": f"{self.name}-narrow", "allow": grants}).json()
+        (self.sandbox.path / f"{self.name}.token").write_text(token["secret"])
+        self.runner.start()
+        self.assert_mirrors()
+        self.assertIn("without a fencing token", self.log())
+
     def test_fencing_token_guards_a_patch_and_needs_access_to_its_record(self):
         path = f"/v1/records/{self.namespace(self.name, 'fields')}/soup"
         self.put("meshbridge", self.name, 7)

@@ -82,6 +82,16 @@ class Partitioned(unittest.TestCase):
             self.assertEqual({change["site"] for change in changes}, set(sites))
             self.assertTrue(pages[-1]["caught_up"])
 
+    def test_a_fencing_token_of_the_centre_holds_in_every_partition(self):
+        self.fleet.mesh.namespace(self.p2, "locks", "register", "site", "any")
+        self.p2.ctl("put", "locks", "fence", "7")
+        eventually(lambda: self.p1.http("GET", "/v1/records/locks/fence").status == 200, "the number")
+        for site in (LOW, HIGH):
+            batch = {"namespace": "locks", "site": site, "writes": [{"op": "put", "key": "k", "value": 1}]}
+            for number, status in ((6, 409), (7, 200)):
+                response = self.p2.http("POST", "/v1/batch", batch, {"Mesh-Fencing-Token": f"locks/fence={number}"})
+                self.assertEqual(response.status, status, response.body)
+
     def change(self, name):
         policy = ["--audience=all", "--writers=central", "--merge=register"]
         return self.ctl("namespace", "create", name, *policy, "--change", "--keys=keys")
