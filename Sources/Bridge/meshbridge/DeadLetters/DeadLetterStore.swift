@@ -11,8 +11,8 @@ struct DeadLetterStore: Sendable {
 
     static let partBytesMax = 48 << 10
     private static let batchWritesMax = 1000
-    /// The limit on the base64 text in a request.
-    private static let batchBytesMax: Int = 700 << 10
+    /// A request ends with the write that brings its keys and base64 text to this size.
+    private static let batchBytesMax: Int = 600 << 10
 
     let mesh: MeshSession
     let keys: ConnectorKeys
@@ -136,12 +136,17 @@ struct DeadLetterStore: Sendable {
     }
 
     private func write(_ writes: [BatchWrite]) async throws {
-        let sizes: [Int] = writes.map { $0.key.utf8.count + ($0.base64?.utf8.count ?? 0) }
-        guard let largest = sizes.max() else { return }
-        for chunk in writes.chunks(
-            of: min(Self.batchWritesMax, max(1, Self.batchBytesMax / largest)))
-        {
-            _ = try await mesh.writeBatch(Array(chunk), ack: ack)
+        var rest: ArraySlice<BatchWrite> = writes[...]
+        while !rest.isEmpty {
+            var batch: [BatchWrite] = []
+            var bytes: Int = 0
+            while batch.count < Self.batchWritesMax, bytes < Self.batchBytesMax,
+                let write = rest.popFirst()
+            {
+                batch.append(write)
+                bytes += write.key.utf8.count + (write.base64?.utf8.count ?? 0)
+            }
+            _ = try await mesh.writeBatch(batch, ack: ack)
         }
     }
 
