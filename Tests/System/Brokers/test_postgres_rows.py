@@ -1,7 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """A row that the PostgreSQL source cannot write stops only itself."""
 
+import contextlib
+import select
 import signal
+import socket
+import socketserver
+import threading
 import unittest
 
 import psycopg
@@ -14,6 +19,18 @@ from partitions.fleet import Fleet
 from .postgres_source import LARGE, SourceFixture
 
 INTEGER_CENTS = {"properties": {"cents": {"type": "integer"}}}
+
+
+class Renamer(socketserver.BaseRequestHandler):
+    """Relays to `server.target`, and replaces `server.old` by `server.new` in requests."""
+
+    def handle(self):
+        with contextlib.suppress(OSError), socket.create_connection(self.server.target) as upstream:
+            while data := (sender := select.select([self.request, upstream], [], [])[0][0]).recv(1 << 20):
+                if sender is upstream:
+                    self.request.sendall(data)
+                else:
+                    upstream.sendall(data.replace(self.server.old, self.server.new))
 
 
 class RowFixture(SourceFixture):
@@ -88,6 +105,38 @@ class BadRows(RowFixture, unittest.TestCase):
         self.assert_mirrors()
         self.assertNotIn("dead letter", self.log())
 
+    def test_rows_wait_for_a_server_that_has_yet_to_learn_of_their_namespace(self):
+        relay = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Renamer))
+        relay.daemon_threads = True
+        relay.target = ("127.0.0.1", self.first.http_port)
+        relay.old = f'"namespace":"{self.name}"'.encode()
+        relay.new = relay.old.replace(b'"t', b'"x')
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        self.addCleanup(relay.shutdown)
+        self.create()
+        self.configure()
+        self.runner.settings["mesh"]["url"] = [f"http://127.0.0.1:{relay.server_address[1]}"]
+        self.runner.start()
+        eventually(lambda: f"'x{self.count}'" in self.log(), "the refusal")
+        self.assertNotIn("dead letter", self.log())
+        relay.new = relay.old
+        self.assert_mirrors()
+
+    @pytest.mark.release
+    def test_a_snapshot_continues_although_refusing_a_batch_takes_over_a_minute(self):
+        self.create(2001)
+        self.sql("UPDATE items SET cents = NULL")
+        self.configure()
+        self.first.admin("PUT", f"/v1/schemas/{self.name}", INTEGER_CENTS)
+        self.first.stop()
+        self.first.start("--mesh-seeds", self.second.address, "--http-rate", "25")
+        self.addCleanup(self.first.stop)
+        del self.runner.settings["mesh"]["url"][1:]
+        self.runner.start()
+        eventually(lambda: "is complete" in self.log() or "will restart" in self.log(), "the snapshot's end", 400)
+        self.assertNotIn("will restart", self.log())
+        self.assertEqual(self.runner.metric("dead_letters", "in"), 2001)
+
     @pytest.mark.release
     def test_rows_beyond_the_limit_of_letters_are_reported_and_recovered(self):
         self.create(1)
@@ -117,17 +166,17 @@ class BadRows(RowFixture, unittest.TestCase):
         rows = r"""
             INSERT INTO items VALUES ('good{0}', 'café', E'caf\xe9'), ('value{0}', {1} || E'\xe9', ''),
               (E'key\xe9''{0}', {1}, '')"""
-        select = "SELECT id, notes, cents FROM items"
+        query = "SELECT id, notes, cents FROM items"
         self.sql(rows.format(1, LARGE.format(300)))
         url = f"postgresql://localhost:{self.server.port}/legacy"
         self.follow(url=url, schema="public", columns=["id", "notes", "cents"])
         self.sql(rows.format(2, LARGE.format(300)))
         self.sql("UPDATE items SET cents = 2")
-        self.assert_mirrors(f"{select} WHERE id LIKE 'good%'")
+        self.assert_mirrors(f"{query} WHERE id LIKE 'good%'")
         reasons = {letter["reason"] for letter in self.dead_letters("in", 4)}
         self.assertEqual(reasons, {"the row has text that is not valid UTF-8"})
         self.sql(r"UPDATE items SET id = replace(id, E'\xe9', 'é'), notes = 'é'")
-        self.assert_mirrors(select)
+        self.assert_mirrors(query)
         self.dead_letters("in", 0)
         self.assert_streamed()
 

@@ -149,9 +149,11 @@ actor PostgresSource: RowSource {
         let limit = isStalled ? Self.stalledLimit : Self.unreadLimit
         switch phase {
         case .snapshot(let snapshot):
+            // Refused rows take a request each, and would be just as slow after a restart.
+            let idle: Duration = min(unread, .now - (monitor?.reading.lastProgress ?? lastRead))
             let isOverdue: Bool =
                 try await database.isSnapshotAwaited
-                ? unread > limit.snapshot : snapshot.isReading && unread > Self.unreadLimit.snapshot
+                ? idle > limit.snapshot : snapshot.isReading && idle > Self.unreadLimit.snapshot
             guard try isOverdue || snapshot.blocksOthers() else { return }
             Log.info(source.name, "the snapshot has stalled or blocks a statement; it will restart")
             await detach()

@@ -41,7 +41,9 @@ struct MessageWriter: Sendable {
                 }
                 let writes = request.map(\.write)
                 let requestKey = "\(batchID)/\(first.position)/\(request.count)"
-                guard let reason = try await writeOrRefusal(writes, fallbackKey: requestKey) else {
+                let reason: String? = try await writeOrRefusal(writes, fallbackKey: requestKey)
+                monitor.noteProgress()
+                guard let reason else {
                     report.outcomes += request.map { ($0.position, .written) }
                     report.written += writes
                     consecutiveRefusals = 0
@@ -82,6 +84,8 @@ struct MessageWriter: Sendable {
                 try result.requireDurable()
                 return nil
             } catch let problem as Problem where problem.refusesRequest {
+                // The namespace has a merge kind, so this server has merely yet to learn of it.
+                if writesRows, problem.code == ErrorCode.unknownNamespace.rawValue { throw problem }
                 guard let single, problem.isConflict, try await Self.isStored(single, at: client)
                 else { return describe(problem) }
                 return nil  // The record already has this value, so the conflict is harmless.

@@ -15,6 +15,8 @@ final class Monitor: Sendable {
         var condition: ConnectorCondition
         var events: UInt64 = 0
         var failures: UInt64 = 0
+        /// When the mesh last accepted or refused a part of a source's batch.
+        var lastProgress: ContinuousClock.Instant = .now
         /// The statuses of the site's live connectors. Only a standby reads them all.
         var site: [ConnectorStatus] = []
         /// Why the change feed omits some sites, if a shard of the centre is unavailable.
@@ -65,6 +67,8 @@ final class Monitor: Sendable {
     /// Makes the reporter read the control records at its next tick.
     func noteNewControls() { state.withLock { $0.hasNewControls = true } }
     func takeNewControls() -> Bool { state.withLock { exchange(&$0.hasNewControls, with: false) } }
+
+    func noteProgress() { state.withLock { $0.lastProgress = .now } }
 
     func countFailure() {
         state.withLock { ($0.failures, $0.lastFailure) = ($0.failures + 1, .now) }
