@@ -51,7 +51,7 @@ struct Check: AsyncParsableCommand {
         if mesh != nil {
             let survey = SlotSurvey(sources)
             for report in await survey.run(identity: identity, toleratesOtherBridges: false) {
-                for text in report.leftovers + report.failures {
+                for text in report.warnings + report.failures {
                     warn("source \(report.source)", text)
                 }
             }

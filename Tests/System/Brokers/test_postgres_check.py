@@ -113,6 +113,10 @@ class CheckTests(SourceFixture, unittest.TestCase):
         published = f"SELECT 1 FROM pg_publication WHERE starts_with(pubname, 'meshbridge_{self.name}_')"
         eventually(lambda: len(self.sql(published)) == len(sources) - 1, "the bridge's own publications")
         self.write(*tables)
+        if self.is_newest:
+            self.sql("ALTER TABLE derived REPLICA IDENTITY FULL")
+            self.assertRaises(psycopg.errors.InvalidColumnReference, self.write, "derived")
+            self.assertIn("derived fail; use REPLICA IDENTITY USING INDEX", self.advice())
 
     def test_what_no_safe_statement_can_fix_is_put_in_words(self):
         self.create_tables("repeats", "unlogged", "narrow", "unshared", "broken", "unfit")
@@ -227,6 +231,26 @@ class CheckTests(SourceFixture, unittest.TestCase):
         self.assertNotIn("slot", self.assert_passes())
         self.write("items")
         self.assert_mirrors()
+
+    def test_the_idle_slot_of_another_running_bridge_is_no_leftover(self):
+        self.create()
+        self.follow()
+        slot = self.slot("slot_name")
+        self.first.ctl("bridge", "pause", f"{self.name}/in")
+        eventually(lambda: not self.slot("active"), "the end of the stream")
+        other = self.bridge(f"{self.name}-other", sources={"in": self.source})
+        self.assertNotIn(slot, other.check().stdout)
+        self.kill()
+        eventually(lambda: slot in other.check().stdout, "the stopped bridge's slot")
+
+    def test_the_last_sender_and_a_second_primary_are_reported(self):
+        rival = self.server
+        self.use_own_server(wal_level="logical", max_wal_senders="2")
+        self.create()
+        self.follow()
+        eventually(lambda: "pg_basebackup" in self.slot_warning(), "the warning")
+        self.mirror(items={"url": f"postgresql://localhost:{self.server.port},localhost:{rival.port}/postgres"})
+        self.assertIn(f"localhost:{rival.port} are primaries", self.runner.check().stdout)
 
     def test_a_silent_host_delays_no_change(self):
         self.create()

@@ -81,7 +81,7 @@ package struct ReplicationNames: Sendable {
         return slotPrefix(of: identity) + Fingerprint.of(fields).prefix(12)
     }
 
-    static func slotPrefix(of identity: BridgeIdentity) -> String {
+    package static func slotPrefix(of identity: BridgeIdentity) -> String {
         String(stem(identity.bridge, "").prefix(51))
     }
 

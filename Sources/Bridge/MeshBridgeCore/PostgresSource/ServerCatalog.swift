@@ -5,7 +5,7 @@ package struct ServerCatalog: Decodable, Sendable {
     /// A permanent slot, in any database.
     struct Slot: Decodable, Sendable {
         let name: String
-        /// Whether it is being read, or synchronized from the primary.
+        /// Whether it is being read, locked by a running bridge, or synchronized from the primary.
         let isActive: Bool
         let retainedBytes: UInt64
 

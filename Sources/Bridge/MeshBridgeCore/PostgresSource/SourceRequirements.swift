@@ -5,6 +5,8 @@ package struct SourceRequirements {
     /// Advised SQL gives up rather than let others queue behind its request for a lock. The limit
     /// exceeds the default `deadlock_timeout`, after which autovacuum gives way.
     private static let lockTimeout: String = "SET lock_timeout = '2s'"
+    private static let generatedRemedy: String =
+        "use REPLICA IDENTITY USING INDEX, without generated columns"
 
     private let catalog: SourceCatalog
     private let settings: PostgresSourceSettings
@@ -55,6 +57,11 @@ package struct SourceRequirements {
     var failingUpdates: [UnmetRequirements.Problem] {
         table.partitions.flatMap { partition -> [UnmetRequirements.Problem] in
             guard let identity = catalog.identities[partition.quotedName] else { return [] }
+            let generated: Set<String> = partition.identity.intersection(table.barredFromIdentity)
+            if !partition.published.isEmpty, !generated.isSubset(of: partition.published) {
+                let text: String = "Updates of \(table.quotedName) fail; \(Self.generatedRemedy)"
+                return [UnmetRequirements.Problem(text: text)]
+            }
             return identity.publications
                 .filter { !$0.permits(partition.identity, isFull: identity.isFull) }
                 .map {
@@ -179,8 +186,7 @@ package struct SourceRequirements {
         if table.partitions.contains(where: {
             !$0.identity.isDisjoint(with: table.barredFromIdentity)
         }) {
-            return "Publishing \(table.quotedName) would fail its updates; "
-                + "use REPLICA IDENTITY USING INDEX, without generated columns"
+            return "Publishing \(table.quotedName) would fail its updates; \(Self.generatedRemedy)"
         }
         if table.isPartitioned, !table.uniqueIndexes.contains(where: \.isPrimary) {
             return "Add a primary key to \(table.quotedName), or give every future partition a "

@@ -17,7 +17,11 @@ enum ConsumerQuery {
           'slots', ARRAY(
             SELECT json_build_object(
               'name', slot_name,
-              'isActive', active OR pg_is_in_recovery() AND to_jsonb(s) @> '{"synced": true}',
+              'isActive', active OR CASE WHEN pg_is_in_recovery()
+                THEN to_jsonb(s) @> '{"synced": true}'
+                ELSE hashtextextended(slot_name::text, 0) IN (
+                  SELECT (classid::bigint << 32) | objid::bigint FROM pg_locks
+                  WHERE locktype = 'advisory') END,
               'retainedBytes', greatest(0, CASE WHEN pg_is_in_recovery()
                 THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - restart_lsn))
             FROM pg_replication_slots s WHERE NOT temporary ORDER BY restart_lsn, slot_name))

@@ -8,7 +8,9 @@ actor SlotSurvey {
     /// What was found through one URL, under the name of its first source.
     struct Report: Sendable {
         let source: String
-        let leftovers: [String]
+        let warnings: [String]
+        /// Only the status needs this, because the check fails for the same reason.
+        let shortage: String?
         let failures: [String]
     }
 
@@ -33,7 +35,8 @@ actor SlotSurvey {
                 try Task.checkCancellation()
                 for monitor in monitors {
                     let report: Report? = reports.first { $0.source == monitor.name }
-                    monitor.setWarning("slots", LeftoverSlots.summary(of: report?.leftovers ?? []))
+                    let summary: String? = LeftoverSlots.summary(of: report?.warnings ?? [])
+                    monitor.setWarning("slots", summary ?? report?.shortage)
                     for failure in report?.failures ?? [] where !logged.contains(failure) {
                         Log.info(monitor.name, failure)
                     }
@@ -57,7 +60,11 @@ actor SlotSurvey {
                 .flatMap { rule.warnings(on: $0.server, host: $0.host, tolerance: tolerance) }
             // If no host responds, the sources fail and say why.
             let failures: [String] = visit.responses.isEmpty ? [] : visit.failures
-            return Report(source: source.name, leftovers: leftovers, failures: failures)
+            return Report(
+                source: source.name,
+                warnings: LeftoverSlots.rivalry(among: visit.responses) + leftovers,
+                shortage: visit.responses.compactMap { rule.shortage(on: $0.server, host: $0.host) }
+                    .first, failures: failures)
         }
     }
 

@@ -44,7 +44,7 @@ struct RemovedConnectors: Sendable {
         guard status.direction == .source, status.type == "postgres" else { return }
         let identity: BridgeIdentity = try await mesh.identify()
         let state = MirrorState(mesh: mesh, identity: identity, source: status.connector, ack: nil)
-        var advice = "drop the slot that pg_replication_slots shows as inactive"
+        var advice = "drop it; its name starts with \(ReplicationNames.slotPrefix(of: identity))"
         if let position = try await state.load().checkpoint.position {
             let slot: String =
                 position.slot ?? ReplicationNames.slot(of: status.connector, identity: identity)
@@ -52,8 +52,8 @@ struct RemovedConnectors: Sendable {
         }
         Log.warning(
             status.connector,
-            "the source was removed; if no other source uses its replication slot, "
-                + "that retains WAL until you \(advice)")
+            "the source was removed; if this bridge has no other in that database, "
+                + "its slot retains WAL until you \(advice)")
     }
 
     private func retire(_ status: ConnectorStatus) async throws {
