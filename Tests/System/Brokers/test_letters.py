@@ -242,7 +242,7 @@ class LetterTests(suite.Fixture, unittest.TestCase):
 
         secrets = ["ann-miller", "from-an-old-release", "was-discarded", "still-waits", "belongs-to-bob"]
         bridge = self.source(value="missing")
-        self.seed([("ann-miller", secrets[1])])
+        [old] = self.seed([("ann-miller", secrets[1])])
         self.start(bridge)
         self.send(("ann-miller", secrets[2]), ("ann-miller", "x" * 70_000 + secrets[3]), ("bob", secrets[4]))
         self.command("discard", self.dead_letters("in", 4)[1]["id"])
@@ -255,6 +255,10 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.erase("--prefix=ann-", "--wait=50")
         self.assertEqual(on_disk(), ["belongs-to-bob"])
         self.assertEqual(self.dead_letters("in", 1)[0]["subject"], f"{self.name}/bob")
+        # The manual of 0.3.0 asked for these two commands as well.
+        for target in (f"--prefix=payload/{self.name}/in/{old}/", f"dead/{self.name}/in/{old}"):
+            result = self.first.ctl("erase", "meshbridge", target, "--yes", f"--keys={self.mesh.keys}")
+            self.assertIn("no such dead letter", result.stderr)
 
     def test_erasure_removes_the_letters_of_a_sink_whose_target_is_down(self):
         orders = self.namespace(self.name, "log")

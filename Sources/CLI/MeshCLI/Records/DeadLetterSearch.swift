@@ -113,6 +113,12 @@ struct DeadLetterSearch {
         return (selection.keys ?? []).contains { $0.utf8.elementsEqual(record.key.utf8) }
     }
 
+    /// Whether `text` is the key of a letter, or the prefix of its payload.
+    static func namesLetter(_ text: String) -> Bool {
+        let path: String = text.split(separator: "/").dropFirst().joined(separator: "/")
+        return prefixes(ofLetter: ConnectorKeys.deadLetterPrefix + path).contains(text)
+    }
+
     /// The prefixes of a letter's records, or none if `key` is not a letter's. They derive from the
     /// key alone, so that neither a bridge nor a server can get other data erased.
     private static func prefixes(ofLetter key: String) -> [String] {

@@ -164,6 +164,11 @@ struct Erase: AsyncParsableCommand {
             unmatched += preview.unmatched
         }
         guard !drafts.isEmpty else {
+            // Scripts for 0.3.0 erase a key's dead letters in a second step, which must not fail.
+            if (prefix.map { [$0] } ?? targets).allSatisfy(DeadLetterSearch.namesLetter) {
+                Console.report("warning: no such dead letter; letters are erased with their keys")
+                throw ExitCode.success
+            }
             throw Failure(
                 "no site has a match; to erase records that may not have arrived yet, give --site",
                 code: 4)
