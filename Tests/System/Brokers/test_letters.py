@@ -255,10 +255,24 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.erase("--prefix=ann-", "--wait=50")
         self.assertEqual(on_disk(), ["belongs-to-bob"])
         self.assertEqual(self.dead_letters("in", 1)[0]["subject"], f"{self.name}/bob")
-        # The manual of 0.3.0 asked for these two commands as well.
-        for target in (f"--prefix=payload/{self.name}/in/{old}/", f"dead/{self.name}/in/{old}"):
+        # The manual of 0.3.0 asked for such commands as well.
+        for target in (f"--prefix=payload/{self.name}/in/{old}/", f"dead/{self.name}/in/{old}", "--prefix=dead/a/b/"):
             result = self.first.ctl("erase", "meshbridge", target, "--yes", f"--keys={self.mesh.keys}")
             self.assertIn("no such dead letter", result.stderr)
+
+    @pytest.mark.release
+    def test_earlier_erasures_do_not_interrupt_the_search_for_letters(self):
+        self.namespace(self.name, "register", "all")
+        self.seed([("other", 1)])
+        for batch in range(60):
+            writes = [{"op": "put", "key": f"{batch}-{number}", "text": "1"} for number in range(1000)]
+            self.assertEqual(
+                self.first.http("POST", "/v1/batch", {"namespace": self.name, "writes": writes}).status, 200
+            )
+        for number in range(30):
+            self.first.ctl("erase", self.name, f"0-{number}", "--yes", f"--keys={self.mesh.keys}")
+        path = f"/v1/records/{self.name}?prefix=0-&limit=1000"
+        eventually(lambda: len(self.first.http("GET", path).json()["records"]) == 970, "the erasures")
 
     def test_erasure_removes_the_letters_of_a_sink_whose_target_is_down(self):
         orders = self.namespace(self.name, "log")

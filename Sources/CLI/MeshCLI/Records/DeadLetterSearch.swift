@@ -5,6 +5,7 @@ import MeshAPI
 import MeshClient
 import MeshCore
 import MeshReplication
+import MeshTrust
 
 /// Finds the dead letters that must be erased with some keys. Bridges keep them as records of their
 /// own namespace, which they can delete but not erase.
@@ -22,6 +23,7 @@ struct DeadLetterSearch {
     }
 
     private static let idLength: Int = 32
+    private static let retriesMax: Int = 3
     private static let statusesProbed: Int = 4
 
     let selection: ErasureSelection
@@ -33,10 +35,10 @@ struct DeadLetterSearch {
         var batches: [Batch] = []
         var waiting: Int = 0
         for (scope, matches) in try await scopesWithLetters(at: client) {
-            let letters: [RecordView] = try await letters(in: scope, at: client)
-            let prefixes: [String] = letters.flatMap { Self.prefixes(ofLetter: $0.key) }
-            let latestMs: UInt64 = letters.map(\.writtenMs).max() ?? 0
-            waiting += letters.count { !$0.deleted }
+            let letters: [FeedEvent] = try await letters(in: scope, at: client)
+            let prefixes: [String] = letters.flatMap { Self.prefixes(ofLetter: $0.key ?? "") }
+            let latestMs: UInt64 = letters.compactMap(\.writtenMs).max() ?? 0
+            waiting += letters.count { $0.deleted != true }
             batches += stride(from: 0, to: prefixes.count, by: Erasure.targetsMax).map {
                 Batch(
                     matches: matches, prefixes: Array(prefixes[$0...].prefix(Erasure.targetsMax)),
@@ -87,25 +89,43 @@ struct DeadLetterSearch {
         ).records.contains { (try? MeshJSON.decode(ConnectorStatus.self, from: $0.body)) != nil }
     }
 
-    /// Reads the change feed, because a list omits deleted keys. The letters are sorted, so that a
-    /// repeated command signs the same erasure.
-    private func letters(in scope: Scope, at client: NodeClient) async throws -> [RecordView] {
-        let lines: FeedLines = try await client.changes(
-            namespace: scope.namespace, follow: false,
-            options: FeedOptions(site: scope.siteName, prefix: ConnectorKeys.deadLetterPrefix))
-        var selected: [String: RecordView] = [:]
-        for try await case .change(let letter) in lines
-        where !Self.prefixes(ofLetter: letter.key).isEmpty {
-            // A deletion without an author reports a removal, such as an earlier erasure.
-            let isWanted: Bool = letter.deleted ? !letter.author.isEmpty : concernsSelection(letter)
-            selected[letter.key] = isWanted ? letter : nil
+    /// A purge, such as that of an earlier erasure, ends a feed that it overtakes.
+    private func letters(in scope: Scope, at client: NodeClient) async throws -> [FeedEvent] {
+        for _ in 0..<Self.retriesMax {
+            do { return try await read(scope, at: client) } catch ClientError.unreachable {}
         }
-        return selected.values.sorted { $0.key < $1.key }
+        return try await read(scope, at: client)
     }
 
-    private func concernsSelection(_ letter: RecordView) -> Bool {
+    /// Uses the paged feed, because a list omits deleted keys and the plain feed scans every scope.
+    /// The letters are sorted, so that a repeated command signs the same erasure.
+    private func read(_ scope: Scope, at client: NodeClient) async throws -> [FeedEvent] {
+        let site: String = scope.siteName ?? ""
+        let request = FeedRequest(
+            namespaces: [scope.namespace], sites: [site], prefix: ConnectorKeys.deadLetterPrefix,
+            follow: false)
+        var selected: [String: FeedEvent] = [:]
+        var missing: [MissingRange] = []
+        for try await page in try await client.feed(request) {
+            for event in page.events where event.type == .change {
+                guard let key = event.key, !Self.prefixes(ofLetter: key).isEmpty else { continue }
+                // A deletion without an author reports a removal, such as an earlier erasure.
+                let isWanted: Bool =
+                    event.deleted == true ? event.author != nil : concernsSelection(event)
+                selected[key] = isWanted ? event : nil
+            }
+            missing = page.missing ?? []
+        }
+        for shard in missing where (SiteRange(shard.range) ?? .all).contains(site: site) {
+            Console.report(
+                "warning: repeat this later for the letters in \(scope): \(shard.message)")
+        }
+        return selected.sortedByKey.map(\.value)
+    }
+
+    private func concernsSelection(_ letter: FeedEvent) -> Bool {
         // The bridge reports a letter that cannot be decoded.
-        guard let record = try? MeshJSON.decode(DeadLetter.self, from: letter.body).record,
+        guard let record = try? MeshJSON.decode(DeadLetter.self, from: Data(letter.body)).record,
             record.namespace == selection.namespace,
             selection.site == nil || selection.site == record.site
         else { return false }
@@ -113,10 +133,11 @@ struct DeadLetterSearch {
         return (selection.keys ?? []).contains { $0.utf8.elementsEqual(record.key.utf8) }
     }
 
-    /// Whether `text` is the key of a letter, or the prefix of its payload.
-    static func namesLetter(_ text: String) -> Bool {
-        let path: String = text.split(separator: "/").dropFirst().joined(separator: "/")
-        return prefixes(ofLetter: ConnectorKeys.deadLetterPrefix + path).contains(text)
+    /// Whether `text` selects one letter or payload, or all those of a connector.
+    static func namesLetters(_ text: String) -> Bool {
+        let parts: [Substring] = text.split(separator: "/")
+        guard parts.first == "dead" || parts.first == "payload" else { return false }
+        return parts.count == 4 ? parts[3].count == idLength : parts.count == 3 && text.last == "/"
     }
 
     /// The prefixes of a letter's records, or none if `key` is not a letter's. They derive from the
