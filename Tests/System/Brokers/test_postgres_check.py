@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Whoever follows the advice of `meshbridge check` to the letter harms no application and no other consumer."""
+"""Following the advice of `meshbridge check` to the letter harms no application and no other consumer."""
 
 import re
 import signal

@@ -11,7 +11,7 @@ struct ReplicaIdentity: Decodable, Sendable {
         let columns: Set<String>
     }
 
-    /// A publication of updates or deletions, whoever consumes it.
+    /// A publication of updates or deletions, regardless of its consumer.
     struct Publication: Decodable, Sendable {
         let quotedName: String
         /// Empty if there is no column list.

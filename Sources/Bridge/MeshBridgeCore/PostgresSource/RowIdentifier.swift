@@ -4,7 +4,7 @@
 /// next change finds its dead letter.
 ///
 /// The address's columns are unique unless one is NULL. Only `REPLICA IDENTITY FULL` allows that,
-/// so the stream then also has the old primary key. Without one, the selected columns must do.
+/// so the stream then also has the old primary key. Without one, the selected columns are used.
 struct RowIdentifier: Sendable {
     /// The selected columns, followed by any others that identify a row.
     let columns: [SourceTable.Column]

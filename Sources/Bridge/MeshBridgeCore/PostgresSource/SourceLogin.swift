@@ -10,7 +10,7 @@ package struct SourceLogin: Sendable {
 
     package private(set) var sources: [Source]
 
-    /// The source that stands for all in what concerns their server.
+    /// The source that represents the group in checks of the server.
     package var first: Source { sources[0] }
 
     package static func all(in sources: [SourceSettings]) -> [SourceLogin] {

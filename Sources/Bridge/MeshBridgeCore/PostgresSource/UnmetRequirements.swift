@@ -5,7 +5,7 @@ package struct UnmetRequirements: Error, CustomStringConvertible {
     struct Problem: Hashable {
         let text: String
         /// SQL that is safe beside the application, even if another fix has failed. A change that
-        /// could refuse its writes, block it or disturb another consumer is only put in words.
+        /// could refuse its writes, block it or disturb another consumer becomes a comment.
         var fix: String?
     }
 

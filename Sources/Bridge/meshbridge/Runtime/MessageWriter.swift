@@ -84,7 +84,7 @@ struct MessageWriter: Sendable {
                 try result.requireDurable()
                 return nil
             } catch let problem as Problem where problem.refusesRequest {
-                // The namespace has a merge kind, so this server has merely yet to learn of it.
+                // The namespace has a merge kind, so this server has not received it yet.
                 if writesRows, problem.code == ErrorCode.unknownNamespace.rawValue { throw problem }
                 guard let single, problem.isConflict, try await Self.isStored(single, at: client)
                 else { return describe(problem) }
