@@ -259,6 +259,8 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         for target in (f"--prefix=payload/{self.name}/in/{old}/", f"dead/{self.name}/in/{old}", "--prefix=dead/a/b/"):
             result = self.first.ctl("erase", "meshbridge", target, "--yes", f"--keys={self.mesh.keys}")
             self.assertIn("no such dead letter", result.stderr)
+        other = self.namespace(f"{self.name}-other", "register", "site")
+        self.assertEqual(self.first.ctl("erase", other, "--prefix=dead/a/b/", "--dry-run", check=False).returncode, 4)
 
     @pytest.mark.release
     def test_earlier_erasures_do_not_interrupt_the_search_for_letters(self):

@@ -72,7 +72,7 @@ struct DeadLetterSearch {
                 // One shop's records cannot reach another shop's bridge.
                 guard let scope = Scope(matches.scope), let site = scope.siteName,
                     site == centre || scopes.contains(where: { $0.siteName ?? site == site }),
-                    try await Self.hasBridge(scope, at: client)
+                    try await Self.hasBridge(in: scope.namespace, site: site, at: client)
                 else { continue }
                 found.append((scope, matches))
             }
@@ -81,11 +81,12 @@ struct DeadLetterSearch {
     }
 
     /// Outside the default namespace, an application's keys may look like those of letters.
-    private static func hasBridge(_ scope: Scope, at client: NodeClient) async throws -> Bool {
-        if scope.namespace == ConnectorKeys.defaultNamespace { return true }
+    static func hasBridge(in namespace: String, site: String?, at client: NodeClient) async throws
+        -> Bool
+    {
+        if namespace == ConnectorKeys.defaultNamespace { return true }
         return try await client.list(
-            scope.namespace, prefix: ConnectorKeys.statusPrefix, limit: statusesProbed,
-            site: scope.siteName
+            namespace, prefix: ConnectorKeys.statusPrefix, limit: statusesProbed, site: site
         ).records.contains { (try? MeshJSON.decode(ConnectorStatus.self, from: $0.body)) != nil }
     }
 
@@ -117,6 +118,10 @@ struct DeadLetterSearch {
             missing = page.missing ?? []
         }
         for shard in missing where (SiteRange(shard.range) ?? .all).contains(site: site) {
+            // An erasure at one site needs no other shard, and can be repeated without a match.
+            guard let chosen = selection.site, chosen != site else {
+                throw Failure("\(shard.message). Nothing was erased")
+            }
             Console.report(
                 "warning: repeat this later for the letters in \(scope): \(shard.message)")
         }
