@@ -18,14 +18,13 @@ from harness.brokers import Bridge, Postgres
 from .postgres_source import exact
 from .suite import continuously
 
-pytestmark = [pytest.mark.release, pytest.mark.early, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.early, pytest.mark.timeout(1200)]
 
 PLAIN = 48
 # The namespace of each table. Most share theirs, so a snapshot must spare the records of other tables.
 TABLES = {f"t{n}": f"group{n % 12}" for n in range(PLAIN)} | {"products": "products", "stock": "stock"}
 SHOPS = ("north", "south")
-# The bridge copies one table at a time, which takes minutes on a crowded machine.
-TIMEOUT = 600
+TIMEOUT = 180
 
 SCHEMA = """
     CREATE ROLE company LOGIN REPLICATION;
