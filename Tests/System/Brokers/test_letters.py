@@ -9,8 +9,8 @@ import time
 import unittest
 
 import pytest
-from harness import eventually
-from harness.brokers import Mosquitto
+from harness import eventually, free_port
+from harness.brokers import Bridge, Mosquitto
 from paho.mqtt import publish
 
 from . import suite
@@ -300,3 +300,18 @@ class LetterTests(suite.Fixture, unittest.TestCase):
         self.assertEqual(self.status("in")["dead_letters"], 1)
         other = self.start(self.bridge(f"{self.name}-b", sources=former.settings["sources"]))
         self.assertNotIn("dead letters", other.logs[-1].read_text())
+
+
+def test_erasing_an_absent_letter_of_a_shops_bridge_only_warns(mesh):
+    centre, shop = mesh.join("centre"), mesh.join("shop", "s1")
+    centre.start()
+    for name in ("state", "orders"):
+        mesh.namespace(centre, name, "register", "site")
+    shop.start("--mesh-seeds", centre.address)
+    sink = {"type": "mqtt", "url": f"mqtt://127.0.0.1:{free_port()}", "namespaces": ["orders"], "topic": "out"}
+    eventually(lambda: shop.http("GET", "/v1/records/state").status == 200, "the namespace")
+    bridge = Bridge("kitchen", [shop], sinks={"out": sink})
+    bridge.settings["mesh"]["namespace"] = "state"
+    bridge.start()
+    eventually(lambda: centre.http("GET", "/v1/records/state?site=s1&prefix=status/").json()["records"], "the status")
+    assert "no such dead letter" in centre.ctl("erase", "state", "--prefix=dead/a/b/", "--dry-run").stderr

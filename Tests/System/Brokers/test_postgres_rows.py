@@ -230,6 +230,19 @@ class DeadShard(RowFixture, unittest.TestCase):
         self.runner.start()
         self.assert_catches_up(2)
 
+    def test_an_erasure_says_that_it_cannot_reach_the_letters(self):
+        self.sql("INSERT INTO items VALUES ('no site', 1, 1)")
+        self.dead_letters("in", 1)
+        self.kill()
+        # The first shard serves the feed of the centre's own site, which has the letters.
+        self.first.stop(signal.SIGKILL)
+        eventually(lambda: self.second.http("GET", f"/v1/records/{self.name}?site={self.LIVE}").status == 503, "p1")
+        erase = ["erase", self.name, "1", "--dry-run"]
+        self.assertIn("repeat this later for the letters", self.second.ctl(*erase, f"--site={self.DEAD}").stderr)
+        refusal = self.second.ctl(*erase, "--site=hq", check=False)
+        self.assertEqual(refusal.returncode, 1)
+        self.assertRegex(refusal.stderr, "partition p1 .* Nothing was erased")
+
     def test_a_snapshot_completes_without_it(self):
         self.second.stop(signal.SIGKILL)
         self.insert(10, 30, before="TRUNCATE items;")

@@ -80,9 +80,21 @@ struct DeadLetterSearch {
         return found
     }
 
+    /// Whether a bridge at any site keeps its records in `namespace`.
+    static func hasBridge(in namespace: String, at client: NodeClient) async throws -> Bool {
+        if namespace == ConnectorKeys.defaultNamespace { return true }
+        let statuses = ErasureSelection(
+            namespace: namespace, site: nil, keys: nil, prefix: ConnectorKeys.statusPrefix)
+        for matches in try await client.previewErasure(of: statuses).scopes {
+            guard let site = Scope(matches.scope)?.siteName else { continue }
+            if try await hasBridge(in: namespace, site: site, at: client) { return true }
+        }
+        return false
+    }
+
     /// Outside the default namespace, an application's keys may look like those of letters.
-    static func hasBridge(in namespace: String, site: String?, at client: NodeClient) async throws
-        -> Bool
+    private static func hasBridge(in namespace: String, site: String, at client: NodeClient)
+        async throws -> Bool
     {
         if namespace == ConnectorKeys.defaultNamespace { return true }
         return try await client.list(

@@ -166,7 +166,7 @@ struct Erase: AsyncParsableCommand {
         guard !drafts.isEmpty else {
             // Scripts for 0.3.0 erase a key's dead letters in a second step, which must not fail.
             if (prefix.map { [$0] } ?? targets).allSatisfy(DeadLetterSearch.namesLetters),
-                try await DeadLetterSearch.hasBridge(in: namespace, site: nil, at: client)
+                try await DeadLetterSearch.hasBridge(in: namespace, at: client)
             {
                 Console.report("warning: no such dead letter; letters are erased with their keys")
                 throw ExitCode.success
