@@ -62,6 +62,12 @@ class SourceFixture(suite.Fixture):
         self.runner.start()
         self.await_snapshots(1)
 
+    def use_unfenced_token(self):
+        prefixes = ("status", "control", "progress", "dead", "payload", "request", "replay-dead")
+        grants = ["_mesh:r", "meshbridge:r", f"{self.name}:w", *(f"meshbridge:w:{prefix}/" for prefix in prefixes)]
+        token = self.first.admin("POST", "/v1/tokens", {"name": f"{self.name}-narrow", "allow": grants}).json()
+        (self.sandbox.path / f"{self.name}.token").write_text(token["secret"])
+
     def log(self):
         return "".join(log.read_text() for log in self.runner.logs)
 

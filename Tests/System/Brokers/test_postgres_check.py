@@ -235,6 +235,7 @@ class CheckTests(SourceFixture, unittest.TestCase):
     def test_the_idle_slot_of_another_running_bridge_is_no_leftover(self):
         self.create()
         self.follow()
+        self.await_confirmation("UPDATE items SET cents = 1")
         slot = self.slot("slot_name")
         self.first.ctl("bridge", "pause", f"{self.name}/in")
         eventually(lambda: not self.slot("active"), "the end of the stream")

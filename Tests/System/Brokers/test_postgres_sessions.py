@@ -58,10 +58,7 @@ class SessionTests(SourceFixture, unittest.TestCase):
     def test_source_runs_unfenced_if_its_token_allows_only_older_prefixes(self):
         self.create()
         self.configure()
-        prefixes = ("status", "control", "progress", "dead", "payload", "request", "replay-dead")
-        grants = ["_mesh:r", "meshbridge:r", f"{self.name}:w", *(f"meshbridge:w:{prefix}/" for prefix in prefixes)]
-        token = self.first.admin("POST", "/v1/tokens", {"name": f"{self.name}-narrow", "allow": grants}).json()
-        (self.sandbox.path / f"{self.name}.token").write_text(token["secret"])
+        self.use_unfenced_token()
         self.runner.start()
         self.assert_mirrors()
         self.assertIn("without a fencing token", self.log())

@@ -357,6 +357,18 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
     def test_a_frozen_bridge_that_wakes_after_a_takeover_leaves_no_old_price(self):
         self.create(0)
         self.follow()
+        self.assert_mirrors_through_a_freeze()
+
+    @pytest.mark.release
+    def test_a_frozen_bridge_without_a_fence_leaves_no_old_price(self):
+        self.create(0)
+        self.configure()
+        self.use_unfenced_token()
+        self.runner.start()
+        self.await_snapshots(1)
+        self.assert_mirrors_through_a_freeze()
+
+    def assert_mirrors_through_a_freeze(self):
         self.sql("INSERT INTO items SELECT generate_series(1, 1500), 1")
         path = f"/v1/records/meshbridge/progress/{self.name}/in/postgres"
         eventually(lambda: b"ordinal" in self.first.http("GET", path).body, "the start of the batch")
