@@ -260,15 +260,18 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
     def test_a_slot_that_a_crash_moves_back_repeats_no_write(self):
         self.create()
         self.follow()
+        state = self.server.folder / "data/pg_replslot" / self.slot("slot_name") / "state"
+        saved = state.read_bytes()
         for cents in (1, 2):
             self.await_confirmation(f"UPDATE items SET cents = {cents} WHERE id = 1")
         self.assert_mirrors()
         self.kill()
         untouched, confirmed = self.listing()["1"]["etag"], self.slot("confirmed_flush_lsn::text")
         self.server.stop()
+        # PostgreSQL saves a slot only occasionally, but may have done so meanwhile.
+        state.write_bytes(saved)
         self.server.start()
-        if not self.slot(f"confirmed_flush_lsn < '{confirmed}'"):
-            self.skipTest("PostgreSQL happened to save the slot")
+        self.assertTrue(self.slot(f"confirmed_flush_lsn < '{confirmed}'"))
         self.sql("DELETE FROM items WHERE id = 2")
         self.runner.start()
         self.assert_mirrors()
