@@ -26,6 +26,12 @@ def _acknowledge(it: Scene, kind: str, *possible: str) -> None:
     it.bed.centre.ctl("incidents", "ack", "--all")
 
 
+def _stop_for_image(host: Host) -> None:
+    """A server that is still catching up expects to lack records, so its image would report no rollback."""
+    host.wait_until_caught_up()
+    host.stop()
+
+
 def _copy_data(source: Path, target: Path) -> None:
     shutil.copytree(source, target, symlinks=True, ignore=shutil.ignore_patterns("*.sock"))
 
@@ -93,7 +99,7 @@ def rolled_back(it: Scene) -> Iterator[Proof]:
 
     load_stock(it)
     it.till.request(it.host, "PUT", "/v1/records/orders/first?series=till", 1)
-    it.host.stop()
+    _stop_for_image(it.host)
     image = it.host.disk.snapshot()
     it.host.start()
     before = sell_out("monday")
@@ -112,7 +118,7 @@ def rolled_back(it: Scene) -> Iterator[Proof]:
 def restored(it: Scene) -> Iterator[Proof]:
     """The server goes on from an older copy of its data directory."""
     image = it.bed.sandbox.path / "image"
-    it.host.stop()
+    _stop_for_image(it.host)
     _copy_data(it.host.data, image)
     it.host.start()
     later = it.checker.send(release=False).deliveries
