@@ -369,6 +369,7 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
         self.use_unfenced_token()
         self.runner.start()
         self.await_snapshots(1)
+        self.assertIn("without a fencing token", self.log())
         self.assert_mirrors_through_a_freeze()
 
     def assert_mirrors_through_a_freeze(self):
