@@ -39,7 +39,7 @@ class Restore(StoreTest):
 
         # A restore is not over until its last index is built.
         put(holder, "menu/later", 2)
-        self.database.sql("DROP SCHEMA holdfast CASCADE")
+        self.database.drop("DROP SCHEMA holdfast CASCADE")
         steps = self.database.tool("pg_restore", "--list", RESTORE[-1])
         (self.sandbox.path / "steps").write_text(re.sub(".*record_share.*", "", steps))
         self.database.tool(*RESTORE, f"--use-list={self.sandbox.path}/steps")
@@ -65,7 +65,7 @@ class Restore(StoreTest):
         script = self.database.tool("pg_restore", "--clean", "--file=-", RESTORE[-1])
         drops, marker, rest = script.partition("CREATE SCHEMA")
         (self.sandbox.path / "rest.sql").write_text(marker + rest.partition("\\unrestrict")[0])
-        self.database.sql(drops[drops.index("DROP INDEX") :])
+        self.database.drop(drops[drops.index("DROP INDEX") :])
         self.assert_waits(standby)
         self.database.tool("psql", "--set=ON_ERROR_STOP=1", f"--file={self.sandbox.path}/rest.sql", "holdfast")
         self.expect(centre.holder(), "menu", [("soup", 1)])

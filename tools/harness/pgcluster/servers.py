@@ -42,6 +42,16 @@ class Database(Postgres):
         """Run SQL as the superuser. Returns one line per row, with | between the columns."""
         return self.sandbox.run(*self._psql(database), "-c", statement).stdout.strip()
 
+    def drop(self, statements: str) -> None:
+        """Run one transaction that locks several tables beside a server, and repeat it if it loses a deadlock."""
+
+        def commits() -> bool:
+            result = self.sandbox.run(*self._psql(), "-c", statements, check=False)
+            assert result.returncode == 0 or "deadlock detected" in result.stderr, result.stderr
+            return result.returncode == 0
+
+        eventually(commits, "a drop without a deadlock")
+
     def _psql(self, database: str = NAME) -> list[str]:
         psql = str(self.path_of("psql"))
         return [psql, "-XAtq", "-h", str(self.folder), "-p", str(self.port), "-U", USER, "-d", database]
