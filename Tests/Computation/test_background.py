@@ -50,14 +50,14 @@ def test_a_short_simulation_satisfies_the_oracle(command, options):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("options", LONG_SIMULATIONS)
-def test_a_long_simulation_satisfies_the_oracle(command, options):
-    command(*NICE, BIN / "meshsim", *options.split())
+def test_the_oracle_detects_every_mutant(command):
+    command(*NICE, "Tests/Simulation/mutants/run")
 
 
 @pytest.mark.release
-def test_the_oracle_detects_every_mutant(command):
-    command(*NICE, "Tests/Simulation/mutants/run")
+@pytest.mark.parametrize("options", LONG_SIMULATIONS)
+def test_a_long_simulation_satisfies_the_oracle(command, options):
+    command(*NICE, BIN / "meshsim", *options.split())
 
 
 @pytest.mark.release
