@@ -34,6 +34,7 @@ FIREFOX_PREFERENCES = {
     "dom.ipc.processPrelaunch.enabled": False,
 }
 requests = queue.Queue()
+loaded = threading.Event()
 
 
 class Handler(SimpleHTTPRequestHandler):
@@ -43,6 +44,7 @@ class Handler(SimpleHTTPRequestHandler):
         reply = b""
         match action:
             case "/input":
+                loaded.set()
                 reply = requests.get().encode()
             case "/output":
                 print(body.decode(), flush=True)
@@ -85,8 +87,12 @@ def main(name, *ports):
     if subprocess.check_output(["ip", "-o", "address", "show", "scope", "global"]):
         sys.exit("a browser's driver needs a private network: run the tests as root")
     opening = sys.stdin.readline()
-    requests.put(opening)
     browser = launch(name, Path(json.loads(opening).get("queue") or tempfile.mkdtemp()), serve(ports))
+    # A browser holds requests while it does its own work, which takes seconds if it must share a busy processor.
+    # Its start keeps the normal priority, so that it does not starve other tests.
+    loaded.wait()
+    subprocess.run(["renice", "-15", "--pgrp", str(os.getpid())], stdout=sys.stderr, check=False)
+    requests.put(opening)
     for line in sys.stdin:
         requests.put(line)
     browser.terminate()
