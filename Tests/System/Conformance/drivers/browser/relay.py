@@ -9,7 +9,7 @@ import sys
 import tempfile
 import threading
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import unquote
@@ -34,7 +34,15 @@ FIREFOX_PREFERENCES = {
     "dom.ipc.processPrelaunch.enabled": False,
 }
 requests = queue.Queue()
-loaded = threading.Event()
+
+
+@cache
+def raise_priority_once():
+    """A browser holds requests while it does its own work, which takes seconds if it must share a busy processor.
+
+    Its start keeps the normal priority, so that it does not starve other tests.
+    """
+    subprocess.run(["renice", "-15", "--pgrp", str(os.getpid())], stdout=sys.stderr, check=False)
 
 
 class Handler(SimpleHTTPRequestHandler):
@@ -44,7 +52,7 @@ class Handler(SimpleHTTPRequestHandler):
         reply = b""
         match action:
             case "/input":
-                loaded.set()
+                raise_priority_once()
                 reply = requests.get().encode()
             case "/output":
                 print(body.decode(), flush=True)
@@ -87,12 +95,8 @@ def main(name, *ports):
     if subprocess.check_output(["ip", "-o", "address", "show", "scope", "global"]):
         sys.exit("a browser's driver needs a private network: run the tests as root")
     opening = sys.stdin.readline()
-    browser = launch(name, Path(json.loads(opening).get("queue") or tempfile.mkdtemp()), serve(ports))
-    # A browser holds requests while it does its own work, which takes seconds if it must share a busy processor.
-    # Its start keeps the normal priority, so that it does not starve other tests.
-    loaded.wait()
-    subprocess.run(["renice", "-15", "--pgrp", str(os.getpid())], stdout=sys.stderr, check=False)
     requests.put(opening)
+    browser = launch(name, Path(json.loads(opening).get("queue") or tempfile.mkdtemp()), serve(ports))
     for line in sys.stdin:
         requests.put(line)
     browser.terminate()
