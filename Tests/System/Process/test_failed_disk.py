@@ -13,6 +13,7 @@ import resource
 import shutil
 import signal
 import socket
+import sqlite3
 import subprocess
 import threading
 import unittest
@@ -277,6 +278,45 @@ class FailedDiskTests(unittest.TestCase):
         self.assertEqual(self.put("refused").status, 507)
         self.assert_serves()
         shutil.rmtree(litter)
+        self.assert_recovers()
+
+    def test_a_write_without_space_in_the_wal_index_is_refused_and_has_no_effect(self):
+        # Only the WAL index is on the full disk, because a server that sees little free space keeps its WAL short.
+        small = self.sandbox.path / "small"
+        small.mkdir()
+        run("mount", "-t", "tmpfs", "-o", "size=32k", "none", small)
+        self.addCleanup(lambda: run("umount", "--lazy", small))
+        self.start_with_data()
+        self.shop.stop()
+        self.centre.stop()
+        index = self.shop.data / "mesh.sqlite-shm"
+        for path in (small / "index", index):
+            path.touch(0o600)
+        run("mount", "--bind", small / "index", index)
+        self.start_shop()
+        statuses = []
+
+        def write_batch():
+            writes = [{"op": "put", "key": f"{len(statuses)}-{n}", "text": "x" * 50_000} for n in range(12)]
+            statuses.append(self.shop.http("POST", "/v1/batch", {"namespace": "menu", "writes": writes}).status)
+            return statuses[-1]
+
+        # An open read prevents the reuse of the WAL, so its index must grow.
+        with contextlib.closing(sqlite3.connect(f"file:{self.shop.data}/mesh.sqlite?mode=ro", uri=True)) as reader:
+            reader.executescript("BEGIN; SELECT count(*) FROM sqlite_schema")
+            eventually(lambda: write_batch() >= 300, "a refusal")
+            self.assertEqual(statuses[-1], 507)
+            run("mount", "-o", "remount,size=64k", small)
+            eventually(lambda: write_batch() < 300, "a write in the second region")
+            eventually(lambda: write_batch() == 507, "a refusal at the third region")
+            # A later write would overwrite any frames of the refused one.
+            self.shop.stop(signal.SIGKILL)
+
+        run("umount", index)
+        self.centre.start()
+        self.start_shop()
+        for number, status in enumerate(statuses):
+            self.assertEqual(self.shop.http("GET", f"/v1/records/menu/{number}-0").status, 200 if status < 300 else 404)
         self.assert_recovers()
 
     def test_a_file_leaves_the_last_space_to_records(self):

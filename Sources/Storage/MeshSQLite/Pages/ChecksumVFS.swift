@@ -137,9 +137,9 @@ private func kind(_ name: UnsafePointer<CChar>?, _ flags: Int32) -> PageFile.Kin
         let monitor = PageMonitor.find(String(cString: sqlite3_filename_database(name)))
     else { return .other }
     if flags & SQLITE_OPEN_MAIN_DB != 0 { return .pages(monitor) }
-    let index: WALIndex? = pageFile(sqlite3_database_file_object(name))?.walIndex
-    let frames = WALFrames(monitor, index: index)
-    index?.log = frames
+    let database: PageFile? = pageFile(sqlite3_database_file_object(name))
+    let frames = WALFrames(monitor, database: database)
+    database?.walIndex.log = frames
     return .log(frames)
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CSQLite
+internal import Glibc
 internal import MeshStore
 
 /// An open file of `ChecksumVFS`, which wraps a file of the underlying VFS.
@@ -107,10 +108,24 @@ final class PageFile {
                 return rawWrite(UnsafeRawBufferPointer(page), offset)
             }
         case .log(let frames):
+            let preparation: Int32 = frames.willWrite(at: offset)
+            if preparation != SQLITE_OK { return preparation }
             let code = frames.buffer.write(source, at: offset) { rawWrite($0, $1) }
             if code == SQLITE_OK { frames.didWrite(source.count, at: offset) }
             return code
         case .pages, .other: return rawWrite(source, offset)
+        }
+    }
+
+    /// Extends this database's `-shm` file, if the connection uses one.
+    func allocateIndexRegion(_ region: Int) -> Int32 {
+        guard walIndex.header != nil else { return SQLITE_OK }
+        return forwardWrite { methods, file in
+            var address: UnsafeMutableRawPointer?
+            errno = 0
+            let code = methods.xShmMap?(file, Int32(region), WALIndex.regionByteCount, 1, &address)
+            // SQLite reports a lack of space for this file as an I/O error.
+            return code != SQLITE_OK && (errno == ENOSPC || errno == EDQUOT) ? SQLITE_FULL : code
         }
     }
 

@@ -15,15 +15,26 @@ final class WALFrames {
 
     let monitor: PageMonitor
     var buffer = FrameBuffer()
-    private weak var index: WALIndex?
+    private weak var database: PageFile?
     /// The offset of the frame whose header was just written, and whose page comes next.
     private var frameAwaitingPage: Int64?
     /// Offsets of frames that the open transaction has overwritten. They get checksums at commit.
     private var pendingChecksums: Set<Int64> = []
 
-    init(_ monitor: PageMonitor, index: WALIndex?) {
+    init(_ monitor: PageMonitor, database: PageFile?) {
         self.monitor = monitor
-        self.index = index
+        self.database = database
+    }
+
+    /// Grows the WAL index if the frame at `offset` needs that.
+    ///
+    /// SQLite grows it only after syncing a commit. A full disk would then fail a transaction that
+    /// the next recovery restores.
+    func willWrite(at offset: Int64) -> Int32 {
+        guard Self.isFrameStart(offset),
+            let region = WALIndex.regionNumber(startingAtFrame: Int(offset) / Self.frameByteCount)
+        else { return SQLITE_OK }
+        return database?.allocateIndexRegion(region) ?? SQLITE_OK
     }
 
     func didWrite(_ count: Int, at offset: Int64) {
@@ -73,7 +84,7 @@ final class WALFrames {
     ///
     /// Each reuse changes both words of the salt. One differing word is a harmless bit flip.
     private func isStale(_ frame: UnsafeRawBufferPointer, at offset: Int64) -> Bool {
-        guard let index, Int(offset) / Self.frameByteCount < index.frameCount,
+        guard let index = database?.walIndex, Int(offset) / Self.frameByteCount < index.frameCount,
             let current = index.salt
         else { return false }
         let salt = frame.loadUnaligned(fromByteOffset: 8, as: (UInt32, UInt32).self)

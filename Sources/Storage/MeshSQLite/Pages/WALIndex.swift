@@ -16,6 +16,11 @@ final class WALIndex {
         case unshared
     }
 
+    static let regionByteCount: Int32 = 32 << 10
+    private static let framesPerRegion: Int = 4096
+    /// The index's header takes the rest of the first region.
+    private static let framesInFirstRegion: Int = 4062
+
     private static let readMarkLocks: ClosedRange<Int32> = 4...7
     private static let writeLock: Int32 = 0
     private static let checkpointLock: Int32 = 1
@@ -37,6 +42,12 @@ final class WALIndex {
     init(_ mode: Mode) { self.mode = mode }
 
     deinit { unmap() }
+
+    /// The additional region whose first entry is `frame`, if any. Both count from zero.
+    static func regionNumber(startingAtFrame frame: Int) -> Int? {
+        let entry: Int = frame + framesPerRegion - framesInFirstRegion
+        return entry.isMultiple(of: framesPerRegion) ? entry / framesPerRegion : nil
+    }
 
     /// The number of committed frames in the log.
     var frameCount: Int {
