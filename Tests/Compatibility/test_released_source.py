@@ -95,6 +95,7 @@ def mirror(sandbox, mesh):
 
 
 def test_an_upgrade_continues_each_table_from_its_own_position(mirror):
+    eventually(lambda: "erp/t9" in mirror.centre.ctl("bridge", "status", check=False).stdout, "the first report")
     mirror.centre.ctl("bridge", "pause", "erp/t9")
     eventually(lambda: "t9: paused" in mirror.old.logs[0].read_text(), "the pause")
     mirror.write()

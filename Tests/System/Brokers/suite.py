@@ -145,6 +145,11 @@ class Fixture:
         connectors = json.loads(self.first.ctl("bridge", "status", "-o", "json", check=False).stdout)["connectors"]
         return next((c for c in connectors if (c["bridge"], c["connector"]) == (self.name, connector)), {})
 
+    def pause(self, connector):
+        """meshctl knows a connector from its first report, which can follow its first records."""
+        eventually(lambda: self.status(connector), "the first report")
+        self.first.ctl("bridge", "pause", f"{self.name}/{connector}")
+
     def dead_letters(self, connector, count, bridge=None):
         name = f"{bridge or self.name}/{connector}"
 

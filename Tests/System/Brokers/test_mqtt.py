@@ -189,7 +189,7 @@ class MQTTTests(faults.SinkFaults, faults.StorageFaults, faults.SourceFaults, su
         bridge.start()
         self.assert_becomes(lambda: self.logged_keys(orders), ["written", "queued"])
         self.assert_becomes(self.state, {"written": 1})
-        self.first.ctl("bridge", "pause", f"{self.name}/in")
+        self.pause("in")
         bridge.stop()
         for connector in ("in", "out"):
             self.assertIn(f"as {self.name}-{connector} (p2,", self.server.log.read_text())

@@ -339,7 +339,7 @@ class NatsTests(
         bridge.start()
         self.wait_for_gap("up to 4 messages")
         self.assert_becomes(lambda: self.logged_keys(orders), keys[2:5] + keys[9:])
-        self.first.ctl("bridge", "pause", f"{self.name}/in")
+        self.pause("in")
         bridge.stop()
         self.recreate(None)
         bridge.start()

@@ -237,7 +237,7 @@ class CheckTests(SourceFixture, unittest.TestCase):
         self.follow()
         self.await_confirmation("UPDATE items SET cents = 1")
         slot = self.slot("slot_name")
-        self.first.ctl("bridge", "pause", f"{self.name}/in")
+        self.pause("in")
         eventually(lambda: not self.slot("active"), "the end of the stream")
         other = self.bridge(f"{self.name}-other", sources={"in": self.source})
         self.assertNotIn(slot, other.check().stdout)

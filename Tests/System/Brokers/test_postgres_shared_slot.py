@@ -118,7 +118,7 @@ class SharedSlotTests(SourceFixture, unittest.TestCase):
     @pytest.mark.release
     def test_a_paused_source_delays_neither_the_other_nor_a_shutdown(self):
         self.add_extra()
-        self.first.ctl("bridge", "pause", f"{self.name}/extra")
+        self.pause("extra")
         eventually(lambda: "paused" in self.log(), "the pause")
         self.sql("INSERT INTO extra SELECT generate_series(10, 2500), 1; DELETE FROM extra WHERE id > 20")
         self.assert_items_flow()

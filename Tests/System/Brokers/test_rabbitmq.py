@@ -266,6 +266,7 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
         bridge = self.bridge(sources={"in": source | {"value": "cents"}})
         bridge.start()
         eventually(lambda: "in a row" in bridge.logs[-1].read_text(), "the pause")
+        eventually(lambda: self.status("in"), "the first report")
         return bridge
 
     def freeze_and_replace(self, former):

@@ -61,7 +61,7 @@ class StatusTests(WebhookFixture, unittest.TestCase):
         erase("a")
         bodies = self.server.bodies[f"/{self.name}?a=b"]
         eventually(lambda: any(b"holdfast.scope.erased" in body for body in bodies), "the first erasure")
-        self.assertEqual(self.control("pause"), 0)
+        self.pause("out")
         erase("b")
         self.wait_for(lag_events=1)
         self.assert_no_advice_to_skip()
