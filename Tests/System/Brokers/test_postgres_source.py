@@ -13,6 +13,7 @@ import yaml
 from harness import eventually
 from harness.brokers import Postgres
 
+from ..Conformance.tap import Message, Tap
 from . import suite
 from .postgres_source import LARGE, SourceFixture
 
@@ -355,6 +356,39 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
         self.sql("DELETE FROM items WHERE id = 1")
         self.assert_mirrors()
         self.assertNotIn("snapshot", standby.logs[0].read_text())
+
+    def test_a_checkpoint_that_arrives_after_a_takeover_causes_no_snapshot(self):
+        self.create()
+        self.follow()
+        self.kill()
+        dying, successor = (self.enterContext(Tap(self.first)) for _ in range(2))
+        delayed, delivered = [], []
+
+        def delay_end_of_batch(request):
+            if b"progress" in request.body and "1" not in self.listing():
+                delayed.append(request)
+                return Message(503, {}, b"")
+            return dying.forward(request)
+
+        def deliver_before_first_checkpoint(request):
+            if b"progress" in request.body and not delivered:
+                delivered.append(dying.forward(delayed[0]).line)
+            return successor.forward(request)
+
+        dying.respond = delay_end_of_batch
+        successor.respond = deliver_before_first_checkpoint
+        self.sql("DELETE FROM items WHERE id = 1")
+        self.runner.settings["mesh"]["url"] = [dying.url]
+        self.runner.start()
+        eventually(lambda: delayed, "the checkpoint that ends the batch")
+        self.kill()
+        self.sql("UPDATE items SET cents = 1")
+        self.runner.settings["mesh"]["url"] = [successor.url]
+        self.runner.start()
+        self.assert_mirrors()
+        self.assertEqual(delivered, [200])
+        self.assert_streamed()
+        self.assertIn("has changed since it was read", self.log())
 
     @pytest.mark.release
     def test_a_frozen_bridge_that_wakes_after_a_takeover_leaves_no_old_price(self):

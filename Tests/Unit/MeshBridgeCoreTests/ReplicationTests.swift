@@ -54,6 +54,32 @@ import Testing
         }
     }
 
+    @Test func `a checkpoint reaches another unless it lacks its progress`() throws {
+        var cursor = try resume(start, slot: 5)
+        var history = [(progress: 0, position: cursor.position)]
+        try cursor.begin(commit: 10, time: 10)
+        for change in 1...2 {
+            _ = try cursor.admitChange()
+            cursor.markAttempted()
+            history.append((change, cursor.position))
+            cursor.markApplied()
+            history.append((change, cursor.position))
+        }
+        try cursor.commit(end: 20)
+        cursor.markApplied()
+        history.append((3, cursor.position))
+        for loaded in history {
+            for found in history {
+                let checkpoint = ReplicationCheckpoint(position: found.position)
+                let reaches = checkpoint.reaches(.init(position: loaded.position))
+                #expect(reaches == (found.progress >= loaded.progress))
+            }
+        }
+        for unrelated in [nil, Position(server: "other", version: "v", snapshot: 500)] {
+            #expect(!ReplicationCheckpoint(position: unrelated).reaches(.init(position: start)))
+        }
+    }
+
     @Test func `a slot that does not match the checkpoint requires a snapshot`() {
         #expect(throws: SnapshotNeeded.noPosition) { try resume(nil, slot: 5) }
         #expect(throws: SnapshotNeeded.slotLost) { try resume(start, slot: nil) }

@@ -61,6 +61,11 @@ package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
         /// The columns that had to be queried from the table, each with the WAL's end at that time.
         var readAhead: [String: LSN] = [:]
 
+        fileprivate var lastWritten: (commit: LSN, ordinal: UInt64) {
+            let last: Change? = attempted ?? applied
+            return (last?.commit ?? 0, last?.ordinal ?? 0)
+        }
+
         package init(
             server: String, slot: String? = nil, version: String, snapshot: LSN,
             view: SnapshotView? = nil
@@ -83,6 +88,13 @@ package struct ReplicationCheckpoint: Codable, Equatable, Sendable {
 
     package init(namespaces: Set<String> = [], position: Position? = nil, attempt: String? = nil) {
         (self.namespaces, self.position, self.attempt) = (namespaces, position, attempt)
+    }
+
+    /// Whether a source can resume from here without reverting what `other` says was written.
+    package func reaches(_ other: ReplicationCheckpoint) -> Bool {
+        guard let position, let earlier = other.position else { return false }
+        return position.server == earlier.server && position.confirmed >= earlier.confirmed
+            && position.lastWritten >= earlier.lastWritten
     }
 
     package func covers(namespace: String) -> Bool {

@@ -10,12 +10,23 @@ struct MirrorState: Sendable {
         let description = "the source's checkpoint has changed in the mesh; a snapshot follows"
     }
 
+    /// A killed bridge loses its lock at once, so its last write can follow its successor's read.
+    struct Outdated: Error, CustomStringConvertible {
+        let description: String = "the source's checkpoint has changed since it was read"
+    }
+
     let mesh: MeshSession
     let key: String
     let origin: String
     let ack: String?
+    /// Whether the source has stored a checkpoint since loading one. It does before any batch.
+    let hasWritten: Bool
 
-    init(mesh: MeshSession, identity: BridgeIdentity, source: String, ack: String?) {
+    init(
+        mesh: MeshSession, identity: BridgeIdentity, source: String, ack: String?,
+        hasWritten: Bool = false
+    ) {
+        self.hasWritten = hasWritten
         self.mesh = mesh
         self.ack = ack
         key = ConnectorKeys(bridge: identity.bridge, connector: source).progress + "postgres"
@@ -57,11 +68,13 @@ struct MirrorState: Sendable {
     /// Verifies that the stored checkpoint is an expected one, and returns its ETag.
     ///
     /// It can differ if a server lacks recent writes, or if two bridges were writing. This method
-    /// then resets it, so that the active bridge takes a snapshot, and throws `Conflict`.
+    /// then resets it, so that the active bridge takes a snapshot, and throws `Conflict`. A source
+    /// that has written nothing and can resume from it gets `Outdated`, and is reopened.
     @discardableResult
     func require(oneOf expected: [ReplicationCheckpoint]) async throws -> String? {
         let (found, etag) = try await load()
         if expected.contains(found) { return etag }
+        if !hasWritten, expected.contains(where: found.reaches) { throw Outdated() }
         _ = try await reset(namespaces: found.namespaces.union(expected.flatMap(\.namespaces)))
         throw Conflict()
     }

@@ -45,6 +45,7 @@ actor PostgresSource: RowSource {
     private var checkpoint = ReplicationCheckpoint()
     private var isSnapshotRequested: Bool = false
     private var checkpointETag: String?
+    private var hasWritten: Bool = false
     private var filterMatches: FilterMatches = FilterMatches()
     /// The position after the batch that is being written to the mesh.
     private var unacknowledged: ReplicationCheckpoint.Position?
@@ -72,7 +73,7 @@ actor PostgresSource: RowSource {
         get throws {
             MirrorState(
                 mesh: try mesh.requireOpen(), identity: identity, source: source.name,
-                ack: source.ack)
+                ack: source.ack, hasWritten: hasWritten)
         }
     }
 
@@ -87,6 +88,7 @@ actor PostgresSource: RowSource {
         try await reportRetainedWAL()
         try await database.join(source, settings: settings)
         (checkpoint, checkpointETag) = try await mirrorState.load()
+        hasWritten = false
     }
 
     func close() async {
@@ -129,6 +131,7 @@ actor PostgresSource: RowSource {
             await detach()
             checkpoint = try await mirrorState.reset(
                 namespaces: checkpoint.namespaces.union([source.mapping.namespacePattern]))
+            hasWritten = true
             try await database.setHold(.released, of: source.name)
             phase = .queued(nil)
         }
@@ -251,6 +254,7 @@ actor PostgresSource: RowSource {
         if !expectedCheckpoints.isEmpty { expectedCheckpoints.append(next) }
         checkpointETag = try await mirrorState.replace(checkpoint, etag: checkpointETag, with: next)
         (checkpoint, lastStored) = (next, .now)
+        hasWritten = true
     }
 
     /// Verifies that no standby bridge took over while the last batch was written. If one did,
