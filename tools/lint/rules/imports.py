@@ -56,7 +56,7 @@ _IMPORTERS: Mapping[str, tuple[str, ...]] = {
     "Foundation": ("MeshAPI/", "MeshBasics/", "MeshClient/"),
     "Darwin": ("MeshBasics/", "MeshTLS/"),
     "CYAML": ("MeshYAML/",),
-    "CQRCode": ("MeshHTTP/QRCode",),
+    "CQRCode": ("MeshHTTP/Access/QRCode",),
     "CLibPQ": ("MeshPQ/", "MeshPostgres/", "meshbridge/"),
     "MeshPQ": ("MeshPostgres/", "meshbridge/"),
     "CNIOBoringSSL": ("MeshX509/",),
