@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Data written by each release from schema 12 on opens whole, and today's programs go on from it.
 
-The first release needs `meshctl migrate`, which Tests/System/Process/test_schema4.py tests.
+The first release needs `meshctl migrate`, which Tests/System/Process/upgrades/test_schema4.py tests.
 """
 
 import pytest

@@ -42,7 +42,7 @@ def write_workbook(path: Path) -> None:
     """Replace the first sheet of a test fixture. All text is in shared strings, as Excel writes it."""
     sheet, strings = "xl/worksheets/sheet1.xml", "xl/sharedStrings.xml"
     with (
-        zipfile.ZipFile(TOP / "Tests/System/Process/tables/libreoffice.xlsx") as template,
+        zipfile.ZipFile(TOP / "Tests/System/Process/imports/tables/libreoffice.xlsx") as template,
         zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as book,
     ):
         for name in set(template.namelist()) - {sheet, strings}:

@@ -3,7 +3,7 @@
 
 from harness import eventually
 
-from ..Process.test_feed import check_expiry_after_an_absence
+from ..Process.changes.test_feed import check_expiry_after_an_absence
 from .suite import StoreTest, put
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from harness import Mesh, Sandbox
 
-from .node import Node
+from .tooling.node import Node
 
 
 @pytest.fixture
