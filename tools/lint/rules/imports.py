@@ -48,7 +48,14 @@ _EXCLUDED: Mapping[str, frozenset[str]] = {
 
 # Modules that only some files may import, so that the others run on any store and without broker libraries.
 _IMPORTERS: Mapping[str, tuple[str, ...]] = {
-    "MeshSQLite": ("Mesh/DefaultStorage", "MeshDaemon/", "MeshCLI/Backup/", "MeshSchema4/", "MeshSimulator/"),
+    "MeshSQLite": (
+        "Mesh/DefaultStorage",
+        "MeshDaemon/",
+        "MeshCLI/Backup/",
+        "MeshCLI/Upgrades/Downgrade",
+        "MeshSchema4/",
+        "MeshSimulator/",
+    ),
     "MeshPostgres": ("MeshDaemonPostgres/",),
     "MeshSQL": ("MeshSQLite/", "MeshIndex/", "MeshSchema4/"),
     "CSQLite": ("MeshSQL/", "MeshSQLite/", "MeshIndex/", "MeshSchema4/", "MeshSimulator/"),
