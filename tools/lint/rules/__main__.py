@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from . import examples
+from . import examples, features
 from .review import review
 from .source import Source, read_targets
 
@@ -44,7 +44,8 @@ def _stale_faults() -> Iterator[str]:
 
 
 def main() -> int:
-    findings = [*examples.check(), *_swift_findings(), *_stale_faults()]
+    folders = features.check((TOP / "Sources/README.md").read_text(), features.folders_with_code(TOP))
+    findings = [*examples.check(), *_swift_findings(), *folders, *_stale_faults()]
     print(*findings, f"rules: {len(findings)} findings", sep="\n")
     return 1 if findings else 0
 

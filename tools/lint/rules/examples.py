@@ -2,7 +2,9 @@
 """Planted faults, which every run checks first. A rule without one fails the run."""
 
 from collections.abc import Iterator
+from pathlib import Path
 
+from . import features
 from .review import review, rules
 from .source import Source, Target
 
@@ -69,6 +71,16 @@ _EXAMPLES: tuple[tuple[str, str, str], ...] = (
     ("", "Mesh", f"struct One {{\n{_HALF_A_TYPE}struct Other {{\n{_HALF_A_TYPE}"),
 )
 
+_SOURCE_MAP = "| Feature | Covers |\n|---|---|\n| `FleetFile` | |\n\n| Target | |\n|---|---|\n| `Fleet` | |\n"
+# A folder, and whether that source map allows it.
+_FOLDERS: tuple[tuple[str, bool], ...] = (
+    ("Sources/Server/Mesh/FleetFile", True),
+    ("Sources/Server/Mesh/Fleet", False),
+    ("Sources/Server/Mesh/fleet_file", False),
+    ("Tests/System/Process/fleet_file", True),
+    ("Tests/System/Process/fleet", False),
+)
+
 
 def _objections(target: str, text: str, baseline: dict[tuple[str, str], int]) -> set[str]:
     source = Source(Target(target, _LAYERS[target], _DECLARED), "Example.swift", text)
@@ -94,3 +106,6 @@ def check() -> Iterator[str]:
             yield f"the example {example!r} should break {rule or 'nothing'}, not {sorted(found)}"
     for rule in sorted(rules([], _LAYERS).keys() - {rule for rule, *_ in cases}):
         yield f"the rule {rule} has no example"
+    for folder, is_allowed in _FOLDERS:
+        if any(features.check(_SOURCE_MAP, [Path(folder)])) == is_allowed:
+            yield f"the example folder {folder} should be {'allowed' if is_allowed else 'refused'}"
