@@ -3,6 +3,7 @@
 public import MeshAPI
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 
 /// Why an operation of a node failed.
@@ -22,6 +23,8 @@ public struct MeshError: Error, CustomStringConvertible {
         self.description = description
     }
 
+    init(refusal: WriteRefusal) { self.init(refusal.code, refusal.description) }
+
     /// Classifies an error of a service or of the store.
     package init(_ error: any Error) {
         switch error {
@@ -37,10 +40,9 @@ public struct MeshError: Error, CustomStringConvertible {
     }
 }
 
-extension StoreError {
+extension WriteRefusal {
     fileprivate var code: ErrorCode {
         switch self {
-        case .diskFull: .diskFull
         case .unknownNamespace: .unknownNamespace
         case .notGranted: .notGranted
         case .revoked: .revoked
@@ -51,19 +53,29 @@ extension StoreError {
         case .notFields: .badFields
         case .missingIdempotencyKey: .idempotencyKeyNeeded
         case .amount: .badAmount
-        case .lockLost: .lockLost
         case .counterFull: .counterFull
         case .floor, .fenced(.floor): .floor
         case .outcomeUnknown: .outcomeUnknown
+        case .generationEnded: .busy
+        case .lockLost: .lockLost
         case .limit: .limit
-        case .schemaViolation: .schemaViolated
-        case .repairing: .damaged
+        case .objection: .schemaViolated
         case .inBatch(_, let cause): cause.code
+        }
+    }
+}
+
+extension StoreError {
+    fileprivate var code: ErrorCode {
+        switch self {
+        case .refused(let refusal): refusal.code
+        case .diskFull: .diskFull
+        case .limit: .limit
+        case .repairing: .damaged
         case .busy: .busy
-        case .unavailable: .storage
         case .leaving: .leaving
-        case .closed, .database, .newerSchema, .olderSchema, .otherNode, .leaseLost, .inUse,
-            .unusable:
+        case .closed, .database, .unavailable, .newerSchema, .olderSchema, .otherNode, .leaseLost,
+            .inUse, .unusable:
             .storage
         }
     }

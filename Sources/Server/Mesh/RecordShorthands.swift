@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshStore
+internal import MeshRules
 
 /// A key's value, as a program that embeds a node reads it.
 public struct MeshValue: Sendable {
@@ -49,7 +49,9 @@ extension MeshNode {
         for key: String, in namespace: String, site: String? = nil
     ) throws(MeshError) -> MeshValue? {
         do {
-            guard !namespace.hasPrefix("_") else { throw StoreError.unknownNamespace(namespace) }
+            guard !namespace.hasPrefix("_") else {
+                throw MeshError(refusal: .unknownNamespace(namespace))
+            }
             return try records.reader
                 .versions(of: try RecordKey(key), in: namespace, site: site, as: .local).value.map {
                     MeshValue(

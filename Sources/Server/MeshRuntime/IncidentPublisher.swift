@@ -119,7 +119,7 @@ final class IncidentPublisher: Sendable {
             switch result {
             case .success: removeFromPending(incident)
             // Another write changed the record first. The next pass merges with that version.
-            case .failure(.preconditionFailed), .failure(.exists): break
+            case .failure(.refused(.preconditionFailed)), .failure(.refused(.exists)): break
             case .failure: store.report(result, of: Self.operation)
             }
         }

@@ -21,14 +21,14 @@ enum RefusalDecision {
         var needsFence: Bool = request.isRetry
         switch error.cause {
         // The counter is high enough, so a server with more rights could still apply the decrement.
-        case .floor(let shortage) where !shortage.isValueTooLow:
-            self = .respond(.outcomeUnknown(.rightsElsewhere(shortage)))
+        case .refused(.floor(let shortage)) where !shortage.isValueTooLow:
+            self = .respond(.refused(.outcomeUnknown(.rightsElsewhere(shortage))))
             return
-        case .floor: reason = .floor
-        case .preconditionFailed: reason = .precondition
-        case .exists: reason = .exists
+        case .refused(.floor): reason = .floor
+        case .refused(.preconditionFailed): reason = .precondition
+        case .refused(.exists): reason = .exists
         // This server has a fence already, but another may have failed to store it, so ask again.
-        case .fenced(let stored): (reason, needsFence) = (stored, true)
+        case .refused(.fenced(let stored)): (reason, needsFence) = (stored, true)
         default:
             self = .respond(error)
             return
@@ -36,7 +36,7 @@ enum RefusalDecision {
         if needsFence, let fence = request.fence(for: reason) {
             self = .fence(fence)
         } else {
-            self = .respond(hasWaitingAttempt ? .outcomeUnknown(.attemptWaiting) : error)
+            self = .respond(hasWaitingAttempt ? .refused(.outcomeUnknown(.attemptWaiting)) : error)
         }
     }
 }

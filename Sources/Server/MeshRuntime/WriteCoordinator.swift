@@ -90,7 +90,7 @@ package final class WriteCoordinator: Sendable {
     ) {
         guard case .failure(let error) = result else { return reply(result) }
         // `.floor` means that a decrement exceeds this server's rights.
-        guard case .floor(let shortage) = error, !shortage.isValueTooLow, maySeekRights,
+        guard case .refused(.floor(let shortage)) = error, !shortage.isValueTooLow, maySeekRights,
             scheduler.now < deadline
         else { return refuse(request, with: error, deadline: deadline, reply: reply) }
         countWaiting(request, by: 1)
@@ -121,11 +121,11 @@ package final class WriteCoordinator: Sendable {
         // Do not report a definite refusal if this server may have more rights than it knows.
         // Records of the counter may still be missing. This server may also inherit the rights of a
         // removed neighbour, once the last decrements of that neighbour arrive.
-        if case .floor(let shortage) = error.cause,
+        if case .refused(.floor(let shortage)) = error.cause,
             store.rights.directory.isCatchingUp(on: shortage.missingRights.scope)
                 || (store.rights.directory.awaitsFormerServers && !shortage.isValueTooLow)
         {
-            return reply(.failure(.outcomeUnknown(.rightsUnconfirmed)))
+            return reply(.failure(.refused(.outcomeUnknown(.rightsUnconfirmed))))
         }
         let isWaiting: Bool = waitingAttempts.withLock { $0[key] != nil }
         switch RefusalDecision(error, of: request, hasWaitingAttempt: isWaiting) {
@@ -133,7 +133,7 @@ package final class WriteCoordinator: Sendable {
         case .fence(let fence):
             let wait: Duration = deadline.since(scheduler.now)
             fenceSite(fence, within: max(wait, Self.fenceTimeoutMin)) { isFinal in
-                reply(.failure(isFinal ? error : .outcomeUnknown(.notFenced)))
+                reply(.failure(isFinal ? error : .refused(.outcomeUnknown(.notFenced))))
             }
         }
     }

@@ -2,7 +2,6 @@
 
 package import MeshCore
 internal import MeshIdentity
-package import MeshReplication
 package import MeshRules
 
 /// Why a store operation failed. Nothing was changed unless the case says so.
@@ -20,35 +19,10 @@ package enum StoreError: Error, Hashable {
     case leaseLost
     case inUse(pid: String)
     case unusable(String)
-    case unknownNamespace(String)
-    /// The policy does not let this node write there.
-    case notGranted(Scope)
-    case revoked
-    case preconditionFailed(current: String?)
-    /// A write-once key already exists.
-    case exists(RecordKey)
-    case idempotencyMismatch
-    case lockLost
-    /// The namespace's merge kind does not support such a write.
-    case wrongMerge(String)
-    /// A write to a `fields` namespace is not a JSON object with valid field names.
-    case notFields(String)
-    case missingIdempotencyKey(RecordKey)
-    /// An increment is zero or out of range.
-    case amount(String)
-    /// A counter has no capacity for an increment.
-    case counterFull(String)
-    /// A decrement exceeds what a bounded counter has left, or the part allotted to this server.
-    case floor(FloorShortage)
-    /// This server has promised never to apply the request.
-    case fenced(RequestFence.Reason)
-    /// This attempt changed nothing, but another may take effect.
-    case outcomeUnknown(UnknownOutcome)
-    /// A write violates the described size limit.
+    /// The rules do not allow the write.
+    case refused(WriteRefusal)
+    /// Something other than a write, such as a content release, exceeds the described limit.
     case limit(String)
-    case schemaViolation(String)
-    /// The write with this index in a client's batch was refused.
-    indirect case inBatch(Int, StoreError)
     /// The scope lacks records that peers have yet to resend, so the answer could be wrong.
     case repairing(Scope)
     /// Too many jobs wait for the writer.
@@ -71,36 +45,12 @@ extension StoreError {
 
     /// The error without its position in a batch.
     package var cause: StoreError {
-        if case .inBatch(_, let cause) = self { cause } else { self }
+        if case .refused(.inBatch(_, let cause)) = self { .refused(cause) } else { self }
     }
 
     /// Whether the database itself may recover, so that the store stays open.
     var isTransient: Bool {
         if case .unavailable = self { true } else { self == .diskFull }
-    }
-
-    init(_ refusal: WriteRefusal) {
-        switch refusal {
-        case .unknownNamespace(let name): self = .unknownNamespace(name)
-        case .notGranted(let scope): self = .notGranted(scope)
-        case .revoked: self = .revoked
-        case .preconditionFailed(let current): self = .preconditionFailed(current: current)
-        case .exists(let key): self = .exists(key)
-        case .idempotencyMismatch: self = .idempotencyMismatch
-        case .wrongMerge(let message): self = .wrongMerge(message)
-        case .notFields(let message): self = .notFields(message)
-        case .missingIdempotencyKey(let key): self = .missingIdempotencyKey(key)
-        case .amount(let message): self = .amount(message)
-        case .counterFull(let message): self = .counterFull(message)
-        case .floor(let shortage): self = .floor(shortage)
-        case .fenced(let reason): self = .fenced(reason)
-        case .outcomeUnknown(let cause): self = .outcomeUnknown(cause)
-        case .lockLost: self = .lockLost
-        case .generationEnded: self = .busy
-        case .limit(let message): self = .limit(message)
-        case .objection(let message): self = .schemaViolation(message)
-        case .inBatch(let index, let cause): self = .inBatch(index, StoreError(cause))
-        }
     }
 }
 
@@ -119,30 +69,10 @@ extension StoreError: CustomStringConvertible {
         case .leaseLost: "another process has taken over the database"
         case .otherNode: "the database belongs to a different server than the key in this directory"
         case .inUse(let pid): DirectoryError.inUse(pid: pid).description
-        case .unusable(let reason): reason
-        case .unknownNamespace(let name):
-            "unknown namespace '\(name)' (run: meshctl namespace list)"
-        case .notGranted(let scope):
-            "this server may not write to \(scope)"
-                + (scope.isBuiltIn ? "; write to a central server instead" : "")
-        case .revoked: "this server was revoked and accepts no writes; use another server"
-        case .preconditionFailed(let current):
-            "the key's current version is \(current ?? "none"), which does not match the condition"
-        case .exists(let key): "'\(key)' already exists, and the namespace is write-once"
-        case .lockLost: "another writer has taken over, with a higher fencing token"
-        case .idempotencyMismatch: "the idempotency key was already used for a different request"
-        case .wrongMerge(let message), .notFields(let message), .amount(let message),
-            .counterFull(let message), .limit(let message), .schemaViolation(let message):
-            message
-        case .floor(let shortage): "\(shortage)"
-        case .missingIdempotencyKey(let key):
-            "an increment of '\(key)' needs an Idempotency-Key, so that a retry counts only once"
+        case .unusable(let reason), .limit(let reason): reason
+        case .refused(let refusal): refusal.description
         case .repairing(let scope):
             "\(scope) is being repaired and may lack records; use another server or retry later"
-        case .inBatch(_, let cause): cause.description
-        case .fenced:
-            "another attempt of this request was refused for good; a new request needs a new idempotency key"
-        case .outcomeUnknown(let cause): cause.description
         case .busy: "too many writes are waiting; try again"
         case .leaving: "this server is leaving the mesh and accepts no writes; use another server"
         case .closed: "the store is closed"

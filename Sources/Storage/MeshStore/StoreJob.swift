@@ -63,7 +63,7 @@ enum StoreJob {
             guard case .written(let result)? = results.popFirst() else {
                 preconditionFailure("a write job must have a write result")
             }
-            done(result.mapError { StoreError($0) })
+            done(result.mapError(StoreError.refused))
         case .ingest(let messages, let done):
             let outcomes = messages.map { _ in
                 guard case .ingested(let outcome)? = results.popFirst() else {

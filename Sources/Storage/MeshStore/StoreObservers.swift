@@ -58,7 +58,7 @@ extension StoreReader {
 
     /// Like `report`, but treats an existing key as success.
     func reportUnlessExists(_ result: Result<[Receipt], StoreError>, of operation: String) {
-        if case .failure(.exists) = result { return }
+        if case .failure(.refused(.exists)) = result { return }
         report(result, of: operation)
     }
 

@@ -244,7 +244,7 @@ private let namespaces: [String: NamespacePolicy] = ["orders": .orders, "prices"
             #expect(try store.reader.policies.current(of: "orders") == log)
         }
         // New writes are made under the one that was signed last, everywhere.
-        await #expect(throws: StoreError.exists(try RecordKey("b"))) {
+        await #expect(throws: StoreError.refused(.exists(try RecordKey("b")))) {
             try await two.put(scope, "b", "again")
         }
         try await two.put(scope, "c", "entry")

@@ -63,7 +63,7 @@ import Testing
         for sale in 0..<200 {
             #expect(try await site.other.add("a", -1, "sale \(sale)")?.value == -200)
         }
-        await #expect(throws: StoreError.idempotencyMismatch) {
+        await #expect(throws: StoreError.refused(.idempotencyMismatch)) {
             _ = try await site.other.add("a", -2, "sale 0")
         }
         try await site.sync()
@@ -115,7 +115,7 @@ import Testing
                     WriteRequest(scope: stock, writes: [Write(effect, key)]))
             }
         }
-        await #expect(throws: StoreError.missingIdempotencyKey(key)) {
+        await #expect(throws: StoreError.refused(.missingIdempotencyKey(key))) {
             _ = try await site.one.writer.write(
                 WriteRequest(scope: stock, writes: [Write(.increment(1), key)]))
         }

@@ -39,7 +39,7 @@ import Testing
         let receipts: [Receipt] = try await site.one.writer.write(sale())
         #expect(try await fenceSale(at: site.one) == false)
         #expect(try await fenceSale(at: site.other))
-        await #expect(throws: StoreError.fenced(.floor)) {
+        await #expect(throws: StoreError.refused(.fenced(.floor))) {
             try await site.other.writer.write(sale())
         }
         // Not every server fenced the sale, so a retry must succeed once its records arrive.
@@ -60,7 +60,7 @@ import Testing
         for message in try site.one.reader.streams.next(part).messages {
             _ = try await site.other.receive(message)
         }
-        await #expect(throws: StoreError.outcomeUnknown(.partlyReplicated)) {
+        await #expect(throws: StoreError.refused(.outcomeUnknown(.partlyReplicated))) {
             try await site.other.writer.write(sale())
         }
     }
@@ -68,7 +68,7 @@ import Testing
     @Test func `is not final at a server that is catching up`() async throws {
         let site = try await MergeSite()
         site.one.reader.accessScopes.start(isNewOrRestored: true, isEmpty: false)
-        await #expect(throws: StoreError.outcomeUnknown(.catchingUp)) {
+        await #expect(throws: StoreError.refused(.outcomeUnknown(.catchingUp))) {
             try await site.one.writer.write(sale())
         }
         #expect(try await fenceSale(at: site.one) == false)

@@ -15,7 +15,7 @@ private func sell(_ count: Int64 = 1, at store: Store, _ idempotencyKey: String)
     do {
         _ = try await store.add("a", -count, idempotencyKey, hasFloor: true)
         return nil
-    } catch StoreError.floor(let shortage) { return shortage }
+    } catch StoreError.refused(.floor(let shortage)) { return shortage }
 }
 
 private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Store) async {

@@ -132,7 +132,7 @@ private let namespaces: [String: NamespacePolicy] = [
         await #expect(throws: StoreError.closed) { _ = try await first.writer.write(request) }
         // The second store holds the lease, so its write gets as far as the permission check. That
         // check fails because a site server may not write policies.
-        await #expect(throws: StoreError.notGranted(NamespacePolicy.scope)) {
+        await #expect(throws: StoreError.refused(.notGranted(NamespacePolicy.scope))) {
             _ = try await second.writer.write(request)
         }
     }

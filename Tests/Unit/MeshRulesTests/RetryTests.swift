@@ -395,7 +395,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         let shop = try await Shop()
         try await shop.send(first, to: 0, idempotencyKey: "a", in: scope)
         try await shop.sync(0, 1)
-        await #expect(throws: StoreError.idempotencyMismatch) {
+        await #expect(throws: StoreError.refused(.idempotencyMismatch)) {
             try await shop.send(second, to: 1, idempotencyKey: "a", in: scope)
         }
     }

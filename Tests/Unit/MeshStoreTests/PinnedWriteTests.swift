@@ -26,7 +26,7 @@ import Testing
             return try await store.writer.write(request).first?.dot
         }
 
-        await #expect(throws: StoreError.busy) { try await write(by: ended) }
+        await #expect(throws: StoreError.refused(.generationEnded)) { try await write(by: ended) }
         #expect(try store.values(scope, "a").isEmpty)
         let dot = try await write(by: store.reader.author)
         #expect(dot?.author == store.reader.author)

@@ -166,7 +166,9 @@ private let prices = Scope("prices@site/s1")!
         let unlisted = try root(listing: [witness])
         let store = try restarted(honest, by: unlisted)
         #expect(try store.text(prices, "soup") == "4")
-        await #expect(throws: StoreError.revoked) { try await store.put(prices, "cake", "3") }
+        await #expect(throws: StoreError.refused(.revoked)) {
+            try await store.put(prices, "cake", "3")
+        }
         store.close()
         let later = try unlisted.next(
             created: 1, threshold: 2, roots: mesh.roots.map(\.publicKey.id),

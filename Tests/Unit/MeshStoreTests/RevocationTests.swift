@@ -122,11 +122,15 @@ private let policies: [String: NamespacePolicy] = ["orders": .orders, "prices": 
         try await thief.put(prices, "tea", "2")
         let document = try revocation(of: thief, asKnownTo: thief)
         try await revoke(document, at: thief)
-        await #expect(throws: StoreError.revoked) { try await thief.put(prices, "tea", "3") }
+        await #expect(throws: StoreError.refused(.revoked)) {
+            try await thief.put(prices, "tea", "3")
+        }
         thief.close()
         thief = try mesh.store(identity)
         #expect(thief.reader.revoked.contains(identity.certificate))
-        await #expect(throws: StoreError.revoked) { try await thief.put(prices, "tea", "3") }
+        await #expect(throws: StoreError.refused(.revoked)) {
+            try await thief.put(prices, "tea", "3")
+        }
         #expect(try thief.text(prices, "tea") == "2")
     }
 

@@ -166,7 +166,7 @@ private let policies: [String: NamespacePolicy] = [
         let again = try await store.writer.write(try request("x"))
         #expect(first == again)
         #expect(try store.reader.liveCount(in: menu) == 1)
-        await #expect(throws: StoreError.idempotencyMismatch) {
+        await #expect(throws: StoreError.refused(.idempotencyMismatch)) {
             try await store.writer.write(request("y"))
         }
     }
@@ -218,7 +218,7 @@ private let policies: [String: NamespacePolicy] = [
         let store = try await mesh.centre(policies)
         let first = try await store.put(menu, "a", "1")
         let stale = Write(.put, try RecordKey("a"), body: [2], condition: .matches(["0000"]))
-        await #expect(throws: StoreError.preconditionFailed(current: first.etag)) {
+        await #expect(throws: StoreError.refused(.preconditionFailed(current: first.etag))) {
             try await store.writer.write(WriteRequest(scope: menu, writes: [stale]))
         }
         let good = Write(
@@ -233,12 +233,14 @@ private let policies: [String: NamespacePolicy] = [
         let centre = try await mesh.centre(policies)
         let site = try mesh.store(mesh.identity("till"))
         #expect(try await site.reconcile(with: centre) != nil)
-        await #expect(throws: StoreError.notGranted(menu)) { try await site.put(menu, "a", "1") }
-        await #expect(throws: StoreError.unknownNamespace("nothing")) {
+        await #expect(throws: StoreError.refused(.notGranted(menu))) {
+            try await site.put(menu, "a", "1")
+        }
+        await #expect(throws: StoreError.refused(.unknownNamespace("nothing"))) {
             try await site.put(Scope("nothing@all")!, "a", "1")
         }
         try await site.put(orders, "o/1", "coffee")
-        await #expect(throws: StoreError.exists(try RecordKey("o/1"))) {
+        await #expect(throws: StoreError.refused(.exists(try RecordKey("o/1")))) {
             try await site.put(orders, "o/1", "tea")
         }
     }

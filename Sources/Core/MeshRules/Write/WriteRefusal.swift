@@ -41,6 +41,35 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     indirect case inBatch(Int, WriteRefusal)
 }
 
+extension WriteRefusal: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .unknownNamespace(let name):
+            "unknown namespace '\(name)' (run: meshctl namespace list)"
+        case .notGranted(let scope):
+            "this server may not write to \(scope)"
+                + (scope.isBuiltIn ? "; write to a central server instead" : "")
+        case .revoked: "this server was revoked and accepts no writes; use another server"
+        case .preconditionFailed(let current):
+            "the key's current version is \(current ?? "none"), which does not match the condition"
+        case .exists(let key): "'\(key)' already exists, and the namespace is write-once"
+        case .idempotencyMismatch: "the idempotency key was already used for a different request"
+        case .wrongMerge(let message), .notFields(let message), .amount(let message),
+            .counterFull(let message), .limit(let message), .objection(let message):
+            message
+        case .missingIdempotencyKey(let key):
+            "an increment of '\(key)' needs an Idempotency-Key, so that a retry counts only once"
+        case .floor(let shortage): shortage.description
+        case .fenced:
+            "another attempt of this request was refused for good; a new request needs a new idempotency key"
+        case .outcomeUnknown(let cause): cause.description
+        case .generationEnded: "too many writes are waiting; try again"
+        case .lockLost: "another writer has taken over, with a higher fencing token"
+        case .inBatch(_, let cause): cause.description
+        }
+    }
+}
+
 /// Explains why a decrement of a bounded counter was refused. The counter's value is divided into
 /// rights, and each server may subtract only those that it holds.
 package struct FloorShortage: Hashable, Sendable {

@@ -39,7 +39,7 @@ public struct ChangeService: Sendable {
     package func checkSelection(_ filter: ChangeFilter, awaitsNamespaces: Bool) throws -> String? {
         for name in filter.namespaces where awaitsNamespaces {
             if try store.policies.current(of: name) == nil {
-                return StoreError.unknownNamespace(name).description
+                return WriteRefusal.unknownNamespace(name).description
             }
         }
         // A shard of the centre serves only `siteRange`, so it may lack the requested sites.

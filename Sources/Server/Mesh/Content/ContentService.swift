@@ -316,7 +316,7 @@ package struct ContentService: Sendable {
             contentType: ContentSpecification.contentType, body: signed.encoded)
         do {
             try await queue.writer.write([write], in: scope)
-        } catch StoreError.exists {
+        } catch StoreError.refused(.exists) {
             throw ContentError.notNewer(highest: release.number)
         }
         // The caller's next request must see the release, whether or not the feed has shown it.

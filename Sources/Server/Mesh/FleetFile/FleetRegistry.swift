@@ -8,6 +8,7 @@ internal import MeshIndex
 internal import MeshLink
 internal import MeshMembership
 internal import MeshReplication
+internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
@@ -42,7 +43,9 @@ package struct FleetRegistry: Sendable {
                     "another change of \(change.setting.register) came first; this one was not stored, so run the command again"
                 )
             }
-            do { _ = try await writer.write(request) } catch StoreError.exists { return false }
+            do { _ = try await writer.write(request) } catch StoreError.refused(.exists) {
+                return false
+            }
             return true
         }
     }

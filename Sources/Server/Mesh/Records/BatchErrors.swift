@@ -27,9 +27,10 @@ extension MeshError {
 
     /// The same error, naming the write of `request` that the store refused, if it is a batch.
     func namingWrite(of request: WriteRequest, refusedWith cause: StoreError) -> MeshError {
+        guard case .refused(let refusal) = cause else { return self }
         let parts: [WriteRequest.Part] = [request.first] + request.others
         let refused: Int? =
-            switch cause {
+            switch refusal {
             case .inBatch(let index, _): index
             case .floor(let shortage), .outcomeUnknown(.rightsElsewhere(let shortage)):
                 shortage.batchIndex

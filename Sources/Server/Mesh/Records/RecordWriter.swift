@@ -69,7 +69,7 @@ package struct RecordWriter: Sendable {
                 subject: "\(verb)\(write.seriesFingerprint) \(part.scope) \(checked.key)",
                 content: content)
         } else if case .increment = write.operation {
-            throw StoreError.missingIdempotencyKey(checked.key)
+            throw MeshError(refusal: .missingIdempotencyKey(checked.key))
         }
         let requirement = try acknowledger.requirement(options, for: [part.scope])
         return PreparedWrite(request: request, requirement: requirement)
@@ -181,10 +181,10 @@ package struct RecordWriter: Sendable {
         trial.isDryRun = true
         _ = try await receipts(of: trial) { reply in
             writer.write(trial) { result in
-                guard case .failure(.floor(let shortage)) = result, !shortage.isValueTooLow else {
-                    return reply(result)
-                }
-                reply(.failure(.outcomeUnknown(.rightsElsewhere(shortage))))
+                guard case .failure(.refused(.floor(let shortage))) = result,
+                    !shortage.isValueTooLow
+                else { return reply(result) }
+                reply(.failure(.refused(.outcomeUnknown(.rightsElsewhere(shortage)))))
             }
         }
     }
@@ -213,13 +213,13 @@ package struct RecordWriter: Sendable {
     ) {
         let refusal = MeshError(error)
         switch error as? StoreError {
-        case .revoked?:
+        case .refused(.revoked)?:
             Task(executorPreference: store.readers) {
                 // A key rotation that has expelled this server also looks like a revocation.
                 let cause: String? = RotationExpulsion.find(in: store)?.description
                 done(MeshError(refusal.code, cause ?? refusal.description))
             }
-        case .notGranted(let scope)?:
+        case .refused(.notGranted(let scope))?:
             Task(executorPreference: store.readers) {
                 // If the policy is unreadable, the general refusal is still true.
                 let policy = try? store.policies.all(of: scope.namespace).first

@@ -3,6 +3,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
@@ -73,7 +74,7 @@ struct ScopeResolver {
         }
         // The policy may have arrived between the lookup and that check.
         if let policy = try store.policies.current(of: namespace) { return policy }
-        throw StoreError.unknownNamespace(namespace)
+        throw MeshError(refusal: .unknownNamespace(namespace))
     }
 
     /// Whether a namespace belongs to a group that this node's site was removed from.
@@ -96,7 +97,9 @@ struct ScopeResolver {
 
     /// The policy of an application's namespace. The mesh's own namespaces count as unknown.
     func applicationPolicy(of namespace: String) throws -> NamespacePolicy {
-        guard !namespace.hasPrefix("_") else { throw StoreError.unknownNamespace(namespace) }
+        guard !namespace.hasPrefix("_") else {
+            throw MeshError(refusal: .unknownNamespace(namespace))
+        }
         return try policy(of: namespace)
     }
 

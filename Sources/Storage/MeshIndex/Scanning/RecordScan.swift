@@ -33,7 +33,7 @@ struct RecordScan: Sendable {
         throws
     {
         guard let policy = try store.policies.current(of: query.namespace) else {
-            throw StoreError.unknownNamespace(query.namespace)
+            throw StoreError.refused(.unknownNamespace(query.namespace))
         }
         let audience: String = IndexTables.audience(
             of: policy.scope(of: query.namespace, site: store.defaultSite))

@@ -174,9 +174,11 @@ package struct Expirer {
             switch error?.cause {
             case nil: updates[id]?.new = nil  // The key has expired, so delete its timer.
             // The key was written meanwhile, or an operator has taken away the right to write.
-            case .preconditionFailed?, .notGranted?, .revoked?, .leaving?: break
+            case .refused(.preconditionFailed)?, .refused(.notGranted)?, .refused(.revoked)?,
+                .leaving?:
+                break
             // A namespace that takes no deletions must not hold up the timers of the others.
-            case .unknownNamespace?, .wrongMerge?, .repairing?: break
+            case .refused(.unknownNamespace)?, .refused(.wrongMerge)?, .repairing?: break
             // Drop the update. The timer stays due, so each step fails until the cause is fixed.
             default: (updates[id], failure) = (nil, error)
             }

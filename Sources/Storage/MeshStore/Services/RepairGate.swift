@@ -81,7 +81,7 @@ package struct RepairGate: Sendable {
         if atRisk.contains(where: { $0.writes.contains(where: \.condition.acceptsAbsentKey) }) {
             return done(.failure(.repairing(scope)))
         }
-        let keyAbsent: StoreError = .preconditionFailed(current: nil)
+        let keyAbsent: StoreError = .refused(.preconditionFailed(current: nil))
         queue.submit(
             .write(request) { result in
                 done(result.mapError { $0.cause == keyAbsent ? .repairing(scope) : $0 })

@@ -34,7 +34,8 @@ package struct Revocations: Sendable {
         writer.write(WriteRequest(scope: Revocation.scope, writes: [write])) { result in
             switch result {
             case .success: self.writeInventories(of: revocation) { done(.success(true)) }
-            case .failure(.exists): self.writeInventories(of: revocation) { done(.success(false)) }
+            case .failure(.refused(.exists)):
+                self.writeInventories(of: revocation) { done(.success(false)) }
             case .failure(let error): done(.failure(error))
             }
         }

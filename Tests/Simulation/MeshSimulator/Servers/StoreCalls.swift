@@ -56,11 +56,7 @@ extension StoreError {
     /// Whether the client knows that this attempt wrote nothing.
     var isDefiniteRefusal: Bool {
         switch self {
-        case .preconditionFailed, .exists, .notGranted, .unknownNamespace, .revoked, .limit,
-            .idempotencyMismatch, .wrongMerge, .notFields, .missingIdempotencyKey, .amount,
-            .counterFull, .floor, .lockLost,
-            .fenced, .outcomeUnknown, .diskFull, .busy, .leaving:
-            true
+        case .refused, .diskFull, .busy, .leaving: true
         default: false
         }
     }

@@ -67,7 +67,7 @@ final class Clients {
             servers.write(request, at: node) { [log] response in
                 switch response {
                 case .success: log.fail("\(node.name) wrote '\(key)' on \(write.condition)")
-                case .failure(.preconditionFailed): log.mark(.conditionFailed)
+                case .failure(.refused(.preconditionFailed)): log.mark(.conditionFailed)
                 case .failure: break
                 }
             }
@@ -175,7 +175,7 @@ final class Clients {
         let site: Set<Oracle.DiskID> = fleet.disks(at: node.site)
         let authorBefore: Author = store.reader.author
         servers.write(prepared.request, at: node) { [self] response in
-            if case .failure(.idempotencyMismatch) = response {
+            if case .failure(.refused(.idempotencyMismatch)) = response {
                 return log.fail("\(node.name) mistakes a retry for a different request")
             }
             guard case .success(let receipts) = response else { return }

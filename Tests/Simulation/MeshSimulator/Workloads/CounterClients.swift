@@ -49,7 +49,7 @@ struct CounterClients {
             switch response {
             case .success: history.stock.ledgers[site]?.respond(to: id, isApplied: true)
             case .failure(let error):
-                if case .floor = error { log.mark(.soldOut) }
+                if case .refused(.floor) = error { log.mark(.soldOut) }
                 guard error.isDefiniteRefusal else { return }
                 history.stock.ledgers[site]?.respond(to: id, isApplied: false)
             }
@@ -79,7 +79,7 @@ struct CounterClients {
         let sendFirstAttempt = {
             servers.write(topUp, at: other)
             servers.write(payment, at: other) { response in
-                if case .failure(.fenced) = response { log.mark(.fenced) }
+                if case .failure(.refused(.fenced)) = response { log.mark(.fenced) }
                 if case .success = response { isApplied = true }
                 check()
             }
@@ -87,7 +87,7 @@ struct CounterClients {
         var retry: WriteRequest = payment
         retry.isRetry = true
         servers.write(retry, at: node) { response in
-            if case .failure(.floor) = response { isRefused = true }
+            if case .failure(.refused(.floor)) = response { isRefused = true }
             check()
         }
         if scheduler.flip(0.5) { return sendFirstAttempt() }
