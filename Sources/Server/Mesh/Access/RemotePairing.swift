@@ -34,15 +34,15 @@ package struct RemotePairing: Sendable {
         -> PairingOffer
     {
         guard Inquiries.maySend(store.identity.certificate) else {
-            throw Problem(
+            throw MeshError(
                 .forbidden, "only a central server can pair at other sites; run this there")
         }
         guard request.url == nil else {
-            throw Problem(.badHost, "another site chooses the address itself, from its http.urls")
+            throw MeshError(.badHost, "another site chooses the address itself, from its http.urls")
         }
         let servers: [RightsDirectory.Server] = store.rights.directory.servers(of: site)
-        if servers.isEmpty { throw Problem(.notFound, "no site '\(site)' is known here") }
-        var failure: Problem = Problem(.unanswered, "\(site) is offline")
+        if servers.isEmpty { throw MeshError(.notFound, "no site '\(site)' is known here") }
+        var failure: any Error = MeshError(.unanswered, "\(site) is offline")
         let inquiry: Inquiry = try Inquiry(
             .pairing, arguments: Arguments(request: request, codeHash: Data(codeHash)))
         for server in servers where server.state == .alive {
@@ -54,11 +54,13 @@ package struct RemotePairing: Sendable {
                 if reply.status == 200 {
                     return try MeshJSON.decode(PairingOffer.self, from: Data(reply.body))
                 }
-                failure = try MeshJSON.decode(Problem.self, from: Data(reply.body))
-                failure.detail = "\(target.ticket.fullName): \(failure.detail)"
-                if failure.code != ErrorCode.badHost.rawValue { break }
-            } catch let problem as Problem where problem.code != ErrorCode.unanswered.rawValue {
+                // The other server may be newer, and use a code that `MeshError` cannot hold.
+                var problem: Problem = try MeshJSON.decode(Problem.self, from: Data(reply.body))
+                problem.detail = "\(target.ticket.fullName): \(problem.detail)"
                 failure = problem
+                if problem.code != ErrorCode.badHost.rawValue { break }
+            } catch let error as MeshError where error.code != .unanswered {
+                failure = error
             }
         }
         throw failure
@@ -70,7 +72,7 @@ package struct RemotePairing: Sendable {
 
     func reply(to inquiry: Inquiry) throws -> PairingOffer {
         guard let handler = fleet.inquiryState.pairing.withLock({ $0 }) else {
-            throw Problem(.badHost, "a phone cannot reach this server: it serves no HTTP")
+            throw MeshError(.badHost, "a phone cannot reach this server: it serves no HTTP")
         }
         let arguments: Arguments = try inquiry.decodeArguments()
         return try handler(arguments.request, Array(arguments.codeHash))

@@ -23,7 +23,7 @@ package struct AssessedContent: Sendable {
 
     init(_ snapshot: HealthSnapshot) throws {
         guard let overview = snapshot.content else {
-            throw Problem(.busy, "the content has not been read yet; try again")
+            throw MeshError(.busy, "the content has not been read yet; try again")
         }
         self.overview = overview
         isCentreReachable = snapshot.fleet.isCentreReachable

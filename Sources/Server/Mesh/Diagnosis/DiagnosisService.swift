@@ -39,9 +39,9 @@ struct DiagnosisService {
             if let cause = diagnosis.connector(name) { return WhyView(name, cause) }
         }
         if health.fleet.servers.contains(where: { $0.facts.status.site == subject }) {
-            throw Problem(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
+            throw MeshError(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
         }
-        throw Problem(
+        throw MeshError(
             .notFound,
             "'\(subject)' is not a known server, scope, namespace or dialled address (run: meshctl peers)"
         )

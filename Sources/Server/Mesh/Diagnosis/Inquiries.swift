@@ -92,7 +92,7 @@ extension Inquiry {
 
     func decodeArguments<Value: Decodable>() throws -> Value {
         do { return try MeshJSON.decode(Value.self, from: Data(arguments)) } catch {
-            throw Problem(.badJSON, "the arguments of \(topic.name) are malformed")
+            throw MeshError(.badJSON, "the arguments of \(topic.name) are malformed")
         }
     }
 }

@@ -51,12 +51,12 @@ package struct RemoteInquiries: Sendable {
     package func ask(_ server: String, topic name: String, subject: String?) async throws -> Reply {
         guard let topic = Inquiry.Topic(name: name) else {
             let topics = Inquiry.Topic.diagnostics.map(\.name).joined(separator: ", ")
-            throw Problem(.badSubject, "unknown question '\(name)'; use one of: \(topics)")
+            throw MeshError(.badSubject, "unknown question '\(name)'; use one of: \(topics)")
         }
         let own = store.fleetConfig.certificate
         let subject = subject ?? own.ticket.fullName
         guard subject.utf8.count <= 255 else {
-            throw Problem(.badSubject, "the subject is longer than 255 bytes")
+            throw MeshError(.badSubject, "the subject is longer than 255 bytes")
         }
         let inquiry = Inquiry(number: .random(in: .min ... .max), topic, subject: subject)
         return try await ask(inquiry, of: try await fleet.certificate(of: server))
@@ -70,12 +70,12 @@ package struct RemoteInquiries: Sendable {
             return reply
         }
         guard Inquiries.maySend(store.identity.certificate) else {
-            throw Problem(.forbidden, "only a central server can query others; run this there")
+            throw MeshError(.forbidden, "only a central server can query others; run this there")
         }
         if !inquiry.topic.isKnownToAllVersions, let report = try await report(of: target.node),
             report.predatesNewTopics
         {
-            throw Problem(
+            throw MeshError(
                 .notImplemented,
                 "\(target.ticket.fullName) runs version \(report.softwareVersion), which is too old for this request; upgrade it"
             )
@@ -92,7 +92,7 @@ package struct RemoteInquiries: Sendable {
         let deadline = ContinuousClock.now + Self.timeout
         while !state.open.withLock({ $0.insert(target.node).inserted }) {
             guard ContinuousClock.now < deadline else {
-                throw Problem(.busy, "another request to \(name) is in progress; try again")
+                throw MeshError(.busy, "another request to \(name) is in progress; try again")
             }
             try await Task.sleep(for: Self.pollInterval)
         }
@@ -115,7 +115,7 @@ package struct RemoteInquiries: Sendable {
             try await report(of: target.node)?.hasFailedDisk == true
             ? ", because its disk takes no writes"
             : inquiry.topic == .restart ? ", but may still restart" : ""
-        throw Problem(
+        throw MeshError(
             .unanswered, "\(name) did not respond within 10 s\(remark) (run: meshctl why \(name))")
     }
 
@@ -166,7 +166,7 @@ package struct RemoteInquiries: Sendable {
                     try MeshJSON.encode(try await RightsService(writer: writer).release(subject))
                 }
             guard body.count < Self.replyBytesMax else {
-                throw Problem(
+                throw MeshError(
                     .tooLarge,
                     "the response has \(body.count) bytes; the limit is \(Self.replyBytesMax)")
             }

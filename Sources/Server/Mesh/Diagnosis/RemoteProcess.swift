@@ -70,13 +70,13 @@ package struct RemoteProcess: Sendable {
         let wait: Duration = Self.restartInterval - fleet.sources.clock.uptime
         if lastExit?.reason == ExitReason.restart.rawValue, wait > .zero {
             // Clients would retry a 429 for a minute.
-            throw Problem(
+            throw MeshError(
                 .preconditionFailed,
                 "\(ticket.fullName) was restarted less than ten minutes ago; try again in \(wait.components.seconds + 1) s"
             )
         }
         guard await host.checkSettings() else {
-            throw Problem(
+            throw MeshError(
                 .preconditionFailed,
                 "\(ticket.fullName) keeps running, because it would not start again (run: meshctl ask \(ticket.fullName) logs)"
             )
@@ -94,8 +94,8 @@ package struct RemoteProcess: Sendable {
         }
     }
 
-    private var embedded: Problem {
-        Problem(
+    private var embedded: MeshError {
+        MeshError(
             .notImplemented,
             "\(ticket.fullName) is embedded in another program, so it has no stored log and cannot restart"
         )

@@ -30,13 +30,13 @@ struct ErasureSearch {
         prefix = selection.prefix.map { Array($0.utf8) }
         keys = try Set((selection.keys ?? []).map { try RecordKey($0) }).sorted()
         guard (prefix == nil) != keys.isEmpty else {
-            throw Problem(.erasureRefused, "give either keys or a prefix")
+            throw MeshError(.erasureRefused, "give either keys or a prefix")
         }
         guard keys.count <= Erasure.targetsMax else {
-            throw Problem(.limit, "an erasure can name at most \(Erasure.targetsMax) keys")
+            throw MeshError(.limit, "an erasure can name at most \(Erasure.targetsMax) keys")
         }
         guard (1...RecordKey.byteCountMax).contains(prefix?.count ?? 1) else {
-            throw Problem(.badKey, "a prefix must have 1 to \(RecordKey.byteCountMax) bytes")
+            throw MeshError(.badKey, "a prefix must have 1 to \(RecordKey.byteCountMax) bytes")
         }
         let (name, resolver) = (selection.namespace, ScopeResolver(store: writer.reader))
         let isPerSite = try resolver.applicationPolicy(of: name).audience == .site
@@ -49,7 +49,7 @@ struct ErasureSearch {
         }
         let scope = Scope(namespace: name, audience: .site(site))
         guard isPerSite || stored.contains(scope) else {
-            throw Problem(.badSite, "'\(name)' does not keep its records per site; omit the site")
+            throw MeshError(.badSite, "'\(name)' does not keep its records per site; omit the site")
         }
         (scopes, alwaysReported) = ([scope], scope)
     }
@@ -137,7 +137,7 @@ struct ErasureSearch {
         ///   remain only in archives and backups. Their keys are unknown, so any entry might match.
         func cutoffs(_ heads: [(log: LogName, head: LogHead)], futureDated: [Dot]) throws -> [Dot] {
             guard required.count <= Erasure.cutoffsMax else {
-                throw Problem(
+                throw MeshError(
                     .limit,
                     "more than \(Erasure.cutoffsMax) writers have matching versions from the last minute or the future; select fewer keys"
                 )

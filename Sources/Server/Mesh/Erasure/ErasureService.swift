@@ -20,7 +20,7 @@ package struct ErasureService: Sendable {
 
     package func preview(_ selection: ErasureSelection) async throws -> ErasurePreview {
         guard store.fleetConfig.certificate.ticket.isCentral else {
-            throw Problem(.notGranted, "only a central server accepts erasures; connect to one")
+            throw MeshError(.notGranted, "only a central server accepts erasures; connect to one")
         }
         var preview = try ErasureSearch(selection, in: writer).run()
         let holders = try await ErasureHolders(sources, shards: shards)
@@ -38,15 +38,15 @@ package struct ErasureService: Sendable {
         let root = store.identity.root
         let erasure: Erasure
         do throws(TrustError) { erasure = try Erasure(decoding: bytes, root: root) } catch {
-            throw Problem(
+            throw MeshError(
                 .erasureRefused, "the erasure is not signed by an operator of this mesh: \(error)")
         }
         guard erasure.isValid(under: root) else {
-            throw Problem(.erasureRefused, "the erasure is signed by a retired key")
+            throw MeshError(.erasureRefused, "the erasure is signed by a retired key")
         }
         // An erasure with a future time would also erase records that are not yet written.
         guard erasure.before <= ActivityLog.nowMilliseconds else {
-            throw Problem(
+            throw MeshError(
                 .erasureRefused, "the erasure's time is ahead of this server's; check both clocks")
         }
         _ = try ScopeResolver(store: store).applicationPolicy(of: erasure.scope.namespace)
@@ -89,7 +89,7 @@ package struct ErasureService: Sendable {
     package func status(of id: String) async throws -> ErasureView {
         let all: [Erasure] = store.permanentRecords.erasures
         guard let erasure = all.first(where: { $0.id == id }) else {
-            throw Problem(.notFound, "no erasure has this ID (run: meshctl erasures)")
+            throw MeshError(.notFound, "no erasure has this ID (run: meshctl erasures)")
         }
         return try await ErasureHolders(sources, shards: shards).progress(
             of: all.filter { $0.scope == erasure.scope }

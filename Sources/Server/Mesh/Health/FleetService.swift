@@ -158,7 +158,7 @@ public struct FleetService: Sendable {
         let fleet = try await FleetSnapshot(sources.fleet)
         let matches = Self.servers(named: name, fleet)
         guard let server = matches.first else {
-            throw Problem(.notFound, "no server '\(name)' is known here")
+            throw MeshError(.notFound, "no server '\(name)' is known here")
         }
         guard matches.count == 1 else { throw Self.ambiguity(name, matches) }
         return server.certificate
@@ -168,7 +168,7 @@ public struct FleetService: Sendable {
     package func digests(of name: String?, isReadable: (String) -> Bool) throws -> DigestsView {
         let wanted = try name.map(Self.scope)
         if let wanted, !isReadable(wanted.namespace) {
-            throw Problem(.forbidden, "the token does not allow \(wanted.namespace):r")
+            throw MeshError(.forbidden, "the token does not allow \(wanted.namespace):r")
         }
         let digests = try store.readDigests { index in
             try index.scopes().filter {
@@ -181,7 +181,7 @@ public struct FleetService: Sendable {
             }
         }
         if let wanted, digests.isEmpty {
-            throw Problem(.notFound, "this server does not store \(wanted)")
+            throw MeshError(.notFound, "this server does not store \(wanted)")
         }
         return DigestsView(
             digests: try digests.map { scope, root, logs in
@@ -207,12 +207,12 @@ public struct FleetService: Sendable {
         return members.isEmpty ? matches : members
     }
 
-    static func ambiguity(_ name: String, _ matches: [FleetSnapshot.Server]) -> Problem {
+    static func ambiguity(_ name: String, _ matches: [FleetSnapshot.Server]) -> MeshError {
         let names = matches.prefix(20).map {
             "\($0.facts.name) (\($0.facts.id.description.prefix(8)))"
         }
         let more = matches.count > names.count ? " and \(matches.count - names.count) more" : ""
-        return Problem(
+        return MeshError(
             .ambiguous,
             "several servers are called '\(name)': use one of \(names.joined(separator: ", "))\(more)"
         )
@@ -220,7 +220,7 @@ public struct FleetService: Sendable {
 
     static func scope(_ text: String) throws -> Scope {
         guard let scope = Scope(text) else {
-            throw Problem(.badScope, "'\(text)' is not a scope such as orders@site/s12")
+            throw MeshError(.badScope, "'\(text)' is not a scope such as orders@site/s12")
         }
         return scope
     }

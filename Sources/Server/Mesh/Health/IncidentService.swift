@@ -55,7 +55,7 @@ package struct IncidentService: Sendable {
 
     private func all(at site: String?) throws -> [SiteIncident] {
         if let site, !log.isWritable(site) {
-            throw Problem(
+            throw MeshError(
                 .forbidden, "this server does not hold the site '\(site)'; ask the centre")
         }
         return try (site.map { [$0] } ?? log.sites()).flatMap { site in
@@ -69,7 +69,7 @@ package struct IncidentService: Sendable {
         let matches: [SiteIncident] = try all(at: site).filter { $0.incident.id == id }
         guard
             let entry = matches.first(where: { $0.incident.acknowledgedAt == nil }) ?? matches.first
-        else { throw Problem(.notFound, "there is no such incident (run: meshctl incidents)") }
+        else { throw MeshError(.notFound, "there is no such incident (run: meshctl incidents)") }
         return entry
     }
 

@@ -31,7 +31,7 @@ struct DiscardExport: Sendable {
                 "the server's archive was full, so it did not keep \(overflow) records of this or other incidents"
             )
         } else if keys.isEmpty {
-            throw Problem(
+            throw MeshError(
                 .notFound,
                 "that server keeps no records of \(incident) in \(namespace): it has discarded none, or they have expired or were erased"
             )

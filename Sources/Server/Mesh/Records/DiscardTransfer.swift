@@ -35,7 +35,7 @@ package struct DiscardTransfer: Sendable {
         _ = try ScopeResolver(store: store).resolve(namespaces: [namespace], sites: [])
         let selection: String = "\(incident) \(namespace)"
         guard selection.utf8.count <= 160, selection.split(separator: " ").count == 2 else {
-            throw Problem(.badQuery, "name one incident and one namespace")
+            throw MeshError(.badQuery, "name one incident and one namespace")
         }
         let target: Certificate = try await fleet.certificate(of: server)
         if target.node == store.author.node {
@@ -49,10 +49,10 @@ package struct DiscardTransfer: Sendable {
             }
         }
         guard Inquiries.maySend(store.identity.certificate) else {
-            throw Problem(.forbidden, "only a central server can query others; run this there")
+            throw MeshError(.forbidden, "only a central server can query others; run this there")
         }
         guard !store.revoked.contains(target) else {
-            throw Problem(
+            throw MeshError(
                 .badQuery, "\(server) is revoked; name a server that reported the incident")
         }
         let key: AgreementKey = Self.ephemeralKey()
@@ -78,7 +78,8 @@ package struct DiscardTransfer: Sendable {
         }
         let chunk: Chunk = try JSONDecoder().decode(Chunk.self, from: Data(reply.body))
         guard let bytes = Self.cipher(key, Array(chunk.key))?.decrypt(Array(chunk.box)) else {
-            throw Problem(.unanswered, "the response of \(target.ticket.node) cannot be decrypted")
+            throw MeshError(
+                .unanswered, "the response of \(target.ticket.node) cannot be decrypted")
         }
         return bytes
     }
@@ -89,13 +90,13 @@ package struct DiscardTransfer: Sendable {
         let key: AgreementKey = Self.ephemeralKey()
         guard words.count == 4, let index = UInt32(words[0]),
             let cipher = Self.cipher(key, Hex.decode(words[1]) ?? [])
-        else { throw Problem(.badSubject, "the request for discarded records is malformed") }
+        else { throw MeshError(.badSubject, "the request for discarded records is malformed") }
         let export: DiscardExport? =
             index == 0
             ? try DiscardExport(words[2], namespace: words[3], from: store)
             : fleet.inquiryState.export.withLock { $0?.subject == subject ? $0?.rest : nil }
         guard var export else {
-            throw Problem(.busy, "a restart or another export has ended this one")
+            throw MeshError(.busy, "a restart or another export has ended this one")
         }
         let bytes: [UInt8] = try export.nextChunk()
         let next: String = (["\(index &+ 1)"] + words.dropFirst()).joined(separator: " ")

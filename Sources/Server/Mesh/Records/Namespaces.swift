@@ -46,7 +46,7 @@ package struct Namespaces: Sendable {
 
     private func checkPredecessors(of document: PolicyDocument) throws {
         guard store.purging.succession(of: document.namespace).admits(document) else {
-            throw Problem(
+            throw MeshError(
                 .changeConflict,
                 "the policy of '\(document.namespace)' has just changed; this one was not stored, so run the command again"
             )
@@ -58,30 +58,33 @@ package struct Namespaces: Sendable {
         _ name: String, document bytes: [UInt8]
     ) async throws -> (view: NamespaceView, isNew: Bool) {
         guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
-            throw Problem(.badNamespace, "'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
+            throw MeshError(
+                .badNamespace, "'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
         }
         let root = store.identity.root
         let document: PolicyDocument
         do throws(TrustError) { document = try PolicyDocument(decoding: bytes, root: root) } catch {
-            throw Problem(
+            throw MeshError(
                 .policyRefused, "the policy is not signed by an operator of this mesh: \(error)")
         }
         guard document.isValid(under: root) else {
-            throw Problem(.policyRefused, "the policy is signed by a key that the mesh has retired")
+            throw MeshError(
+                .policyRefused, "the policy is signed by a key that the mesh has retired")
         }
         guard document.namespace == name else {
-            throw Problem(.badNamespace, "the policy is for '\(document.namespace)', not '\(name)'")
+            throw MeshError(
+                .badNamespace, "the policy is for '\(document.namespace)', not '\(name)'")
         }
         if let known = try store.policies.all(of: name).first {
             if known.document == document { return (view(name, known.policy), false) }
             guard known.document.retention != .dropped else {
-                throw Problem(.policyConflict, "'\(name)' was dropped; use another name")
+                throw MeshError(.policyConflict, "'\(name)' was dropped; use another name")
             }
             let both = [known.document, document].map(\.encoded)
             guard PolicyDocument.ordered(both, root: root).first == document else {
                 // A concurrent command can be the newer one although no clock is wrong.
                 try checkPredecessors(of: document)
-                throw Problem(
+                throw MeshError(
                     .exists,
                     "a newer policy of '\(name)' exists, signed at \(known.document.created) ms since 1970; check the operators' clocks"
                 )
@@ -140,7 +143,7 @@ package struct Namespaces: Sendable {
         }
         guard !scopes.isEmpty else {
             _ = try ScopeResolver(store: store).scope(of: namespace, site: nil)
-            throw Problem(.notFound, "this server stores no records of '\(namespace)'")
+            throw MeshError(.notFound, "this server stores no records of '\(namespace)'")
         }
         return { write in try await export(scopes, notes: notes, to: write) }
     }

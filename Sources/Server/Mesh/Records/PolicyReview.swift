@@ -18,7 +18,7 @@ struct PolicyReview: Sendable {
         guard let change = try change(to: document) else { return }
         try await shards.waitForMap()
         if let objection = try await objections(to: change, of: document.namespace).first {
-            throw Problem(.policyConflict, objection)
+            throw MeshError(.policyConflict, objection)
         }
         guard change.isStructural, shards.needsOtherShards else { return }
         let request: String = Hex.encode(document.encoded)
@@ -27,10 +27,10 @@ struct PolicyReview: Sendable {
             return try await shards.request(.policy, request, at: shard)
         }
         if let objection = replies.values.joined().min() {
-            throw Problem(.policyConflict, objection)
+            throw MeshError(.policyConflict, objection)
         }
         if let gap = missing.first {
-            throw Problem(
+            throw MeshError(
                 .partitionUnavailable,
                 "cannot check which records of '\(document.namespace)' this change would hide or strand, because \(gap.message)"
             )

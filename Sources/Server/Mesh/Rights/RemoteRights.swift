@@ -51,13 +51,14 @@ package struct RemoteRights: Sendable {
         _ topic: Inquiry.Topic, at site: String, about subject: NodeID?
     ) async throws -> RemoteInquiries.Reply {
         guard Inquiries.maySend(store.identity.certificate) else {
-            throw Problem(.forbidden, "only a central server can query other sites; run this there")
+            throw MeshError(
+                .forbidden, "only a central server can query other sites; run this there")
         }
         let servers: [RightsDirectory.Server] = store.rights.directory.servers(of: site)
-        if servers.isEmpty { throw Problem(.notFound, "no site '\(site)' is known here") }
+        if servers.isEmpty { throw MeshError(.notFound, "no site '\(site)' is known here") }
         let running: [NodeID] = servers.filter { $0.state == .alive }.map(\.node)
         if let subject, running.contains(subject) {
-            throw Problem(
+            throw MeshError(
                 .rightsInUse,
                 "that server is running, or was a moment ago; switch it off, and wait until it is listed as away"
             )
@@ -67,18 +68,18 @@ package struct RemoteRights: Sendable {
             let target = try store.certificates.latest(of: node)
         else {
             let result: String = subject == nil ? "its rights are unknown" : "nothing was released"
-            throw Problem(.unanswered, "\(site) is offline, so \(result); \(advice)")
+            throw MeshError(.unanswered, "\(site) is offline, so \(result); \(advice)")
         }
         let inquiry = Inquiry(
             number: .random(in: .min ... .max), topic, subject: subject?.description ?? "")
         do {
             return try await inquiries.exchange(inquiry, with: target)
-        } catch let problem as Problem where problem.status == ErrorCode.unanswered.entry.status {
+        } catch let error as MeshError where error.code == .unanswered {
             let result: String =
                 subject == nil
                 ? ""
                 : "; the release may still take effect within five minutes, so keep that server off"
-            throw Problem(
+            throw MeshError(
                 .unanswered,
                 "\(site)/\(target.ticket.node) did not respond: its link is down or slow, or it runs release 0.3.0 or earlier\(result); try again, or \(advice)"
             )

@@ -191,7 +191,7 @@ struct SettingsAgent: Sendable {
 extension FleetService {
     func settings() throws -> SettingsView {
         guard let view: SettingsView = inquiryState.settings.withLock({ $0 }) else {
-            throw Problem(
+            throw MeshError(
                 .badSubject, "this server is embedded in a program that chooses its settings")
         }
         return view

@@ -38,7 +38,7 @@ package struct ShardDirectory: Sendable {
     /// The response of `/v1/partitions`.
     package func list() async throws -> PartitionsView {
         guard store.fleetConfig.certificate.ticket.isCentral else {
-            throw Problem(.forbidden, "only a central server lists the shards; run this there")
+            throw MeshError(.forbidden, "only a central server lists the shards; run this there")
         }
         let fleet = try await FleetSnapshot(sources)
         let map = service.map
@@ -115,13 +115,13 @@ package struct ShardDirectory: Sendable {
         if matches.contains(where: \.isMember) { matches.removeAll { !$0.isMember } }
         if Set(matches.map(\.site)).count > 1 {
             let names = matches.prefix(20).map { "\($0.site)/\($0.node) (\($0.id.prefix(8)))" }
-            throw Problem(
+            throw MeshError(
                 .ambiguous,
                 "several servers are called '\(name)': use one of \(names.joined(separator: ", "))")
         }
         // Unless `SITE/NAME` or an identity matched, an unavailable shard may hold another match.
         if let gap = unavailableRanges.first, matches.first.map({ $0.node == name }) ?? true {
-            throw Problem(
+            throw MeshError(
                 .partitionUnavailable,
                 "cannot look up '\(name)', because \(gap.message); name a server as SITE/NAME")
         }

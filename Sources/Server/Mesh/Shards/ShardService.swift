@@ -47,7 +47,7 @@ package struct ShardService: Sendable {
         // The engine works in order, so the map is published once the snapshot returns.
         _ = await sources.engine.snapshot()
         guard hasMap else {
-            throw Problem(.partitionUnavailable, "this server is not running; use another")
+            throw MeshError(.partitionUnavailable, "this server is not running; use another")
         }
     }
 

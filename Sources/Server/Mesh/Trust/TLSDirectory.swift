@@ -27,7 +27,7 @@ package struct TLSDirectory: Sendable {
     /// not the renewals that were issued for those certificates.
     package func page(after: String?, limit: Int) async throws -> TLSCertificatesView {
         guard store.fleetConfig.certificate.ticket.isCentral else {
-            throw Problem(.forbidden, "only a central server knows every site; run this there")
+            throw MeshError(.forbidden, "only a central server knows every site; run this there")
         }
         let servers: [FleetSnapshot.Server] = try await FleetSnapshot(sources).servers
         let members: [String: [Certificate]] = Dictionary(

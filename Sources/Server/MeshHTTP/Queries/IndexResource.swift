@@ -40,7 +40,7 @@ extension IndexResource {
         Route(
             .GET, "/v1/indexes/\(.namespace)",
             summary: "Get an index, with warnings about stored values.",
-            permission: .authenticated,
+            permission: .authenticated, traits: [.notFoundIsFinal],
             responses: [.ok()],
             handler: .task { try await $0.indexes.get($1) }),
         Route(

@@ -71,7 +71,7 @@ struct ErasureMerger: Sendable {
             do {
                 let response = try await forwarder.response(to: call, from: shard)
                 return [try response.decoded()]
-            } catch let problem as Problem where problem.status == 404 { return [] }
+            } catch  where Problem(reporting: error).status == 404 { return [] }
         }
         if let gap = missing.first { throw Problem(.partitionUnavailable, gap.message) }
         guard let view = merged(views).first else { return try await forwarder.local(call) }

@@ -147,11 +147,11 @@ struct ShardRequestRouter: Sendable {
         } else if let slash = subject.firstIndex(of: "/") {
             site = String(subject[..<slash])
         } else {
-            do { site = try await shards.directory.locate(subject)?.site } catch let problem
-                as Problem where problem.status == 503 && isDiagnosis
+            do { site = try await shards.directory.locate(subject)?.site } catch let error
+                as MeshError where error.code == .partitionUnavailable && isDiagnosis
             {
                 // The lookup failed, but `subject` may be a namespace or an address, not a server.
-                guard let response = try? await diagnose(subject, call) else { throw problem }
+                guard let response = try? await diagnose(subject, call) else { throw error }
                 return response
             }
             if site == nil, isDiagnosis {
@@ -208,11 +208,12 @@ struct ShardRequestRouter: Sendable {
             try namespaces.isEmpty || namespaces.contains(where: shards.directory.isPerSite)
         let localCall: Call = isPartial ? omittingOtherShards(call) : call
         var response: Response
-        do { response = try await forwarder.local(localCall) } catch let problem as Problem
-            where problem.code == ErrorCode.notFound.rawValue
+        do { response = try await forwarder.local(localCall) } catch
+            where Problem(reporting: error).code == ErrorCode.notFound.rawValue
+            && !route.traits.contains(.notFoundIsFinal)
         {
             // Another shard may have what this one lacks.
-            response = Response(error: problem)
+            response = Response(error: error)
         }
         if let omittedSites = localCall.omittedSites { try response.markPartial(omittedSites) }
         return response

@@ -46,6 +46,8 @@ final class Route: Sendable {
         case unaudited
         /// The port `metrics.listen` serves it too, without a token.
         case monitoring
+        /// What one shard does not find, no shard has, so a 404 is not marked as partial.
+        case notFoundIsFinal
     }
 
     struct Handler: Sendable {
