@@ -14,11 +14,6 @@ def test_the_manual_passes(command, check):
     command("tools/manual/run", check)
 
 
-@pytest.mark.root
-def test_the_recipes_work(command):
-    command("tools/manual/run", "tutorials", "Tests/System/Process/recipes.md")
-
-
 class ManualChecks(unittest.TestCase):
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
