@@ -34,8 +34,8 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(
                 name: "Everyday",
                 subcommands: [
-                    FleetCommand.self, Sites.self, Status.self, Ask.self, UICommand.self,
-                    ContentCommand.self, Import.self, List.self, Get.self, Put.self,
+                    Peers.self, FleetCommand.self, Sites.self, Status.self, Ask.self,
+                    UICommand.self, ContentCommand.self, List.self, Get.self, Put.self,
                 ]),
             CommandGroup(
                 name: "Setup",
@@ -48,7 +48,7 @@ struct Meshctl: AsyncParsableCommand {
                     NamespaceCommand.self, Delete.self, FileCommand.self,
                     IncrementCommand.self,
                     PatchCommand.self, Watch.self, Conflicts.self, RightsCommand.self,
-                    Export.self, Erase.self, Erasures.self,
+                    Import.self, Export.self, Erase.self, Erasures.self,
                 ]),
             CommandGroup(
                 name: "Query",
@@ -58,10 +58,8 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(
                 name: "Monitoring",
                 subcommands: [
-                    Peers.self, Check.self, Why.self, Discovery.self, Restart.self,
-                    SupportBundle.self,
-                    DigestCommand.self, BridgeCommand.self,
-                    IncidentsCommand.self,
+                    Check.self, Why.self, Discovery.self, Restart.self, SupportBundle.self,
+                    DigestCommand.self, BridgeCommand.self, IncidentsCommand.self,
                 ]),
             CommandGroup(
                 name: "Maintenance",

@@ -5,7 +5,7 @@ import MeshClient
 
 struct Peers: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "peers", abstract: "List the servers of the mesh and their replication state.",
+        commandName: "peers", abstract: "List all servers and their replication state.",
         discussion: """
             BEHIND counts the records that a server lacks and this one has. UNSENT counts the \
             records of its site that have not reached the centre, with the age of the oldest. \

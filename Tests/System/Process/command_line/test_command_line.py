@@ -88,7 +88,7 @@ def test_connection_options_work_before_the_command(server, meshctl):
 def test_the_first_screen_of_help_has_ten_commands(meshctl):
     screen = "\n".join(meshctl("--help").stdout.splitlines()[:24])
     names = re.findall(r"^  (\w+)", screen.partition("EVERYDAY")[2], re.MULTILINE)
-    assert len(names) == 10 and "fleet" in names
+    assert len(names) == 10 and names[:2] == ["peers", "fleet"]
 
 
 @pytest.mark.parametrize(
