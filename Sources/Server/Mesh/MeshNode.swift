@@ -106,8 +106,10 @@ public final class MeshNode: Sendable {
         async throws
     {
         let agent = SettingsAgent(
-            host: host, fleet: fleet, hub: parts.changeHub, lifecycle: parts.lifecycle,
-            directory: configuration.directory, logger: parts.logger)
+            host: host, writer: parts.store.writer, sources: fleet.sources,
+            readiness: parts.readiness, turns: parts.turns, process: parts.process,
+            hub: parts.changeHub, lifecycle: parts.lifecycle, directory: configuration.directory,
+            logger: parts.logger)
         try await NodeRunner(parts).run(settings: agent, ready: ready)
     }
 
@@ -122,6 +124,8 @@ public final class MeshNode: Sendable {
     }
     package var clients: ClientMonitor { parts.clients }
     package var turns: SiteTurns { parts.turns }
+    package var inquiries: RemoteInquiries { parts.inquiries }
+    package var process: HostProcess { parts.process }
     package var meshName: String { parts.store.reader.identity.root.name }
 
     /// This node's certificate, with its current groups.

@@ -118,8 +118,7 @@ struct ServerProcess {
         let node = try await settings.store.open(
             settings.mesh, api: settings.api, key: key, logger: logger)
         let api = APIServer(node: node, configuration: configuration, logger: logger)
-        let remote: RemoteProcess = RemoteProcess(node.fleet)
-        remote.serve(log) { [source] in await Self.mayRestart(with: source, logger) }
+        node.process.serve(log) { [source] in await Self.mayRestart(with: source, logger) }
         let readiness = Readiness(expected: 1 + api.endpoints) {
             // A settings check that inherited a listener would block its port during a restart.
             Self.closeSocketsOnExec(except: inherited)
@@ -152,7 +151,7 @@ struct ServerProcess {
         try await service.run()
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
         let isStopping: Bool = node.nextLaunch == nil || ShutdownSignals.wasReceived
-        log.recordExit(isStopping ? .stop : remote.isRestartRequested ? .restart : .reload)
+        log.recordExit(isStopping ? .stop : node.process.isRestartRequested ? .restart : .reload)
         return node.nextLaunch
     }
 

@@ -159,7 +159,7 @@ public struct APIServer: Sendable {
         pages = PageOrigin(configuration: configuration, content: node.content)
         node.content.setProbeOrigin(configuration.localOrigin)
         timeouts = ClientTimeoutLog(logger: logger)
-        node.fleet.inquiries.serveLogs(from: configuration.logTail)
+        node.process.serveLogs(from: configuration.logTail)
         limits = APILimits(requestsPerSecond: configuration.requestsPerSecond) { node.count($0) }
     }
 
@@ -280,7 +280,7 @@ public struct APIServer: Sendable {
             resources.pairings.serveCentre()
         }
         defer {
-            if audience == .operators { resources.pairings.remote.serve(by: nil) }
+            if audience == .operators { resources.pairings.remote.responder.servePairing(by: nil) }
             for topic in [ShardForwarder.topic, StaleSiteMonitor.topic] where audience == .operators
             {
                 node.shards.serve(topic, by: nil)

@@ -80,10 +80,10 @@ final class Resources: Sendable {
         NamespaceResource(service: node.namespaces, notices: notices)
     }
     var rights: RightsResource {
-        RightsResource(service: node.records.rights, remote: RemoteRights(node.fleet))
+        RightsResource(service: node.records.rights, remote: node.inquiries)
     }
     var turns: SiteTurns { node.turns }
-    var inquiries: InquiryResource { InquiryResource(fleet: node.fleet) }
+    var inquiries: InquiryResource { InquiryResource(remote: node.inquiries) }
     var incidents: IncidentService { node.records.incidents }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
@@ -112,7 +112,7 @@ final class Resources: Sendable {
     var tokens: TokenResource { TokenResource(tokens: node.trust.tokens) }
     var pairings: PairingResource {
         PairingResource(
-            service: node.trust.pairings, remote: RemotePairing(node.fleet),
+            service: node.trust.pairings, remote: node.inquiries,
             activity: node.activity, configuration: configuration,
             sharedAddress: node.configuration.siteAddress)
     }

@@ -6,32 +6,18 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
-internal import Synchronization
 
-/// Lets the centre create a pairing link at a server of another site.
-///
 /// The centre draws the code and sends only its hash, so no replicated record holds the secret.
-package struct RemotePairing: Sendable {
-    package typealias Handler =
-        @Sendable (PairingRequest, _ codeHash: [UInt8]) throws -> PairingOffer
+struct PairingArguments: Codable {
+    let request: PairingRequest
+    let codeHash: Data
+}
 
-    private struct Arguments: Codable {
-        let request: PairingRequest
-        let codeHash: Data
-    }
-
-    private let fleet: FleetService
-    private var store: StoreReader { fleet.writer.reader }
-
-    package init(_ fleet: FleetService) { self.fleet = fleet }
-
-    package func isRemote(_ site: String) -> Bool {
-        site != store.site && site != store.defaultSite
-    }
-
-    /// Tries the site's running servers in turn, because a phone may not reach all of them.
-    package func offer(_ request: PairingRequest, codeHash: [UInt8], at site: String) async throws
-        -> PairingOffer
+extension RemoteInquiries {
+    /// Creates a pairing link at a server of another site. It tries the site's running servers in
+    /// turn, because a phone may not reach all of them.
+    package func offerPairing(_ request: PairingRequest, codeHash: [UInt8], at site: String)
+        async throws -> PairingOffer
     {
         guard Inquiries.maySend(store.identity.certificate) else {
             throw MeshError(
@@ -44,13 +30,12 @@ package struct RemotePairing: Sendable {
         if servers.isEmpty { throw MeshError(.notFound, "no site '\(site)' is known here") }
         var failure: any Error = MeshError(.unanswered, "\(site) is offline")
         let inquiry: Inquiry = try Inquiry(
-            .pairing, arguments: Arguments(request: request, codeHash: Data(codeHash)))
+            .pairing, arguments: PairingArguments(request: request, codeHash: Data(codeHash)))
         for server in servers where server.state == .alive {
             guard let target = try store.certificates.latest(of: server.node) else { continue }
             // A server that responds too late may hold the hash, so the code goes to no other.
             do {
-                let reply: RemoteInquiries.Reply = try await fleet.inquiries.ask(
-                    inquiry, of: target)
+                let reply: Reply = try await ask(inquiry, of: target)
                 if reply.status == 200 {
                     return try MeshJSON.decode(PairingOffer.self, from: Data(reply.body))
                 }
@@ -64,17 +49,5 @@ package struct RemotePairing: Sendable {
             }
         }
         throw failure
-    }
-
-    package func serve(by handler: Handler?) {
-        fleet.inquiryState.pairing.withLock { $0 = handler }
-    }
-
-    func reply(to inquiry: Inquiry) throws -> PairingOffer {
-        guard let handler = fleet.inquiryState.pairing.withLock({ $0 }) else {
-            throw MeshError(.badHost, "a phone cannot reach this server: it serves no HTTP")
-        }
-        let arguments: Arguments = try inquiry.decodeArguments()
-        return try handler(arguments.request, Array(arguments.codeHash))
     }
 }

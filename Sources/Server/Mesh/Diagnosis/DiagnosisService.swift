@@ -49,10 +49,10 @@ struct DiagnosisService {
 
     /// Prefers the servers that this one observes, so a short name at a site means its own server.
     private func server(named name: String) throws -> FleetSnapshot.Server? {
-        let all = FleetService.servers(named: name, health.fleet)
+        let all = health.fleet.matches(of: name)
         let observed = all.filter { health.assessment.facts.receivesReportsFrom($0.facts) }
         let matches = observed.isEmpty ? all : observed
-        if Set(matches.map(\.facts.name)).count > 1 { throw FleetService.ambiguity(name, matches) }
+        if Set(matches.map(\.facts.name)).count > 1 { throw FleetSnapshot.ambiguity(name, matches) }
         return matches.first
     }
 

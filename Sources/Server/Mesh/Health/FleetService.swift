@@ -19,17 +19,14 @@ package import MeshTrust
 public struct FleetService: Sendable {
     let sources: HealthSources
     let readiness: ReadinessCheck
-    /// Writes diagnostic requests to other servers and their responses, which travel as records.
-    let writer: StoreWriter
-    let turns: SiteTurns
-    let inquiryState = InquiryState()
+    private let process: HostProcess
     private var sharedSnapshot: SharedSnapshot?
     private var store: StoreReader { sources.fleet.store }
 
-    init(sources: HealthSources, readiness: ReadinessCheck, writer: StoreWriter, turns: SiteTurns) {
-        self.turns = turns
-        self.writer = writer
-        (self.sources, self.readiness) = (sources, readiness)
+    init(sources: HealthSources, readiness: ReadinessCheck, process: HostProcess) {
+        self.sources = sources
+        self.readiness = readiness
+        self.process = process
     }
 
     /// A service whose `statusView`, `peers` and `sites` all report the moment of the first call.
@@ -41,7 +38,7 @@ public struct FleetService: Sendable {
 
     package var monitor: HealthMonitor { sources.monitor }
 
-    func healthSnapshot() async throws -> HealthSnapshot {
+    private func healthSnapshot() async throws -> HealthSnapshot {
         if let sharedSnapshot {
             try await sharedSnapshot.value
         } else {
@@ -83,7 +80,7 @@ public struct FleetService: Sendable {
             addresses: fleet.addresses.map { AddressView($0) }, trouble: issues.map(\.line))
         view.issues = issues
         view.health = HealthView(assessment.localHealth)
-        view.lastExit = RemoteProcess(self).lastExit
+        view.lastExit = process.lastExit
         view.centre = ticket.shard?.centre
         view.centreReachable = fleet.isCentreReachable
         (view.unsent, view.unsentSeconds) = (fleet.unsent?.count, fleet.unsent?.seconds)
@@ -153,15 +150,8 @@ public struct FleetService: Sendable {
         try DiagnosisService(store: store, health: try await HealthSnapshot(sources)).why(subject)
     }
 
-    /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
     package func certificate(of name: String) async throws -> Certificate {
-        let fleet = try await FleetSnapshot(sources.fleet)
-        let matches = Self.servers(named: name, fleet)
-        guard let server = matches.first else {
-            throw MeshError(.notFound, "no server '\(name)' is known here")
-        }
-        guard matches.count == 1 else { throw Self.ambiguity(name, matches) }
-        return server.certificate
+        try await FleetSnapshot(sources.fleet).certificate(of: name)
     }
 
     /// The digest of one scope, or of every scope whose namespace `isReadable` accepts.
@@ -195,27 +185,6 @@ public struct FleetService: Sendable {
                             frontier: $0.frontier)
                     })
             })
-    }
-
-    /// The current members with that name, or else the former ones.
-    static func servers(named name: String, _ fleet: FleetSnapshot) -> [FleetSnapshot.Server] {
-        let matches = fleet.servers.filter {
-            $0.facts.status.name == name || $0.facts.name == name
-                || (name.count >= 8 && $0.facts.id.description.hasPrefix(name))
-        }
-        let members = matches.filter(\.facts.isMember)
-        return members.isEmpty ? matches : members
-    }
-
-    static func ambiguity(_ name: String, _ matches: [FleetSnapshot.Server]) -> MeshError {
-        let names = matches.prefix(20).map {
-            "\($0.facts.name) (\($0.facts.id.description.prefix(8)))"
-        }
-        let more = matches.count > names.count ? " and \(matches.count - names.count) more" : ""
-        return MeshError(
-            .ambiguous,
-            "several servers are called '\(name)': use one of \(names.joined(separator: ", "))\(more)"
-        )
     }
 
     static func scope(_ text: String) throws -> Scope {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
 internal import MeshCore
 internal import MeshDiscovery
 internal import MeshEngine
@@ -142,5 +143,38 @@ struct FleetSnapshot {
                 ?? false
         }
         return facts
+    }
+}
+
+extension FleetSnapshot {
+    /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
+    func certificate(of name: String) throws -> Certificate {
+        let found: [Server] = matches(of: name)
+        guard let server = found.first else {
+            throw MeshError(.notFound, "no server '\(name)' is known here")
+        }
+        guard found.count == 1 else { throw Self.ambiguity(name, found) }
+        return server.certificate
+    }
+
+    /// The current members with that name, or else the former ones.
+    func matches(of name: String) -> [Server] {
+        let named = servers.filter {
+            $0.facts.status.name == name || $0.facts.name == name
+                || (name.count >= 8 && $0.facts.id.description.hasPrefix(name))
+        }
+        let members = named.filter(\.facts.isMember)
+        return members.isEmpty ? named : members
+    }
+
+    static func ambiguity(_ name: String, _ matches: [Server]) -> MeshError {
+        let names = matches.prefix(20).map {
+            "\($0.facts.name) (\($0.facts.id.description.prefix(8)))"
+        }
+        let more = matches.count > names.count ? " and \(matches.count - names.count) more" : ""
+        return MeshError(
+            .ambiguous,
+            "several servers are called '\(name)': use one of \(names.joined(separator: ", "))\(more)"
+        )
     }
 }

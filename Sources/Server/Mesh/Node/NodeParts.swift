@@ -34,7 +34,9 @@ final class NodeParts: Sendable {
     let sources: FleetSources
     let readiness: ReadinessCheck
     let turns: SiteTurns
+    let process: HostProcess
     let fleet: FleetService
+    let inquiries: RemoteInquiries
     let shards: ShardService
     let activity: ActivityService
 
@@ -81,13 +83,17 @@ final class NodeParts: Sendable {
         turns = SiteTurns(
             writer: store.writer, engine: engine, readiness: readiness, lifecycle: lifecycle,
             clock: clock)
+        process = HostProcess(store: store.reader, clock: clock, turns: turns)
         fleet = FleetService(
             sources: HealthSources(
                 fleet: sources, monitor: health, recovery: storage.recoveryStatus,
                 localStateFailure: storage.localStateFailure, dataDirectory: directory,
                 clock: clock,
                 clients: clients),
-            readiness: readiness, writer: store.writer, turns: turns)
+            readiness: readiness, process: process)
+        inquiries = RemoteInquiries(
+            writer: store.writer, sources: sources,
+            responder: InquiryResponder(writer: store.writer, fleet: fleet, process: process))
         shards = ShardService(
             store: store.reader, sources: sources,
             handOver: HandOverReceiver(

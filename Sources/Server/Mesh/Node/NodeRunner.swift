@@ -208,7 +208,7 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) { await storageMonitor.run(on: parts.scheduler) }
         tasks.addTask(executorPreference: readers) { await fleetRecorder.run() }
         tasks.addTask(executorPreference: readers) {
-            await parts.fleet.inquiries.respond(to: parts.changeHub)
+            await parts.inquiries.responder.respond(to: parts.changeHub)
         }
         tasks.addTask(executorPreference: readers) { await parts.turns.run(parts.changeHub) }
         let reporter = IssueReporter(sources: parts.fleet.sources, readiness: parts.readiness)

@@ -9,35 +9,71 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Fetches the records that a revocation or a fork discarded, from this server or from another.
+/// Sends the centre the records that a revocation or a fork discarded at this server.
 ///
-/// Another server sends its response as a replicated record (see `RemoteInquiries`). If the data
-/// were erased later, that copy would remain. It is therefore encrypted with ephemeral keys, so
-/// that nobody can read it after the transfer.
-package struct DiscardTransfer: Sendable {
-    package typealias Body = @Sendable (([UInt8]) async throws -> Void) async throws -> Void
-
+/// The response is a replicated record (see `RemoteInquiries`). If the data were erased later, that
+/// copy would remain. It is therefore encrypted with ephemeral keys, so that nobody can read it
+/// after the transfer.
+final class DiscardTransfer: Sendable {
     /// A piece of an export: the responder's ephemeral public `key`, and the ciphertext in `box`.
     struct Chunk: Codable {
         let key: Data
         let box: Data
     }
 
-    private let fleet: FleetService
-    private var store: StoreReader { fleet.sources.fleet.store }
+    private let store: StoreReader
+    /// The export in progress, with the subject of the inquiry that continues it.
+    private let current: Mutex<(subject: String, rest: DiscardExport)?> = Mutex(nil)
 
-    package init(_ fleet: FleetService) { self.fleet = fleet }
+    init(store: StoreReader) { self.store = store }
 
-    /// Throws before it returns the body if the server is unreachable or has nothing to export.
-    package func export(_ incident: String, namespace: String, from server: String) async throws
-        -> Body
+    /// Serves one chunk. The request's subject is `INDEX PUBLIC_KEY INCIDENT NAMESPACE`.
+    func chunk(for subject: String) throws -> Chunk {
+        let words: [String] = subject.split(separator: " ").map(String.init)
+        let key: AgreementKey = Self.ephemeralKey()
+        guard words.count == 4, let index = UInt32(words[0]),
+            let cipher = Self.cipher(key, Hex.decode(words[1]) ?? [])
+        else { throw MeshError(.badSubject, "the request for discarded records is malformed") }
+        let export: DiscardExport? =
+            index == 0
+            ? try DiscardExport(words[2], namespace: words[3], from: store)
+            : current.withLock { $0?.subject == subject ? $0?.rest : nil }
+        guard var export else {
+            throw MeshError(.busy, "a restart or another export has ended this one")
+        }
+        let bytes: [UInt8] = try export.nextChunk()
+        let next: String = (["\(index &+ 1)"] + words.dropFirst()).joined(separator: " ")
+        current.withLock { $0 = bytes.isEmpty ? nil : (next, export) }
+        Task { [self] in
+            try await Task.sleep(for: .seconds(60))
+            current.withLock { if $0?.subject == next { $0 = nil } }
+        }
+        return Chunk(key: Data(key.publicKey.array), box: Data(cipher.encrypt(bytes)))
+    }
+
+    fileprivate static func ephemeralKey() -> AgreementKey {
+        AgreementKey(secret: Blake2b.hash(Sodium.random(32)).bytes)
+    }
+
+    fileprivate static func cipher(_ own: AgreementKey, _ peer: [UInt8]) -> StorageCipher? {
+        Bytes32(peer).flatMap(own.agree).map { StorageCipher(Blake2b.hash($0.array).bytes) }
+    }
+}
+
+extension RemoteInquiries {
+    package typealias ExportBody = @Sendable (([UInt8]) async throws -> Void) async throws -> Void
+
+    /// Fetches discarded records from this server or another. It throws before it returns the body
+    /// if the server is unreachable or has nothing to export.
+    package func exportDiscarded(_ incident: String, namespace: String, from server: String)
+        async throws -> ExportBody
     {
         _ = try ScopeResolver(store: store).resolve(namespaces: [namespace], sites: [])
         let selection: String = "\(incident) \(namespace)"
         guard selection.utf8.count <= 160, selection.split(separator: " ").count == 2 else {
             throw MeshError(.badQuery, "name one incident and one namespace")
         }
-        let target: Certificate = try await fleet.certificate(of: server)
+        let target: Certificate = try await certificate(of: server)
         if target.node == store.author.node {
             let export: DiscardExport = try DiscardExport(
                 incident, namespace: namespace, from: store)
@@ -55,9 +91,9 @@ package struct DiscardTransfer: Sendable {
             throw MeshError(
                 .badQuery, "\(server) is revoked; name a server that reported the incident")
         }
-        let key: AgreementKey = Self.ephemeralKey()
+        let key: AgreementKey = DiscardTransfer.ephemeralKey()
         let first: [UInt8] = try await fetch(0, of: selection, from: target, key: key)
-        return { write in
+        return { [self] write in
             var bytes: [UInt8] = first
             for index in 1... {
                 if bytes.isEmpty { return }
@@ -71,48 +107,17 @@ package struct DiscardTransfer: Sendable {
         _ index: Int, of selection: String, from target: Certificate, key: AgreementKey
     ) async throws -> [UInt8] {
         let subject: String = "\(index) \(Hex.encode(key.publicKey.array)) \(selection)"
-        let reply: RemoteInquiries.Reply = try await fleet.inquiries.exchange(
+        let reply: Reply = try await exchange(
             Inquiry(number: .random(in: .min ... .max), .discarded, subject: subject), with: target)
         guard reply.status == 200 else {
             throw try JSONDecoder().decode(Problem.self, from: Data(reply.body))
         }
-        let chunk: Chunk = try JSONDecoder().decode(Chunk.self, from: Data(reply.body))
-        guard let bytes = Self.cipher(key, Array(chunk.key))?.decrypt(Array(chunk.box)) else {
+        let chunk = try JSONDecoder().decode(DiscardTransfer.Chunk.self, from: Data(reply.body))
+        guard let bytes = DiscardTransfer.cipher(key, Array(chunk.key))?.decrypt(Array(chunk.box))
+        else {
             throw MeshError(
                 .unanswered, "the response of \(target.ticket.node) cannot be decrypted")
         }
         return bytes
-    }
-
-    /// Serves one chunk. The request's subject is `INDEX PUBLIC_KEY INCIDENT NAMESPACE`.
-    func chunk(for subject: String) throws -> Chunk {
-        let words: [String] = subject.split(separator: " ").map(String.init)
-        let key: AgreementKey = Self.ephemeralKey()
-        guard words.count == 4, let index = UInt32(words[0]),
-            let cipher = Self.cipher(key, Hex.decode(words[1]) ?? [])
-        else { throw MeshError(.badSubject, "the request for discarded records is malformed") }
-        let export: DiscardExport? =
-            index == 0
-            ? try DiscardExport(words[2], namespace: words[3], from: store)
-            : fleet.inquiryState.export.withLock { $0?.subject == subject ? $0?.rest : nil }
-        guard var export else {
-            throw MeshError(.busy, "a restart or another export has ended this one")
-        }
-        let bytes: [UInt8] = try export.nextChunk()
-        let next: String = (["\(index &+ 1)"] + words.dropFirst()).joined(separator: " ")
-        fleet.inquiryState.export.withLock { $0 = bytes.isEmpty ? nil : (next, export) }
-        Task { [state = fleet.inquiryState] in
-            try await Task.sleep(for: .seconds(60))
-            state.export.withLock { if $0?.subject == next { $0 = nil } }
-        }
-        return Chunk(key: Data(key.publicKey.array), box: Data(cipher.encrypt(bytes)))
-    }
-
-    private static func ephemeralKey() -> AgreementKey {
-        AgreementKey(secret: Blake2b.hash(Sodium.random(32)).bytes)
-    }
-
-    private static func cipher(_ own: AgreementKey, _ peer: [UInt8]) -> StorageCipher? {
-        Bytes32(peer).flatMap(own.agree).map { StorageCipher(Blake2b.hash($0.array).bytes) }
     }
 }

@@ -10,38 +10,32 @@ internal import MeshTrust
 /// Lets the centre list and release the *rights* of a site's unreachable server: the amounts that
 /// only this server may subtract from bounded counters. Another server of that site decides,
 /// because the centre cannot tell a dead server from a broken uplink.
-package struct RemoteRights: Sendable {
-    private let inquiries: RemoteInquiries
-    private var store: StoreReader { inquiries.writer.reader }
-
-    package init(_ fleet: FleetService) { inquiries = fleet.inquiries }
-
+extension RemoteInquiries {
     /// Asks another site for the state of its rights. Returns nil for this server's own site.
-    package func status(of site: String) async throws -> RemoteInquiries.Reply? {
-        if site == store.site || site == store.defaultSite { return nil }
+    package func rights(of site: String) async throws -> Reply? {
+        guard isRemote(site) else { return nil }
         return try await ask(.rights, at: site, about: nil)
     }
 
     /// Asks the site of the dead server `SITE/NAME` to take over its rights. Returns nil if the
     /// request is to be handled locally: it names no other site, or this server is not central.
-    package func release(_ server: String) async throws -> RemoteInquiries.Reply? {
+    package func releaseRights(of server: String) async throws -> Reply? {
         guard Inquiries.maySend(store.identity.certificate), server.contains("/"),
             !server.hasPrefix("\(store.site)/")
         else { return nil }
-        let dead: Certificate = try await inquiries.fleet.certificate(of: server)
+        let dead: Certificate = try await certificate(of: server)
         // A request that times out must be withdrawn from the site. A separate task ensures that,
         // because it is not cancelled when the client disconnects.
         return try await Task(executorPreference: store.readers) {
-            try await ask(.releaseRights, at: dead.ticket.site, about: dead.node)
+            try await self.ask(.releaseRights, at: dead.ticket.site, about: dead.node)
         }.value
     }
 
     /// Prefers a server that can respond, which needs a working disk and version 0.4 or later.
-    private func responder(among running: [NodeID]) async throws -> NodeID? {
-        let reports: ReportTable = try await inquiries.fleet.healthSnapshot().fleet.engineState
-            .reports
+    private func ableServer(among running: [NodeID]) async -> NodeID? {
+        let table: ReportTable = await reports()
         let able: NodeID? = running.first { node in
-            guard let report = reports.all[node]?.report.content else { return false }
+            guard let report = table.all[node]?.report.content else { return false }
             return !report.hasFailedDisk && !report.predatesNewTopics
         }
         return able ?? running.first
@@ -49,7 +43,7 @@ package struct RemoteRights: Sendable {
 
     private func ask(
         _ topic: Inquiry.Topic, at site: String, about subject: NodeID?
-    ) async throws -> RemoteInquiries.Reply {
+    ) async throws -> Reply {
         guard Inquiries.maySend(store.identity.certificate) else {
             throw MeshError(
                 .forbidden, "only a central server can query other sites; run this there")
@@ -64,7 +58,7 @@ package struct RemoteRights: Sendable {
             )
         }
         let advice: String = "use 'meshctl rights' or the console at the site"
-        guard let node = try await responder(among: running),
+        guard let node = await ableServer(among: running),
             let target = try store.certificates.latest(of: node)
         else {
             let result: String = subject == nil ? "its rights are unknown" : "nothing was released"
@@ -73,7 +67,7 @@ package struct RemoteRights: Sendable {
         let inquiry = Inquiry(
             number: .random(in: .min ... .max), topic, subject: subject?.description ?? "")
         do {
-            return try await inquiries.exchange(inquiry, with: target)
+            return try await exchange(inquiry, with: target)
         } catch let error as MeshError where error.code == .unanswered {
             let result: String =
                 subject == nil

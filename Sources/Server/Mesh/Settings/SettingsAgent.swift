@@ -10,7 +10,6 @@ internal import MeshMembership
 package import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
-internal import Synchronization
 
 /// The program that reads a node's settings, and can start it again with others.
 package protocol SettingsHost: Sendable {
@@ -28,7 +27,10 @@ package protocol SettingsHost: Sendable {
 /// Gives the `SettingsRollout` its facts, and performs its actions.
 struct SettingsAgent: Sendable {
     private let host: any SettingsHost
-    private let fleet: FleetService
+    private let sources: HealthSources
+    private let readiness: ReadinessCheck
+    private let turns: SiteTurns
+    private let process: HostProcess
     private let hub: ChangeHub
     private let lifecycle: Lifecycle
     private let directory: DataDirectory
@@ -38,29 +40,33 @@ struct SettingsAgent: Sendable {
     private var saved: SavedSettings
     private var known: FleetState
 
-    private var store: StoreReader { fleet.writer.reader }
+    private var store: StoreReader { sources.fleet.store }
     private var own: Certificate { store.identity.certificate }
-    private var uptime: Duration { fleet.sources.clock.uptime }
+    private var uptime: Duration { sources.clock.uptime }
 
     init(
-        host: any SettingsHost, fleet: FleetService, hub: ChangeHub, lifecycle: Lifecycle,
-        directory: DataDirectory, logger: Logger
+        host: any SettingsHost, writer: StoreWriter, sources: HealthSources,
+        readiness: ReadinessCheck, turns: SiteTurns, process: HostProcess, hub: ChangeHub,
+        lifecycle: Lifecycle, directory: DataDirectory, logger: Logger
     ) {
         self.host = host
-        self.fleet = fleet
+        self.sources = sources
+        self.readiness = readiness
+        self.turns = turns
+        self.process = process
         self.hub = hub
         self.lifecycle = lifecycle
         self.directory = directory
         self.logger = logger
-        receipts = StatusRecords(fleet.writer)
+        receipts = StatusRecords(writer)
         saved = host.saved
-        known = saved.state(under: fleet.writer.reader.identity.root)
+        known = saved.state(under: writer.reader.identity.root)
         rollout = SettingsRollout(
             saved.progress, launch: host.launch,
             running: host.launch.values ?? saved.progress.working,
             local: Set(host.local.map(\.name)), defaults: host.defaults)
         // The turn lasts until the neighbours can read the outcome of the trial.
-        fleet.turns.want(.settings, host.launch.trial != nil || host.launch.failure != nil)
+        turns.want(.settings, host.launch.trial != nil || host.launch.failure != nil)
         show()
     }
 
@@ -88,7 +94,7 @@ struct SettingsAgent: Sendable {
         let isSaved: Bool = save()
         await report()
         guard case .begin(let launch) = action else {
-            fleet.turns.want(.settings, action == .needTurn)
+            turns.want(.settings, action == .needTurn)
             return action != .rest
         }
         let obstacle: SettingsFailure? =
@@ -119,9 +125,8 @@ struct SettingsAgent: Sendable {
     }
 
     private func show() {
-        let view: SettingsView = view
-        fleet.inquiryState.settings.withLock { $0 = view }
-        fleet.sources.clients.record(unappliedSettings: rollout.problem)
+        process.show(view)
+        sources.clients.record(unappliedSettings: rollout.problem)
     }
 
     private func report() async {
@@ -135,11 +140,11 @@ struct SettingsAgent: Sendable {
     private func facts() async -> SettingsRollout.Facts {
         var facts = SettingsRollout.Facts()
         // A neighbour writes its receipt before it ends its turn, so the turn must be read first.
-        facts.hasTurn = fleet.turns.holds(.settings)
+        facts.hasTurn = turns.holds(.settings)
         guard await host.isListening else { return SettingsRollout.Facts() }
-        let snapshot: NodeSnapshot = await fleet.sources.fleet.engine.snapshot()
-        let hasCheckedURLs: Bool = fleet.sources.clients.hasCheckedURLs
-        let (members, clients) = (snapshot.currentMembers, fleet.sources.clients.facts)
+        let snapshot: NodeSnapshot = await sources.fleet.engine.snapshot()
+        let hasCheckedURLs: Bool = sources.clients.hasCheckedURLs
+        let (members, clients) = (snapshot.currentMembers, sources.clients.facts)
         let neighbours: [Member] = members.filter { $0.site == store.site }
         let remote: [Member] = members.filter { $0.isCentral != own.ticket.isCentral }
         facts.isCentral = own.ticket.isCentral
@@ -147,7 +152,7 @@ struct SettingsAgent: Sendable {
         facts.areURLsFailing = clients.failingURL != nil
         let conditions: [SettingsTrial.Condition: Bool] = [
             .listening: true,
-            .ready: await fleet.readiness.unreadyReason() == nil,
+            .ready: await readiness.unreadyReason() == nil,
             .urls: hasCheckedURLs && !facts.areURLsFailing,
             .neighbour: neighbours.contains(where: \.isLinked),
             .wan: facts.isCentral
@@ -185,15 +190,5 @@ struct SettingsAgent: Sendable {
         return SettingsView(
             status: rollout.receipt.state.rawValue, reason: rollout.receipt.reason,
             settings: entries.values.sorted { $0.name < $1.name })
-    }
-}
-
-extension FleetService {
-    func settings() throws -> SettingsView {
-        guard let view: SettingsView = inquiryState.settings.withLock({ $0 }) else {
-            throw MeshError(
-                .badSubject, "this server is embedded in a program that chooses its settings")
-        }
-        return view
     }
 }

@@ -129,7 +129,7 @@ package struct ShardDirectory: Sendable {
     }
 
     func servers(named name: String) async throws -> [Match] {
-        FleetService.servers(named: name, try await FleetSnapshot(sources)).map(\.facts).map {
+        try await FleetSnapshot(sources).matches(of: name).map(\.facts).map {
             Match(
                 site: $0.status.site, isCentral: $0.isCentral, node: $0.status.name,
                 id: $0.id.description, isMember: $0.isMember)

@@ -14,7 +14,7 @@ struct PairingResource: Sendable {
     }
 
     let service: PairingService
-    let remote: RemotePairing
+    let remote: RemoteInquiries
     let activity: ActivityService
     let configuration: APIConfiguration
     /// A link avoids the site's shared address, because no other server knows its code.
@@ -32,7 +32,7 @@ struct PairingResource: Sendable {
             }
             // Somebody still has to send the link to the shop.
             request.linkSeconds = request.linkSeconds ?? PairingService.linkSecondsMax
-            offer = try await remote.offer(request, codeHash: secret.hash, at: site)
+            offer = try await remote.offerPairing(request, codeHash: secret.hash, at: site)
         } else {
             let page: String? = call.request.headers[.origin].flatMap {
                 $0.hasSuffix("://" + call.request.authority) ? $0 : nil
@@ -57,7 +57,7 @@ struct PairingResource: Sendable {
 
     /// The centre acts as the admin, because it may create this site's tokens in any case.
     func serveCentre() {
-        remote.serve { try localOffer($0, codeHash: $1, by: .admin, page: nil) }
+        remote.responder.servePairing { try localOffer($0, codeHash: $1, by: .admin, page: nil) }
     }
 
     private func localOffer(

@@ -8,22 +8,21 @@ internal import NIOHTTP1
 
 /// The routes by which the centre examines and restarts another server.
 struct InquiryResource: Sendable {
-    let fleet: FleetService
+    let remote: RemoteInquiries
 
     func ask(_ call: Call) async throws -> Response {
         let topic: String = call.request.parameter("question") ?? "status"
         let query: LogQuery = try Self.logQuery(of: call.request)
         guard topic == Inquiry.Topic.logs.name, query != LogQuery() else {
             return Response(
-                relaying: try await fleet.inquiries.ask(
+                relaying: try await remote.ask(
                     try call.subject(), topic: topic, subject: call.request.parameter("subject")))
         }
-        return Response(relaying: try await RemoteProcess(fleet).log(of: try call.subject(), query))
+        return Response(relaying: try await remote.log(of: try call.subject(), query))
     }
 
     func restart(_ call: Call) async throws -> Response {
-        let reply: RemoteInquiries.Reply = try await RemoteProcess(fleet).restart(
-            try call.subject())
+        let reply: RemoteInquiries.Reply = try await remote.restart(try call.subject())
         return reply.status == 200 ? Response(status: .accepted) : Response(relaying: reply)
     }
 

@@ -20,8 +20,8 @@ enum DiscardResource {
                     content: ["application/x-ndjson": .anyText])
             ],
             handler: .task { api, call in
-                let export: DiscardTransfer.Body = try await DiscardTransfer(api.fleet.service)
-                    .export(
+                let export: RemoteInquiries.ExportBody = try await api.inquiries.remote
+                    .exportDiscarded(
                         call.request.parameter("incident") ?? "", namespace: call.name,
                         from: try call.subject())
                 return Response(

@@ -12,10 +12,10 @@ internal import NIOHTTP1
 /// they are stranded until an operator releases them to the site's oldest server, the `heir`.
 struct RightsResource: Sendable {
     let service: RightsService
-    let remote: RemoteRights
+    let remote: RemoteInquiries
 
     func site(_ call: Call) async throws -> Response {
-        if let site = try Call.site(call.site), let reply = try await remote.status(of: site) {
+        if let site = try Call.site(call.site), let reply = try await remote.rights(of: site) {
             return Response(relaying: reply)
         }
         return try .json(try await service.site())
@@ -30,7 +30,9 @@ struct RightsResource: Sendable {
     /// Releases the rights of the server that the path names. The centre relays this to its site.
     func release(_ call: Call) async throws -> Response {
         let server: String = try call.subject()
-        if let reply = try await remote.release(server) { return Response(relaying: reply) }
+        if let reply = try await remote.releaseRights(of: server) {
+            return Response(relaying: reply)
+        }
         return try .json(try await service.release(server))
     }
 }

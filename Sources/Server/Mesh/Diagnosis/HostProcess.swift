@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
-package import MeshAPI
-internal import MeshReplication
+internal import MeshAPI
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Lets the centre read a server's stored log and restart it.
-package struct RemoteProcess: Sendable {
+/// What the centre can ask of the program that runs this node: its log, its settings and a restart.
+package final class HostProcess: Sendable {
     /// What `meshd` provides. A program that embeds a node has none of it.
-    struct Host: Sendable {
+    private struct Host: Sendable {
         let log: ProcessLog
         let checkSettings: @Sendable () async -> Bool
         var isRestartRequested: Bool = false
@@ -21,42 +20,52 @@ package struct RemoteProcess: Sendable {
     /// Escaping for JSON can double the size of the lines.
     private static let pageBytes: Int = 28 << 10
 
-    private let fleet: FleetService
-    private var host: Host? { fleet.inquiryState.host.withLock { $0 } }
-    private var ticket: Ticket { fleet.writer.reader.fleetConfig.certificate.ticket }
+    private let store: StoreReader
+    private let clock: NodeClock
+    private let turns: SiteTurns
+    private let daemon: Mutex<Host?> = Mutex(nil)
+    private let logTail: Mutex<@Sendable () -> [String]> = Mutex({ [] })
+    /// Nil in an embedded node, whose program chooses its settings.
+    private let shownSettings: Mutex<SettingsView?> = Mutex(nil)
+    private var host: Host? { daemon.withLock { $0 } }
+    private var ticket: Ticket { store.fleetConfig.certificate.ticket }
 
-    package init(_ fleet: FleetService) { self.fleet = fleet }
-
-    package func log(of server: String, _ query: LogQuery) async throws -> RemoteInquiries.Reply {
-        let inquiry: Inquiry = try Inquiry(.logPage, arguments: query)
-        return try await fleet.inquiries.ask(inquiry, of: try await fleet.certificate(of: server))
+    init(store: StoreReader, clock: NodeClock, turns: SiteTurns) {
+        self.store = store
+        self.clock = clock
+        self.turns = turns
     }
 
-    package func restart(_ server: String) async throws -> RemoteInquiries.Reply {
-        let inquiry: Inquiry = Inquiry(number: .random(in: .min ... .max), .restart, subject: "")
-        let target: Certificate = try await fleet.certificate(of: server)
-        // A separate task withdraws an unanswered request even if the client has disconnected.
-        return try await Task(executorPreference: fleet.writer.reader.readers) {
-            try await fleet.inquiries.ask(inquiry, of: target)
-        }.value
+    package func serveLogs(from tail: @escaping @Sendable () -> [String]) {
+        logTail.withLock { $0 = tail }
     }
 
     /// - Parameter checkSettings: returns whether the next start would succeed.
     package func serve(
         _ log: ProcessLog, checkSettings: @escaping @Sendable () async -> Bool
     ) {
-        fleet.inquiryState.host.withLock { $0 = Host(log: log, checkSettings: checkSettings) }
+        daemon.withLock { $0 = Host(log: log, checkSettings: checkSettings) }
     }
 
     package var isRestartRequested: Bool { host?.isRestartRequested == true }
 
     var lastExit: ExitView? { host?.log.lastExit }
 
+    func show(_ settings: SettingsView) { shownSettings.withLock { $0 = settings } }
+
+    func settings() throws -> SettingsView {
+        guard let view: SettingsView = shownSettings.withLock({ $0 }) else {
+            throw MeshError(
+                .badSubject, "this server is embedded in a program that chooses its settings")
+        }
+        return view
+    }
+
     func page(_ query: LogQuery) throws -> LogLinesView {
         if let host { return host.log.page(query, of: ticket.node, bytesMax: Self.pageBytes) }
         guard query == LogQuery() else { throw embedded }
         var bytesLeft: Int = Self.pageBytes
-        let tail: @Sendable () -> [String] = fleet.inquiryState.logTail.withLock { $0 }
+        let tail: @Sendable () -> [String] = logTail.withLock { $0 }
         let lines: ArraySlice<String> = Array(tail().reversed()).prefix { line in
             bytesLeft -= line.utf8.count
             return bytesLeft >= 0
@@ -67,7 +76,7 @@ package struct RemoteProcess: Sendable {
     /// Returns the response to a request for a restart, or throws the refusal.
     func admitRestart() async throws -> [String: Int] {
         guard let host else { throw embedded }
-        let wait: Duration = Self.restartInterval - fleet.sources.clock.uptime
+        let wait: Duration = Self.restartInterval - clock.uptime
         if lastExit?.reason == ExitReason.restart.rawValue, wait > .zero {
             // Clients would retry a 429 for a minute.
             throw MeshError(
@@ -86,11 +95,11 @@ package struct RemoteProcess: Sendable {
 
     /// Call this once the response is stored, or the next process would find the request again.
     func beginRestart() {
-        fleet.inquiryState.host.withLock { $0?.isRestartRequested = true }
-        Task {
+        daemon.withLock { $0?.isRestartRequested = true }
+        Task { [turns] in
             // The response should leave before the connections close.
             try await Task.sleep(for: .seconds(1))
-            fleet.turns.requestRestart()
+            turns.requestRestart()
         }
     }
 
