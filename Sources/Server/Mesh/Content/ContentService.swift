@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import MeshAPI
 package import MeshContent
 internal import MeshContentStore
 package import MeshCore
@@ -10,17 +11,6 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
-
-package enum ContentError: Error, Hashable {
-    case refused(String)
-    /// A release with the same or a higher number exists.
-    case notNewer(highest: ReleaseNumber)
-    /// The channel, release or upload does not exist.
-    case unknown(String)
-    /// This many chunks have not been uploaded.
-    case incomplete(Int)
-    case noRoom(String)
-}
 
 /// Publishes and serves content: signed releases of files, which are rolled out on named channels.
 ///
@@ -103,10 +93,12 @@ package struct ContentService: Sendable {
             guard let release = worker.rollout.channels[channel]?.catalog[number]?.release,
                 !isWithdrawn(release.manifest, worker)
             else {
-                throw ContentError.unknown("this server has no release \(number) of '\(channel)'")
+                throw MeshError(
+                    .unknownContent, "this server has no release \(number) of '\(channel)'")
             }
             guard let layout = worker.contentStore.layout(release.manifest) else {
-                throw ContentError.unknown(
+                throw MeshError(
+                    .unknownContent,
                     "this server has removed the files of release \(number), or has not downloaded them"
                 )
             }
@@ -141,7 +133,9 @@ package struct ContentService: Sendable {
         try await queue.run { worker -> (chunks: Int, damaged: Int) in
             guard let manifest = worker.rollout.channels[channel]?.activeManifest,
                 let layout = worker.contentStore.layout(manifest)
-            else { throw ContentError.unknown("this server serves no release of '\(channel)'") }
+            else {
+                throw MeshError(.unknownContent, "this server serves no release of '\(channel)'")
+            }
             let (unreadableChunk, corrupt) = worker.contentStore.scrub(
                 manifest, from: 0, budget: .max)
             let mismatched =
@@ -164,7 +158,7 @@ package struct ContentService: Sendable {
     ) async throws -> [(release: Release, freedBytes: UInt64)] {
         try await queue.run { worker -> [(release: Release, freedBytes: UInt64)] in
             guard worker.rollout.channels[channel] != nil else {
-                throw ContentError.unknown("there is no channel '\(channel)'")
+                throw MeshError(.unknownContent, "there is no channel '\(channel)'")
             }
             let releases = worker.rollout.evictable(at: worker.time).filter {
                 $0.channel == channel
@@ -199,7 +193,7 @@ package struct ContentService: Sendable {
             do throws(StoreError) {
                 return try worker.beginUpload(signed.release, manifest: bytes)
             } catch {
-                throw ContentError.noRoom("\(error)")
+                throw MeshError(.diskFull, "\(error)")
             }
         }
     }
@@ -209,21 +203,23 @@ package struct ContentService: Sendable {
         try await queue.run { worker in
             var contentStore = worker.contentStore
             guard let layout = contentStore.layout(manifest) else {
-                throw ContentError.unknown("no upload of this manifest is in progress; start again")
+                throw MeshError(
+                    .unknownContent, "no upload of this manifest is in progress; start again")
             }
             var rest = bytes[...]
             for index in indexes.joined() {
                 guard layout.chunks.indices.contains(index) else {
-                    throw ContentError.refused("the manifest has no chunk \(index)")
+                    throw MeshError(.releaseRefused, "the manifest has no chunk \(index)")
                 }
                 let size = Int(layout.chunks[index].byteCount)
                 guard size <= rest.count else {
-                    throw ContentError.refused("the request body ends inside chunk \(index)")
+                    throw MeshError(.releaseRefused, "the request body ends inside chunk \(index)")
                 }
                 let chunk = Array(rest.prefix(size))
                 guard worker.exchange.insert(manifest, index, bytes: chunk, store: &contentStore)
                 else {
-                    throw ContentError.refused(
+                    throw MeshError(
+                        .releaseRefused,
                         "chunk \(index) does not match its hash, or could not be written to disk")
                 }
                 rest = rest.dropFirst(size)
@@ -239,7 +235,9 @@ package struct ContentService: Sendable {
             try Self.checkNumber(signed, worker)
             guard worker.contentStore.isComplete(release.manifest) else {
                 let missing = worker.exchange.missing(release.manifest)
-                throw ContentError.incomplete(missing.reduce(0) { $0 + $1.count })
+                let count: Int = missing.reduce(0) { $0 + $1.count }
+                throw MeshError(
+                    .incomplete, "\(count) chunks have not been uploaded; publish again")
             }
             let known = worker.rollout.channels[release.channel]?.catalog[release.number]
             return (signed, known == signed)
@@ -252,10 +250,11 @@ package struct ContentService: Sendable {
     /// Publishes the newest release's pre-signed rollback. Works offline and without signing keys.
     package func rollBack(_ channel: String) async throws -> Release {
         guard let latest = try await latest(channel) else {
-            throw ContentError.unknown("there is no channel '\(channel)'")
+            throw MeshError(.unknownContent, "there is no channel '\(channel)'")
         }
         guard let rollback = latest.rollback else {
-            throw ContentError.refused(
+            throw MeshError(
+                .releaseRefused,
                 "release \(latest.release.number) has no pre-signed rollback; name a release and pass the publish keys with --keys"
             )
         }
@@ -268,10 +267,11 @@ package struct ContentService: Sendable {
         do throws(ReleaseError) {
             signed = try SignedRelease(decoding: bytes, root: queue.store.identity.root)
         } catch {
-            throw ContentError.refused("the release is invalid: \(error)")
+            throw MeshError(.releaseRefused, "the release is invalid: \(error)")
         }
         guard signed.delegation.isTrusted else {
-            throw ContentError.refused(
+            throw MeshError(
+                .releaseRefused,
                 "the channel's publish keys were authorised by retired root keys; run 'meshctl content rotate' and publish again"
             )
         }
@@ -281,15 +281,16 @@ package struct ContentService: Sendable {
     private static func check(manifest bytes: [UInt8], of release: Release) throws {
         guard Manifest.id(ofManifest: bytes) == release.manifest,
             bytes.count == Int(release.manifestBytes)
-        else { throw ContentError.refused("the manifest does not match the signed release") }
+        else { throw MeshError(.releaseRefused, "the manifest does not match the signed release") }
         let manifest: Manifest
         do throws(ReleaseError) { manifest = try Manifest(decoding: bytes) } catch {
-            throw ContentError.refused("the manifest is invalid: \(error)")
+            throw MeshError(.releaseRefused, "the manifest is invalid: \(error)")
         }
         guard manifest.channel == release.channel, manifest.byteCount == release.totalBytes,
             manifest.files.count == Int(release.files)
         else {
-            throw ContentError.refused(
+            throw MeshError(
+                .releaseRefused,
                 "the manifest's channel, size or file count does not match the signed release")
         }
     }
@@ -301,14 +302,21 @@ package struct ContentService: Sendable {
             let highest = catalog.releases.last?.number
         else { return }
         let isKnown: Bool = catalog[number] == signed
-        if !isKnown, number <= highest { throw ContentError.notNewer(highest: highest) }
+        if !isKnown, number <= highest { throw Self.notNewer(than: highest) }
+    }
+
+    private static func notNewer(than highest: ReleaseNumber) -> MeshError {
+        MeshError(
+            .notNewer,
+            "this channel already has release \(highest); publish again to get a higher number")
     }
 
     private func write(_ signed: SignedRelease) async throws {
         let release = signed.release
         let scope = SignedRelease.scope(for: release.audience)
         guard queue.store.fleetConfig.certificate.allows(.read, scope) else {
-            throw ContentError.refused(
+            throw MeshError(
+                .releaseRefused,
                 "this server does not replicate \(scope); publish through a central server")
         }
         let write = Write(
@@ -317,7 +325,7 @@ package struct ContentService: Sendable {
         do {
             try await queue.writer.write([write], in: scope)
         } catch StoreError.refused(.exists) {
-            throw ContentError.notNewer(highest: release.number)
+            throw Self.notNewer(than: release.number)
         }
         // The caller's next request must see the release, whether or not the feed has shown it.
         try await queue.run { $0.submit(.records([.release(signed)])) }

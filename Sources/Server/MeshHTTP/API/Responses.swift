@@ -102,7 +102,6 @@ extension Problem {
         case HTTPFailure.bodyTooLarge(_, let limit) where limit == BodyLimit.record.bytes:
             self.init(.tooLarge, "\(error); \(MeshError.largeValueAdvice)")
         case let failure as HTTPFailure: self.init(failure.code, failure.description)
-        case let error as ContentError: self.init(error)
         default:
             let error = MeshError(error)
             // The text of an unexpected error may reveal paths or data.

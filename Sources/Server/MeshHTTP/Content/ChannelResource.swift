@@ -115,19 +115,3 @@ extension ChannelResource {
             handler: .task { try await $0.channels.checkIn($1) }),
     ]
 }
-
-extension Problem {
-    init(_ error: ContentError) {
-        switch error {
-        case .refused(let reason): self.init(.releaseRefused, reason)
-        case .notNewer(let highest):
-            self.init(
-                .notNewer,
-                "this channel already has release \(highest); publish again to get a higher number")
-        case .unknown(let what): self.init(.unknownContent, what)
-        case .incomplete(let count):
-            self.init(.incomplete, "\(count) chunks have not been uploaded; publish again")
-        case .noRoom(let why): self.init(.diskFull, why)
-        }
-    }
-}
