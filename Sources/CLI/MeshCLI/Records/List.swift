@@ -1,43 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import FoundationEssentials
 import MeshClient
 import MeshCore
-
-struct Get: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "get", abstract: "Print the value of a key.",
-        discussion: """
-            Prints the value exactly as it was written. Exits with 4 if the key has no value. \
-            Warns on standard error if the key has siblings (concurrent versions).
-
-            Example:
-              meshctl get menu soup
-            """)
-
-    @OptionGroup var place: SiteOption
-    @Argument(help: "The namespace.") var namespace: String
-    @Argument(help: "The key.") var key: String
-    @Flag(help: "Print all concurrent versions as JSON.") var siblings = false
-    @OptionGroup var connection: Connection
-
-    func run() async throws {
-        let client = try connection.client()
-        if siblings {
-            let view = try await client.siblings(namespace, key, site: place.site)
-            for record in view.records { try Console.json(record) }
-            return
-        }
-        let value = try await client.value(namespace, key, site: place.site)
-        Console.write(value.body)
-        if Console.isTerminal, value.body.last != 10 { Console.line() }
-        if value.siblings > 0 {
-            Console.report(
-                "other concurrent versions of this key: \(value.siblings) (see --siblings)")
-        }
-    }
-}
 
 struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -92,33 +57,6 @@ struct List: AsyncParsableCommand {
             let header: [String] =
                 (site.isAll ? ["SITE"] : []) + ["KEY", "SIBLINGS", "TYPE", "VALUE"]
             output.table(header, lines, optional: ["TYPE"])
-        }
-    }
-}
-
-struct Watch: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "watch", abstract: "Stream changes as JSON, one per line.",
-        discussion: """
-            The stream includes checkpoint lines. Pass a checkpoint to --since to resume from it, \
-            on this server or another server of the same site.
-
-            Example:
-              meshctl watch menu
-            """)
-
-    @OptionGroup var part: PartitionOption
-    @Argument(help: "Show only this namespace.") var namespace: String?
-    @Option(help: "A checkpoint to resume from, or 'now' for new changes only.") var since = "now"
-    @OptionGroup var connection: Connection
-
-    func run() async throws {
-        let client = try part.client(connection)
-        for try await line in try await client.changes(since: since, namespace: namespace) {
-            switch line {
-            case .change(let record): try Console.json(record)
-            case .checkpoint(let cursor): try Console.json(["checkpoint": cursor])
-            }
         }
     }
 }

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBasics
+import MeshCore
+
+/// A value from the command line, or from standard input.
+enum Input {
+    static func bytes(_ value: String?) throws -> [UInt8] {
+        guard let value, value != "-" else {
+            return try SystemFile.standardInput.read()
+        }
+        return Array(value.utf8)
+    }
+
+    /// The default media type. JSON is detected, because only JSON values are shown by field.
+    static func mediaType(of bytes: [UInt8]) -> String {
+        let first = bytes.first { !" \t\r\n".utf8.contains($0) }
+        if first == UInt8(ascii: "{") || first == UInt8(ascii: "[") {
+            do {
+                try StrictJSON.check(bytes)
+                return "application/json"
+            } catch {
+                Console.report(
+                    "warning: the value is not valid JSON (\(error.reason), at byte \(error.offset)), so it is sent as plain bytes; correct it, or give --type"
+                )
+            }
+        }
+        return "application/octet-stream"
+    }
+}
