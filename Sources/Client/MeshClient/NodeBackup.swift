@@ -11,4 +11,9 @@ extension NodeClient {
         _ = try await connection.download(
             APICall(path: "/v1/backup?content=\(includingContent)"), receive: receive)
     }
+
+    /// Reports a stored backup, which resets the age that the server shows. Needs the admin socket.
+    package func confirmBackup() async throws {
+        _ = try await connection.perform(APICall(method: "POST", path: "/v1/backup/completed"))
+    }
 }

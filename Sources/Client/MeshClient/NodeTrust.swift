@@ -2,6 +2,12 @@
 
 public import MeshAPI
 
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
 /// Certificates, approvals, revocations and key rotation.
 extension NodeClient {
     /// Every revocation that the node holds.
@@ -47,6 +53,35 @@ extension NodeClient {
         let query = host.map { "?from=\(Path.escape($0))" } ?? ""
         let call = APICall(method: "POST", path: "/v1/unlock/\(Path.escape(subject))\(query)")
         return try Self.decode(try await connection.perform(call))
+    }
+
+    /// The challenge of a locked server. A server that is not locked does not have this route.
+    package func lockStatus() async throws -> LockView { try await get("/v1/lock") }
+
+    /// Asks a server that escrows the key of `server` for a code; only over the admin socket.
+    package func unlockCode(for server: String, challenge: String) async throws -> String {
+        let path = "/v1/unlock-codes/\(Path.escape(server))?challenge=\(Path.escape(challenge))"
+        let body: UnlockCodeBody = try Self.decode(
+            try await connection.perform(APICall(method: "POST", path: path)))
+        return body.code
+    }
+
+    /// Gives a code to the locked server, which then starts.
+    package func unlock(code: String) async throws -> LockView {
+        let body = Array(try MeshJSON.encode(UnlockCodeBody(code: code)))
+        return try await send("POST", "/v1/lock", body: body)
+    }
+
+    package func tlsCertificates(after site: String?) async throws -> TLSCertificatesView {
+        try await get(
+            "/v1/tls-certificates" + (site.map { "?after=\(Path.escape($0))" } ?? ""))
+    }
+
+    /// Stores a renewal, which then replicates to the site. Needs the admin socket.
+    package func submit(_ renewal: TLSRenewalView, site: String) async throws {
+        let body = Array(try MeshJSON.encode(renewal))
+        let call = APICall("POST", "/v1/tls-renewals?site=\(Path.escape(site))", json: body)
+        _ = try await connection.perform(call)
     }
 
     /// The node's current root document.

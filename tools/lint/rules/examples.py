@@ -28,6 +28,7 @@ _LAYERS = {
 }
 _DECLARED = frozenset(_LAYERS) - {"MeshCrypto"} | {"NIOCore"}
 _HALF_A_TYPE = "    let a = 1\n" * 200 + "}\n"
+_FACADE = "struct Big {\n    let handle: Handle\n" + "    var a: Int { handle.a }\n" * 400 + "}\n"
 
 # The rule that must object, the target, and the code. The rule "" stands for code that must pass.
 _EXAMPLES: tuple[tuple[str, str, str], ...] = (
@@ -69,6 +70,11 @@ _EXAMPLES: tuple[tuple[str, str, str], ...] = (
     ("labels", "Mesh", "func move(_ a: Int, _ b: Int, _ c: Int) {}"),
     ("types", "Mesh", f"struct Big {{\n{_HALF_A_TYPE}extension Big {{\n{_HALF_A_TYPE}"),
     ("", "Mesh", f"struct One {{\n{_HALF_A_TYPE}struct Other {{\n{_HALF_A_TYPE}"),
+    ("", "Mesh", _FACADE),
+    ("types", "Mesh", _FACADE.replace("struct", "final class")),
+    ("types", "Mesh", _FACADE.replace("Handle\n", "Handle\n    private var b = 0\n    let c: Int\n")),
+    ("types", "Mesh", _FACADE + "extension Big {\n    package mutating func step() {}\n}"),
+    ("types", "Mesh", _FACADE + "extension Big {\n    func step() { handle.withLock { $0 += 1 } }\n}"),
 )
 
 _SOURCE_MAP = "| Feature | Covers |\n|---|---|\n| `FleetFile` | |\n\n| Target | |\n|---|---|\n| `Fleet` | |\n"

@@ -38,7 +38,7 @@ struct SessionCommand: AsyncParsableCommand {
             request.allow = allow.isEmpty ? nil : allow
             let client: NodeClient = try connection.client()
             let pairing: PairingView = try await client.explainingOldVersion {
-                try await SessionClient(client).pair(request, site: site)
+                try await client.pair(request, site: site)
             }
             guard let link = pairing.links.first else {
                 throw Failure("the server's response contains no link")
@@ -81,14 +81,13 @@ struct SessionCommand: AsyncParsableCommand {
             }
         }
 
-        private func sessions(at node: NodeClient) async throws -> SessionsView {
-            let client: SessionClient = SessionClient(node)
-            guard site.isAll, try await node.status().role == "central" else {
-                return try await client.list(site: site.name)
+        private func sessions(at client: NodeClient) async throws -> SessionsView {
+            guard site.isAll, try await client.status().role == "central" else {
+                return try await client.sessions(site: site.name)
             }
             var all: [SessionView] = []
-            for name in try await node.sites().sites.map(\.site).sorted() {
-                for var session in try await client.list(site: name).sessions {
+            for name in try await client.sites().sites.map(\.site).sorted() {
+                for var session in try await client.sessions(site: name).sessions {
                     session.name = "\(name)/\(session.name)"
                     all.append(session)
                 }
@@ -123,7 +122,7 @@ struct SessionCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            try await SessionClient(connection.client()).revoke(name, site: site.site)
+            try await connection.client().revokeSession(name, site: site.site)
         }
     }
 }

@@ -122,7 +122,7 @@ struct TokenCommand: AsyncParsableCommand {
                     Console.line("\(token.fullName) already lasts that long")
                     continue
                 }
-                try await TokenClient(client).amend(
+                try await client.amendToken(
                     name, TokenChange(expiresMs: expiry), site: token.site)
                 Console.line("\(token.fullName) now expires \(Console.date(expiry))")
             }

@@ -17,7 +17,7 @@ struct TokenIssuer {
         for shard in try await PartitionClients(client).all {
             var after: String?
             repeat {
-                let page: TokensView = try await TokenClient(shard).page(after: after)
+                let page: TokensView = try await shard.tokenPage(after: after)
                 // Of the shards that hold a site, its owner comes first.
                 bySite.merge(Dictionary(grouping: page.tokens, by: \.siteName)) { first, _ in first
                 }

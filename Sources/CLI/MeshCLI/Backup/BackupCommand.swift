@@ -51,7 +51,7 @@ struct BackupCommand: AsyncParsableCommand {
             Console.line("backed up \(summary)\(suffix)")
         }
         do {
-            try await MaintenanceClient(client).confirmBackup()
+            try await client.confirmBackup()
         } catch let problem as Problem where problem.code == "not_found" {
             // Version 0.2.0 does not track its backups.
         } catch {

@@ -64,7 +64,7 @@ struct Ask: AsyncParsableCommand {
     private func log(from client: NodeClient) async throws -> LogLinesView {
         guard hasFilter else { return try await client.ask(server, "logs") }
         return try await client.explainingOldVersion {
-            try await DiagnosisClient(client).log(of: server, since: since, level: level?.rawValue)
+            try await client.log(of: server, since: since, level: level?.rawValue)
         }
     }
 

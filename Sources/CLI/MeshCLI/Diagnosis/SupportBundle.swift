@@ -68,7 +68,7 @@ struct SupportBundle: AsyncParsableCommand {
             server.discovery = try await client.ask(name, "discovery")
             // An old server refuses this. Its tail is no substitute, because it names record keys.
             var log: LogLinesView = try await client.explainingOldVersion {
-                try await DiagnosisClient(client).log(of: name, since: nil, level: nil)
+                try await client.log(of: name, since: nil, level: nil)
             }
             // A probe is the operator's own program, which may print anything.
             log.lines = log.lines.map { line in

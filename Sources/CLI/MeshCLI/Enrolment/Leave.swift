@@ -43,7 +43,7 @@ struct Leave: AsyncParsableCommand {
     private func confirmLossOfDiscards(_ client: NodeClient) async throws {
         let open: [IncidentView]
         do {
-            open = try await IncidentClient(client).list(site: nil).incidents
+            open = try await client.incidents(site: nil).incidents
                 .filter { $0.kind == "discarded" && $0.acknowledged == nil }
         } catch let problem as Problem {
             // Version 0.3.0 has no such route, and keeps no discarded records.

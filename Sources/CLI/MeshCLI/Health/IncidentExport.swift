@@ -22,8 +22,7 @@ struct IncidentExport: AsyncParsableCommand {
 
     func run() async throws {
         var isComplete: Bool = true
-        let client: IncidentClient = IncidentClient(try connection.client())
-        let lines = try await client.discarded(id, namespace, at: from)
+        let lines = try await connection.client().discarded(id, namespace, at: from)
         do {
             for try await line in lines {
                 guard line.starts(with: #"{"warning":"#.utf8) else {

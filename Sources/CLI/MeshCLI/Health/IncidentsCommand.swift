@@ -14,11 +14,11 @@ struct IncidentsCommand: AsyncParsableCommand {
         @Option(sitesOr: "all") var site: SiteSelection
         @OptionGroup var connection: Connection
 
-        func client() throws -> IncidentClient { IncidentClient(try connection.client()) }
+        func client() throws -> NodeClient { try connection.client() }
 
         /// Returns the incidents with this ID, which several sites may share; all of them for nil.
         func incidents(withID id: String?) async throws -> [IncidentView] {
-            let all: [IncidentView] = try await client().list(site: site.name).incidents
+            let all: [IncidentView] = try await client().incidents(site: site.name).incidents
             if let id, !all.contains(where: { $0.id == id }) {
                 throw Problem(.notFound, "there is no incident '\(id)' (run: meshctl incidents)")
             }

@@ -25,7 +25,7 @@ struct Status: AsyncParsableCommand {
                 return try Self.show(try await client.status(), output)
             } catch let problem as Problem where problem.code == ErrorCode.locked.rawValue {
                 // The route vanishes if the server gets its key between the two requests.
-                guard let lock = try? await LockClient(client).status() else { throw problem }
+                guard let lock = try? await client.lockStatus() else { throw problem }
                 try show(lock)
                 return ExitCode(69)
             }

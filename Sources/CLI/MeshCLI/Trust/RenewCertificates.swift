@@ -79,12 +79,12 @@ struct RenewCertificates: AsyncParsableCommand {
             policy: RenewalPolicy(
                 authority: authority, now: Int64(SigningClock.now / 1000), withinDays: within,
                 days: days.map(TLSAuthority.capped), ignoresRevocations: ignoreRevocations),
-            client: MaintenanceClient(try connection.client()),
+            client: try connection.client(),
             key: key.map { ($0, "\(folder.path)/tls.key") })
     }
 
     /// Throws if the clocks disagree, because a certificate with wrong dates locks clients out.
-    static func page(after: String?, from client: MaintenanceClient) async throws
+    static func page(after: String?, from client: NodeClient) async throws
         -> TLSCertificatesView
     {
         let page: TLSCertificatesView

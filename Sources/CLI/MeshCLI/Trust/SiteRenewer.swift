@@ -10,7 +10,7 @@ struct SiteRenewer {
     static let header: [String] = ["SITE", "STATE", "EXPIRES", "SERVERS", "WAITING"]
 
     let policy: RenewalPolicy
-    let client: MaintenanceClient
+    let client: NodeClient
     /// The authority's private key and its file; nil in a dry run.
     let key: (pem: [UInt8], path: String)?
 

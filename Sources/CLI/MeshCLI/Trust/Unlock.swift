@@ -72,7 +72,7 @@ struct Unlock: AsyncParsableCommand {
             throw Failure("standard input has no code")
         }
         do {
-            let view: LockView = try await LockClient(client).unlock(code: text)
+            let view: LockView = try await client.unlock(code: text)
             Console.line("\(view.site)/\(view.node) is unlocked and is starting")
         } catch let problem as Problem where problem.status == 404 || problem.status == 401 {
             // Only a locked server has the route, and it asks for no token.
@@ -101,7 +101,7 @@ struct Unlock: AsyncParsableCommand {
         -> String
     {
         do {
-            return try await LockClient(client).issueCode(for: server, challenge: challenge)
+            return try await client.unlockCode(for: server, challenge: challenge)
         } catch let problem as Problem
             where problem.status == 404 && problem.detail.contains("/v1/unlock-codes")
         {

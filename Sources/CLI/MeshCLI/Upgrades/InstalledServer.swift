@@ -33,7 +33,7 @@ struct InstalledServer {
         _ phase: Installation.Phase? = nil, of release: String? = nil, reason: String? = nil
     ) async throws -> UpgradeOffer {
         let report = UpgradeReport(release: release, phase: phase?.rawValue, reason: reason)
-        return try await request { try await InstallerClient($0).checkIn(report) }
+        return try await request { try await $0.checkIn(report) }
     }
 
     /// Returns the pinned root document, after following the rotations that its keys have signed.

@@ -96,7 +96,7 @@ struct Installer {
     private func takeTurn(for installation: inout Installation) async throws -> Bool {
         for _ in 0..<Self.turnRequestsMax {
             let turn: TurnView = try await server.request {
-                try await InstallerClient($0).requestTurn()
+                try await $0.requestTurn()
             }
             installation.wait(because: turn.reason ?? "")
             // The server that had the turn before may have failed meanwhile.
@@ -108,7 +108,7 @@ struct Installer {
     }
 
     private func endTurn() async throws {
-        try await server.request { try await InstallerClient($0).endTurn() }
+        try await server.request { try await $0.endTurn() }
     }
 
     private func changeHost(_ installation: inout Installation, isResumed: Bool) async throws {

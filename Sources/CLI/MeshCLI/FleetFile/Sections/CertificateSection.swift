@@ -26,12 +26,12 @@ struct CertificateSection: FleetSection {
 
     private let mesh: ManagedMesh
     private var keys: KeyDirectory { mesh.keys }
-    private let client: MaintenanceClient
+    private let client: NodeClient
 
     init?(observing mesh: ManagedMesh) {
         guard let centre = mesh.client else { return nil }
         self.mesh = mesh
-        client = MaintenanceClient(centre)
+        client = centre
     }
 
     /// The certificates follow from the sites, and add nothing to a file.

@@ -119,7 +119,7 @@ struct TokenSection: FleetSection {
             .change, ["token \(token.fullName): \(details.joined(separator: ", "))"],
             warnings: risks.map { "the token \(token.fullName) \($0)" }
         ) {
-            try await TokenClient(issuer.client).amend(token.name, change, site: token.site)
+            try await issuer.client.amendToken(token.name, change, site: token.site)
         }
     }
 

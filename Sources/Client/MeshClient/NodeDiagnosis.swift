@@ -3,13 +3,9 @@
 package import MeshAPI
 
 /// Reads the stored log of any server, or restarts it, through a central server.
-package struct DiagnosisClient: Sendable {
+extension NodeClient {
     /// A full log takes about half as many responses.
-    private static let pagesMax: Int = 128
-
-    private let node: NodeClient
-
-    package init(_ node: NodeClient) { self.node = node }
+    private static let logPagesMax: Int = 128
 
     /// Fetches all matching lines. `earlier` remains set if the server offers implausibly many.
     package func log(of server: String, since: Int?, level: String?) async throws -> LogLinesView {
@@ -17,11 +13,11 @@ package struct DiagnosisClient: Sendable {
         let path: String =
             "/v1/ask/\(Path.escape(server))?question=logs&level=\(level ?? "trace")"
             + (since.map { "&since=\($0)" } ?? "")
-        var log: LogLinesView = try NodeClient.decode(try await post(path))
-        for _ in 1..<Self.pagesMax {
+        var log: LogLinesView = try Self.decode(try await perform(posting: path))
+        for _ in 1..<Self.logPagesMax {
             guard let before = log.earlier else { break }
-            let page: LogLinesView = try NodeClient.decode(
-                try await post("\(path)&before=\(before)"))
+            let page: LogLinesView = try Self.decode(
+                try await perform(posting: "\(path)&before=\(before)"))
             log.lines = page.lines + log.lines
             log.earlier = page.earlier
         }
@@ -29,10 +25,10 @@ package struct DiagnosisClient: Sendable {
     }
 
     package func restart(_ server: String) async throws {
-        _ = try await post("/v1/restarts/\(Path.escape(server))")
+        _ = try await perform(posting: "/v1/restarts/\(Path.escape(server))")
     }
 
-    private func post(_ path: String) async throws -> APIResponse {
-        try await node.connection.perform(APICall(method: "POST", path: path))
+    private func perform(posting path: String) async throws -> APIResponse {
+        try await connection.perform(APICall(method: "POST", path: path))
     }
 }

@@ -9,22 +9,18 @@ package import MeshAPI
 #endif
 
 /// The requests of a host's installer of upgrades. They need the admin socket.
-package struct InstallerClient: Sendable {
-    private let node: NodeClient
-
-    package init(_ node: NodeClient) { self.node = node }
-
+extension NodeClient {
     package func checkIn(_ report: UpgradeReport) async throws -> UpgradeOffer {
-        try await node.send("POST", "/v1/upgrade", body: Array(try MeshJSON.encode(report)))
+        try await send("POST", "/v1/upgrade", body: Array(try MeshJSON.encode(report)))
     }
 
     /// Repeat this every few seconds until the turn is granted.
     package func requestTurn() async throws -> TurnView {
-        try NodeClient.decode(
-            try await node.connection.perform(APICall(method: "POST", path: "/v1/turn")))
+        try Self.decode(
+            try await connection.perform(APICall(method: "POST", path: "/v1/turn")))
     }
 
     package func endTurn() async throws {
-        _ = try await node.connection.perform(APICall(method: "DELETE", path: "/v1/turn"))
+        _ = try await connection.perform(APICall(method: "DELETE", path: "/v1/turn"))
     }
 }
