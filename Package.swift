@@ -115,7 +115,7 @@ var targets: [Target] = [
     system.library("MeshBasics"),
     system.library("MeshProcess", basics),
     system.library("MeshYAML", ["CYAML"]),
-    system.library("MeshSQL", ["CSQLite"]),
+    system.library("MeshSQL", ["CSQLite", "MeshBasics"]),
     system.library("MeshPQ", ["CLibPQ"]),
     system.library("MeshTLS", list(nio("Core"), ssl)),
     system.library("MeshX509", ssl),

@@ -52,7 +52,7 @@ struct ChangeCapture {
         let found: [(id: Int64, row: IndexedRow)] = try db.rows(
             "SELECT \(Self.columns(of: fields)), id FROM \(tables.rows) WHERE key = ? AND site = ?",
             .text(key), .text(site)
-        ) { ($0.int($0.count - 1), try $0.read(fields, into: IndexedRow(key: key, site: site))) }
+        ) { ($0["id"].int, try $0.read(fields, into: IndexedRow(key: key, site: site))) }
         return try found.map { try completing($0.row, id: .int($0.id), in: db) }
     }
 
@@ -62,7 +62,7 @@ struct ChangeCapture {
         let fields: [IndexDefinition.Field] = tables.extractor.fields
         try db.each("SELECT f, s, field FROM \(tables.members) WHERE doc = ?", list: [id]) {
             member in
-            let number = Int(clamping: member.int(2))
+            let number = Int(clamping: member["field"].int)
             guard fields.indices.contains(number) else { throw CorruptIndexRow() }
             row.fields[fields[number].path]?.members.append(try member.cell(at: 0))
             return true
@@ -75,7 +75,7 @@ struct ChangeCapture {
         }
         if tables.definition.texts.isEmpty { return row }
         let sql: String = "SELECT * FROM \(tables.texts) WHERE rowid = ?"
-        row.texts = try db.first(sql, id) { text in (0..<text.count).map { text.bytes($0) } } ?? []
+        row.texts = try db.first(sql, id) { text in (0..<text.count).map { text[$0].bytes } } ?? []
         return row
     }
 
@@ -87,10 +87,10 @@ struct ChangeCapture {
 
 extension SQLRow {
     fileprivate func cell(at column: Int32) throws -> Cell {
-        guard let shape = Cell.Shape(rawValue: UInt8(clamping: int(column + 1))) else {
+        guard let shape = Cell.Shape(rawValue: UInt8(clamping: self[column + 1].int)) else {
             throw CorruptIndexRow()
         }
-        return Cell(Scalar(value(column)), shape)
+        return Cell(Scalar(self[column].value), shape)
     }
 
     fileprivate func read(_ fields: [IndexDefinition.Field], into row: IndexedRow) throws

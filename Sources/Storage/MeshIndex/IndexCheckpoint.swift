@@ -34,7 +34,7 @@ enum IndexCheckpoint {
         )
         var positions: [FeedPosition] = []
         let rows = try db.rows("SELECT epoch, position FROM place ORDER BY one") {
-            ($0.bytes(0), FeedPosition($0.text(1)))
+            ($0["epoch"].bytes, FeedPosition($0["position"].text))
         }
         for (epoch, saved) in rows {
             guard let saved, let position = try store.resume(saved, of: epoch) else { return nil }

@@ -78,8 +78,10 @@ struct IndexFile {
     {
         try db.rows("SELECT name, number, definition, audience FROM namespace \(whereClause)") {
             row in
-            let definition = try IndexDefinition(decoding: row.bytes(2))
-            return (row.text(0), IndexTables(number: row.int(1), definition, audience: row.text(3)))
+            let definition = try IndexDefinition(decoding: row["definition"].bytes)
+            let tables = IndexTables(
+                number: row["number"].int, definition, audience: row["audience"].text)
+            return (row["name"].text, tables)
         }
     }
 }

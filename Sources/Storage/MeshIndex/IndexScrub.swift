@@ -59,7 +59,7 @@ package struct IndexScrub: Sendable {
         try db.execute(sql: schema)
         var marks: ErasureMarks = [:]
         try db.each("SELECT namespace, mark FROM erased") { row in
-            marks[row.text(0)] = row.bytes(1)
+            marks[row["namespace"].text] = row["mark"].bytes
             return true
         }
         return marks

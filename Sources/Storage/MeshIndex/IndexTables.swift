@@ -144,11 +144,11 @@ struct IndexTables: Sendable {
         var statistics = FieldStatistics(of: namespace, definition)
         let fields = allFields
         try db.each("SELECT field, shape, count FROM \(shapes)") { row in
-            let field = Int(clamping: row.int(0))
+            let field = Int(clamping: row["field"].int)
             if fields.indices.contains(field),
-                let shape = Cell.Shape(rawValue: UInt8(clamping: row.int(1)))
+                let shape = Cell.Shape(rawValue: UInt8(clamping: row["shape"].int))
             {
-                statistics[fields[field].path, shape] = Int(clamping: row.int(2))
+                statistics[fields[field].path, shape] = Int(clamping: row["count"].int)
             }
             return true
         }

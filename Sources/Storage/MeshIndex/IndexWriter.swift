@@ -61,7 +61,7 @@ struct IndexWriter {
     private mutating func remove(_ rowKey: [SQLValue]) throws {
         let rows = try db.rows(
             "SELECT id, counted FROM \(tables.rows) WHERE key = ? AND site = ?", list: rowKey
-        ) { (id: $0.value(0), counted: $0.bytes(1)) }
+        ) { (id: $0["id"].value, counted: $0["counted"].bytes) }
         for row in rows {
             let id: [SQLValue] = [row.id]
             // `counted` lists the (field, shape) pairs that the row added to the statistics.

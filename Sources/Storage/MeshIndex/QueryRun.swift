@@ -141,7 +141,7 @@ struct QueryRun {
             matches >= min(lastID, Self.sortedMatchesMax) ? groupsByIndex(of: path) : nil
         let groups: String = walk ?? groupsBySorting(of: path, column)
         return try db.rows("\(groups) ORDER BY 2 DESC, 1 LIMIT \(Query.facetValuesMax)") {
-            (Scalar($0.value(0)), Int(clamping: $0.int(1)))
+            (Scalar($0["value"].value), Int(clamping: $0["count"].int))
         }
     }
 
@@ -157,7 +157,7 @@ struct QueryRun {
             ? ["NOT IN ('real', 'null')", "= 'real'"] : ["!= 'null'"]
         return types.map { type in
             """
-            SELECT v.\(column), count(*) FROM \(tables.rows) v INDEXED BY \(index)
+            SELECT v.\(column) AS value, count(*) AS count FROM \(tables.rows) v INDEXED BY \(index)
             WHERE typeof(v.\(column)) \(type) AND +v.id IN (SELECT id FROM temp.hit) GROUP BY 1
             """
         }.joined(separator: " UNION ALL ")
@@ -182,7 +182,7 @@ struct QueryRun {
         // Booleans equal 0 and 1, but have another storage class.
         let type = sql.primary.statistics[path, .boolean] > 0 ? ", typeof(value)" : ""
         return """
-            SELECT value, \(count) FROM (\(values)) WHERE value IS NOT NULL
+            SELECT value, \(count) AS count FROM (\(values)) WHERE value IS NOT NULL
             GROUP BY value COLLATE BINARY\(type)
             """
     }

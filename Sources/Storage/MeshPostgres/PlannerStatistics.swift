@@ -51,7 +51,7 @@ enum PlannerStatistics {
             SELECT has_table_privilege('pg_statistic', 'DELETE') FROM pg_stats
             WHERE schemaname = 'holdfast' AND tablename = \(table) AND attname = \(name)
             """)
-        guard let mayDelete: Bool = samples.first?.bool(0) else { return }
+        guard let mayDelete: Bool = samples.first?.only.bool else { return }
         if mayDelete {
             transaction.queue(
                 """

@@ -142,11 +142,11 @@ final class LocalStateCipher: Sendable {
 
     func decrypt(_ rows: [Row], of kind: LocalStateKind) -> [PostgresLocalState.Note] {
         let notes: [PostgresLocalState.Note] = rows.compactMap { row in
-            let rowHash = Self.rowHash(kind, row.bytes(0))
-            guard let plain = cipher.decrypt(row.bytes(1)), plain.starts(with: rowHash) else {
+            let rowHash = Self.rowHash(kind, row["name"].bytes)
+            guard let plain = cipher.decrypt(row["value"].bytes), plain.starts(with: rowHash) else {
                 return nil
             }
-            return (row.bytes(0), Array(plain.dropFirst(rowHash.count)))
+            return (row["name"].bytes, Array(plain.dropFirst(rowHash.count)))
         }
         if notes.count < rows.count, warnedKinds.withLock({ $0.insert(kind).inserted }) {
             warn(

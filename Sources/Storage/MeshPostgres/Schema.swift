@@ -147,8 +147,8 @@ enum Schema {
     /// The version in the database, 0 if it has no tables yet. Throws if it is too new.
     static func version(in transaction: Transaction) throws -> Int {
         let table = try transaction.rows("SELECT to_regclass('holdfast.version')::text")
-        guard table.first?.isNull(0) == false else { return 0 }
-        let found = try transaction.rows("SELECT max(version) FROM holdfast.version")[0].int(0)
+        guard table.first?.only.isNull == false else { return 0 }
+        let found = try transaction.rows("SELECT max(version) FROM holdfast.version")[0].only.int
         guard (0...migrations.count).contains(found) else {
             throw StoreError.newerSchema(found: found, known: migrations.count)
         }
@@ -166,7 +166,7 @@ enum Schema {
             """)
         if absent.count == indexes.count { throw noTables }
         if let first: Row = absent.first {
-            throw PostgresFailure.missing("the index holdfast.\(first.text(0)) does not exist")
+            throw PostgresFailure.missing("the index holdfast.\(first.only.text) does not exist")
         }
     }
 
@@ -179,11 +179,12 @@ enum Schema {
             SELECT coalesce(
                 (SELECT has_schema_privilege(oid, 'CREATE') FROM pg_namespace
                     WHERE nspname = 'holdfast'),
-                has_database_privilege(current_database(), 'CREATE')), current_user::text
+                has_database_privilege(current_database(), 'CREATE')) AS may_create,
+            current_user::text AS role
             """)[0]
-        if row.bool(0) { return }
+        if row["may_create"].bool { return }
         throw StoreError.unusable(
-            "the role \(row.text(1)) may not create the schema holdfast or its tables; make it the owner of the database or of that schema"
+            "the role \(row["role"].text) may not create the schema holdfast or its tables; make it the owner of the database or of that schema"
         )
     }
 
@@ -210,7 +211,7 @@ enum Schema {
         if seen == 0 {
             guard mayCreate else { throw noTables }
             // An administrator may have created the schema for a role that is not allowed to.
-            if try transaction.rows("SELECT to_regnamespace('holdfast')::text")[0].isNull(0) {
+            if try transaction.rows("SELECT to_regnamespace('holdfast')::text")[0].only.isNull {
                 transaction.queue("CREATE SCHEMA holdfast")
             }
             transaction.queue(

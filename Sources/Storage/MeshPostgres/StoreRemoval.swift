@@ -48,7 +48,7 @@ package enum StoreRemoval {
             transaction.queue(
                 """
                 DELETE FROM holdfast.\(identifier: table)
-                WHERE ctid = ANY(\(each: rows.map { $0.text(0) })::tid[])
+                WHERE ctid = ANY(\(each: rows.map { $0.only.text })::tid[])
                 """)
         }
         return count

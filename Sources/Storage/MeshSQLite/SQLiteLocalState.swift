@@ -74,7 +74,7 @@ package final class SQLiteLocalState: LocalStateStore {
             try db.rows(
                 "SELECT name, value FROM note WHERE kind = ? ORDER BY name",
                 .text(kind.rawValue)
-            ) { ($0.bytes(0), $0.bytes(1)) }
+            ) { ($0["name"].bytes, $0["value"].bytes) }
         }
     }
 
@@ -88,7 +88,7 @@ package final class SQLiteLocalState: LocalStateStore {
                 AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4
                 """, .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
                 .int(Int64(StoreLimits.localRowsPerPrefix))
-            ) { ($0.bytes(0), $0.bytes(1)) }
+            ) { ($0["name"].bytes, $0["value"].bytes) }
         }
     }
 
@@ -100,7 +100,7 @@ package final class SQLiteLocalState: LocalStateStore {
                 try db.rows(
                     "SELECT value FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
                     .bytes(name)
-                ) { (name: name, value: $0.bytes(0)) }
+                ) { (name: name, value: $0.only.bytes) }
             }
         }
     }
@@ -112,7 +112,7 @@ package final class SQLiteLocalState: LocalStateStore {
             try db.rows(
                 "SELECT name, value FROM note WHERE kind = ? AND name >= ? ORDER BY name LIMIT ?",
                 .text(kind.rawValue), .bytes(first), .int(Int64(limit))
-            ) { ($0.bytes(0), $0.bytes(1)) }
+            ) { ($0["name"].bytes, $0["value"].bytes) }
         }
     }
 

@@ -48,29 +48,29 @@ struct LegacyDatabase {
         try pool.withReader { try $0.rows(sql, list: arguments, map: map) }.compactMap { $0 }
     }
 
-    func version() throws -> Int64 { try rows("PRAGMA user_version") { $0.int(0) }.first ?? 0 }
+    func version() throws -> Int64 { try rows("PRAGMA user_version") { $0.only.int }.first ?? 0 }
 
     func owner() throws -> NodeID? {
-        try rows("SELECT value FROM meta WHERE name = 'node'") { NodeID($0.bytes(0)) }.first
+        try rows("SELECT value FROM meta WHERE name = 'node'") { NodeID($0.only.bytes) }.first
     }
 
     /// The certificates that verify. Records of any other author are reported as invalid.
     func certificates() throws -> [Certificate] {
         try rows("SELECT bytes FROM certificate") {
-            try? Certificate(decoding: $0.bytes(0), root: root)
+            try? Certificate(decoding: $0.only.bytes, root: root)
         }
     }
 
     func revocations() throws -> [[UInt8]] {
-        try rows("SELECT bytes FROM revocation") { $0.bytes(0) }
+        try rows("SELECT bytes FROM revocation") { $0.only.bytes }
     }
 
     /// Each token by name; nil if it is corrupt or exceeds the current limits.
     func tokens() throws -> [(name: String, token: AppToken?)] {
         try rows("SELECT name, hash, allow FROM token") { row -> (name: String, token: AppToken?) in
-            let (name, words) = (row.text(0), row.text(2).split(separator: " "))
+            let (name, words) = (row["name"].text, row["allow"].text.split(separator: " "))
             let grants = words.compactMap { AppGrant($0) }
-            guard Name.isValid(name), let hash = Digest(row.bytes(1)),
+            guard Name.isValid(name), let hash = Digest(row["hash"].bytes),
                 grants.count == words.count, grants.count <= AppToken.grantsMax
             else { return (name, nil) }
             return (name, AppToken(name: name, hash: hash, expires: 0, grants: grants))
@@ -79,16 +79,14 @@ struct LegacyDatabase {
 
     /// The rows of `address` or `departure`, whose encodings have not changed.
     func hints(from table: String) throws -> [(node: [UInt8], value: [UInt8])] {
-        try rows("SELECT * FROM \(table)") { (node: $0.bytes(0), value: $0.bytes(1)) }
+        try rows("SELECT * FROM \(table)") { (node: $0[0].bytes, value: $0[1].bytes) }
     }
 
     /// The number of live records by scope name, whether or not they verify.
     func recordCounts() throws -> [(name: String, records: Int)] {
         try rows(
-            "SELECT name, count(*) FROM record LEFT JOIN scope ON scope.id = scope GROUP BY name"
-        ) {
-            (name: $0.text(0), records: Int(clamping: $0.int(1)))
-        }
+            "SELECT name, count(*) AS count FROM record LEFT JOIN scope ON scope.id = scope GROUP BY name"
+        ) { (name: $0["name"].text, records: Int(clamping: $0["count"].int)) }
     }
 
     /// The last known position of each log, including logs without live records.
@@ -106,7 +104,7 @@ struct LegacyDatabase {
             ORDER BY author, first
             """
         return try rows(sql, [.text(scope.description)]) {
-            CommitKey(scope: $0.int(0), author: $0.int(1), first: $0.int(2))
+            CommitKey(scope: $0["scope"].int, author: $0["author"].int, first: $0["first"].int)
         }
     }
 
@@ -115,14 +113,14 @@ struct LegacyDatabase {
         let stored = try rows(
             "SELECT header, signature, proof FROM batch WHERE scope = ? AND author = ? AND first = ?",
             commit.values
-        ) { row in header(row, in: scope).map { ($0, row.bytes(2)) } }
+        ) { row in header(row, in: scope).map { ($0, row["proof"].bytes) } }
         guard let (header, encodedProof) = stored.first else { return [] }
         let live = try rows(
             """
             SELECT id, bytes FROM record WHERE scope = ?1 AND author = ?2
                 AND sequence >= ?3 AND sequence < ?3 + ?4 ORDER BY sequence
             """, commit.values + [.int(Int64(header.count))]
-        ) { (id: Digest($0.bytes(0)) ?? Digest.zero, bytes: $0.bytes(1)) }
+        ) { (id: Digest($0["id"].bytes) ?? Digest.zero, bytes: $0["bytes"].bytes) }
         var reader = WireReader(encodedProof)
         guard let proof = try? CommitProof(from: &reader, count: header.count),
             proof.root(present: live.map(\.id)) == header.root
@@ -136,10 +134,10 @@ struct LegacyDatabase {
     }
 
     private func header(_ row: SQLRow, in scope: Scope) -> LegacyHeader? {
-        guard let header = try? LegacyHeader(decoding: row.bytes(0)), header.log.scope == scope,
-            let signature = Signature(row.bytes(1)),
+        guard let header = try? LegacyHeader(decoding: row["header"].bytes),
+            header.log.scope == scope, let signature = Signature(row["signature"].bytes),
             VerifyingKey(header.log.author.node)
-                .verify(signature, of: row.bytes(0), for: .commit, in: root.meshID)
+                .verify(signature, of: row["header"].bytes, for: .commit, in: root.meshID)
         else { return nil }
         return header
     }

@@ -9,7 +9,7 @@ internal import Glibc
 /// trip. A timeout is how many seconds the server may stay silent; nil waits indefinitely.
 package final class PQConnection {
     /// A nil cell is NULL.
-    package typealias Rows = [[[UInt8]?]]
+    package typealias Rows = (columnNames: [String], cells: [[[UInt8]?]])
 
     package let handle: OpaquePointer
 
@@ -118,7 +118,8 @@ package final class PQConnection {
             throw error(in: result)
         }
         let columns: Range<Int32> = 0..<PQnfields(result)
-        return (0..<PQntuples(result)).map { row in
+        let names: [String] = columns.map { String(cString: PQfname(result, $0)) }
+        let cells: [[[UInt8]?]] = (0..<PQntuples(result)).map { row in
             columns.map { column in
                 guard PQgetisnull(result, row, column) == 0 else { return nil }
                 let count = Int(PQgetlength(result, row, column))
@@ -126,6 +127,7 @@ package final class PQConnection {
                 return [UInt8](UnsafeRawBufferPointer(start: start, count: count))
             }
         }
+        return (names, cells)
     }
 
     private func error(in result: OpaquePointer?) -> PQError {

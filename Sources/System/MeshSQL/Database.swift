@@ -102,7 +102,7 @@ public final class Database {
             for index in values.indices {
                 try check(values[index].bind(at: Int32(index + 1), of: statement.handle, in: &free))
             }
-            try step(statement.handle, visit: visit)
+            try step(statement, visit: visit)
         }
     }
 
@@ -124,7 +124,7 @@ public final class Database {
     }
 
     func enableWriteAheadLog() throws {
-        guard try rows("PRAGMA journal_mode = WAL", map: { $0.text(0) }) == ["wal"] else {
+        guard try rows("PRAGMA journal_mode = WAL", map: { $0.only.text }) == ["wal"] else {
             throw failure(SQLITE_ERROR, "the database does not support a write-ahead log")
         }
         // The first read creates the log and its index, which the readers need.
@@ -133,14 +133,15 @@ public final class Database {
 
     private func readSchema() throws { try execute(sql: "SELECT * FROM sqlite_master LIMIT 1") }
 
-    private func step(_ statement: OpaquePointer?, visit: (SQLRow) throws -> Bool) throws {
+    private func step(_ statement: Statement, visit: (SQLRow) throws -> Bool) throws {
+        let row = SQLRow(statement: statement.handle, names: statement.columnNames)
         repeat {
-            let code: Int32 = sqlite3_step(statement)
+            let code: Int32 = sqlite3_step(row.statement)
             if code == SQLITE_DONE { return }
             if code != SQLITE_ROW { return try check(code) }
-        } while try visit(SQLRow(statement: statement))
+        } while try visit(row)
         // Outside a transaction, the reset commits what the statement wrote.
-        try check(sqlite3_reset(statement))
+        try check(sqlite3_reset(row.statement))
     }
 
     private func cachedStatement(_ sql: String) throws -> Statement {

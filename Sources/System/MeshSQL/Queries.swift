@@ -65,7 +65,7 @@ extension Database {
     }
 
     /// The first column of the first row; 0 if there is no row.
-    public func integer(_ sql: String) throws -> Int { try first(sql) { Int($0.int(0)) } ?? 0 }
+    public func integer(_ sql: String) throws -> Int { try first(sql) { Int($0[0].int) } ?? 0 }
 
     /// Looks in the main database only.
     public func tableExists(_ name: String) throws -> Bool {

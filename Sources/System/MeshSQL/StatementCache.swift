@@ -2,16 +2,22 @@
 
 internal import CSQLite
 internal import Glibc
+internal import MeshBasics
 internal import Synchronization
 
 /// A prepared statement. Evicting it from the cache does not finalize it while it is running.
 final class Statement: Sendable {
     let text: [UInt8]
+    let columnNames: ColumnNames
     let lastUse = Atomic<UInt64>(0)
     private let address: UInt
 
     init(_ handle: OpaquePointer, text: [UInt8]) {
         (address, self.text) = (UInt(bitPattern: handle), text)
+        let names: [String] = (0..<sqlite3_column_count(handle)).map { column in
+            sqlite3_column_name(handle, column).map { String(cString: $0) } ?? ""
+        }
+        columnNames = ColumnNames(names)
     }
 
     var handle: OpaquePointer? { OpaquePointer(bitPattern: address) }

@@ -81,7 +81,7 @@ extension RecoveringStore {
         db.close()
         try server.restart()
         let check = try Database(path: server.mesh.path(server.identity))
-        #expect(try check.rows("PRAGMA integrity_check") { $0.text(0) } == ["ok"])
+        #expect(try check.rows("PRAGMA integrity_check") { $0.only.text } == ["ok"])
         #expect(try check.integer("SELECT sum(n) FROM t") == 40)
         // `recycled` wrote 20 records, and this test wrote one.
         #expect(try server.listed().count == 21)

@@ -17,7 +17,36 @@ import Testing
         .text("a\0é"),
     ])
     func `a value keeps its type and bytes`(value: SQLValue) throws {
-        #expect(try db.rows("SELECT ?", value) { $0.value(0) } == [value])
+        #expect(try db.rows("SELECT ?", value) { $0.only.value } == [value])
+    }
+
+    @Test func `a column is read by its name, whatever its case in the schema`() throws {
+        try db.execute(sql: "CREATE TABLE t(Scope, n); INSERT INTO t VALUES('menu', 7)")
+        let sql: String = "SELECT n AS fifteen_letters, n + 1 AS fifteen_letterz, t.scope, n FROM t"
+        // The second run uses the cached statement.
+        for _ in 0..<2 {
+            let rows: [[SQLValue]] = try db.rows(sql) { row in
+                [row["scope"].value, row["fifteen_letterz"].value, row["n"].value]
+            }
+            #expect(rows == [[.text("menu"), .int(8), .int(7)]])
+        }
+    }
+
+    @Test func `a missing, ambiguous or overlong name stops the program`() async {
+        await #expect(processExitsWith: .failure) {
+            _ = try Database(path: Database.inMemory).first("SELECT 1 AS ab") { $0["a"].int }
+        }
+        await #expect(processExitsWith: .failure) {
+            _ = try Database(path: Database.inMemory).first("SELECT 1 AS a, 2 AS a") { $0["a"].int }
+        }
+        await #expect(processExitsWith: .failure) {
+            _ = try Database(path: Database.inMemory).first("SELECT 1 AS sixteen_letters_a") {
+                $0["sixteen_letters_b"].int
+            }
+        }
+        await #expect(processExitsWith: .failure) {
+            _ = try Database(path: Database.inMemory).first("SELECT 1, 2") { $0.only.int }
+        }
     }
 
     @Test func `a faulty statement is an error`() throws {
@@ -37,9 +66,9 @@ import Testing
         let sql: String = "VALUES (?1), (?1 + 1)"
         let rows: [[Int64]] = try db.rows(sql, .int(1)) { outer in
             // Run the same SQL again, and then enough other statements to overflow the cache.
-            let inner: [Int64] = try db.rows(sql, .int(7)) { $0.int(0) }
+            let inner: [Int64] = try db.rows(sql, .int(7)) { $0.only.int }
             for number in 0..<300 { try db.run("SELECT \(number)") }
-            return [outer.int(0)] + inner
+            return [outer.only.int] + inner
         }
         #expect(rows == [[1, 7, 8], [2, 7, 8]])
         let first = try #require(sqlite3_next_stmt(db.handle, nil))

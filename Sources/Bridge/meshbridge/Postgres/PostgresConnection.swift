@@ -43,7 +43,7 @@ extension PostgresConnection {
     /// Runs one statement. Parameters are in binary format, which for `text` is plain UTF-8.
     @discardableResult
     func query(_ sql: String, _ parameters: [[UInt8]]) throws -> [[String]] {
-        Self.text(try run([PostgresStatement(sql: sql, parameters: parameters)]).first ?? [])
+        Self.text(try run([PostgresStatement(sql: sql, parameters: parameters)]).first?.cells ?? [])
     }
 
     /// Runs statements in one round trip. `names` maps the SQL of prepared ones to their names.
@@ -66,10 +66,10 @@ extension PostgresConnection {
     }
 
     func rows(of result: OpaquePointer?) throws -> [[String]] {
-        Self.text(try takeRows(of: result))
+        Self.text(try takeRows(of: result).cells)
     }
 
-    private static func text(_ rows: Rows) -> [[String]] {
+    private static func text(_ rows: [[[UInt8]?]]) -> [[String]] {
         rows.map { $0.map { String(decoding: $0 ?? [], as: UTF8.self) } }
     }
 

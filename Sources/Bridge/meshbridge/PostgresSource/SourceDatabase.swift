@@ -103,7 +103,7 @@ final class SourceDatabase {
             FROM \(table.reference) WHERE tableoid = '\(lookup.relation)'\(conditions.joined())
             """
         let statement = PostgresStatement(sql: sql, parameters: [])
-        guard let row = try connection.run([statement]).first?.first else { return nil }
+        guard let row = try connection.run([statement]).first?.cells.first else { return nil }
         let numbers: [String] = row.prefix(2).map { String(decoding: $0 ?? [], as: UTF8.self) }
         guard let writer = UInt32(numbers[0]), let end = LSN(numbers[1]) else {
             throw BridgeError("PostgreSQL sent an invalid transaction id or WAL position")

@@ -26,7 +26,7 @@ struct IndexKey: Sendable {
     static func names(on table: String, in db: Database) throws -> [String] {
         try db.rows(
             "SELECT name FROM pragma_index_list(?1) WHERE name GLOB ?1 || '_by_*'", .text(table)
-        ) { $0.text(0) }
+        ) { $0.only.text }
     }
 
     func exists(in db: Database) throws -> Bool {

@@ -7,7 +7,7 @@ internal import MeshSQL
 typealias IndexRow = [SQLValue]
 
 extension SQLRow {
-    var indexRow: IndexRow { (0..<count).map(value) }
+    var indexRow: IndexRow { (0..<count).map { self[$0].value } }
 }
 
 /// Finds the rows of one result page, plus one to detect a next page. Each row has the id and then

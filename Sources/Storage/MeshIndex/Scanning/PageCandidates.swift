@@ -112,7 +112,7 @@ struct PageCandidates: Sendable {
         let rows: [IndexRow] = try PageSearch(sql, db: db, meter: meter).rows(
             from: fromClause, bind)
         let countQuery = "SELECT count(*) \(fromClause) AND d.id > \(bind.add(.integer(lastID)))"
-        let count: Int = try db.rows(countQuery, list: bind.values) { Int(clamping: $0.int(0)) }[0]
+        let count = Int(try db.rows(countQuery, list: bind.values) { $0.only.int }[0])
 
         try db.run("DELETE FROM kept")
         for row in rows { try db.run("INSERT INTO kept VALUES(?)", row[0]) }

@@ -51,7 +51,7 @@ final class Connection: Sendable {
 
         func receive() throws(PostgresFailure) -> [[Row]] {
             do {
-                return try pq.receive(timeout: timeoutSeconds).map { $0.map(Row.init(cells:)) }
+                return try pq.receive(timeout: timeoutSeconds).map { Row.all(in: $0) }
             } catch { throw PostgresFailure(error) }
         }
     }

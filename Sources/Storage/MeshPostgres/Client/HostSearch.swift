@@ -30,7 +30,7 @@ struct HostSearch {
             do {
                 let connection = try Connection(host)
                 let rows = try connection.run(["SELECT \(rejection)"], firstResultSeconds: timeout)
-                if rows.first?.first?.bool(0) == false { return connection }
+                if rows.first?.first?.only.bool == false { return connection }
                 reasons.append("\(name): the server is a replica or read-only")
             } catch { reasons.append("\(name): \(error.message)") }
         }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
 internal import MeshPQ
 
 /// A statement or a fragment of one. Interpolated values become bound parameters, never text.
@@ -113,21 +114,33 @@ extension Optional: SQLValue where Wrapped: SQLValue {
 
 /// One row of a result, in binary format.
 struct Row: Sendable {
+    struct Column {
+        let value: [UInt8]?
+
+        var isNull: Bool { value == nil }
+        var bytes: [UInt8] { value ?? [] }
+        var text: String { String(decoding: bytes, as: UTF8.self) }
+        /// The 64 bits of a `bigint`; zero for NULL.
+        var bits: UInt64 { bytes.reduce(0) { $0 << 8 | UInt64($1) } }
+        var int: Int { Int(Int64(bitPattern: bits)) }
+        /// A `bigint` that is never negative.
+        var unsigned: UInt64 { UInt64(clamping: int) }
+        var bool: Bool { value == [1] }
+    }
+
+    let names: ColumnNames
     let cells: [[UInt8]?]
 
-    func isNull(_ column: Int) -> Bool { cells[column] == nil }
+    static func all(in result: PQConnection.Rows) -> [Row] {
+        let names = ColumnNames(result.columnNames)
+        return result.cells.map { Row(names: names, cells: $0) }
+    }
 
-    func bytes(_ column: Int) -> [UInt8] { cells[column] ?? [] }
+    var only: Column {
+        precondition(cells.count == 1, "the columns of this query must be read by name")
+        return Column(value: cells[0])
+    }
 
-    func text(_ column: Int) -> String { String(decoding: bytes(column), as: UTF8.self) }
-
-    /// The 64 bits of a `bigint`; zero for NULL.
-    func bits(_ column: Int) -> UInt64 { bytes(column).reduce(0) { $0 << 8 | UInt64($1) } }
-
-    func int(_ column: Int) -> Int { Int(Int64(bitPattern: bits(column))) }
-
-    /// A `bigint` that is never negative.
-    func unsigned(_ column: Int) -> UInt64 { UInt64(clamping: int(column)) }
-
-    func bool(_ column: Int) -> Bool { cells[column] == [1] }
+    /// Traps unless the statement selects exactly one column of this name.
+    subscript(name: StaticString) -> Column { Column(value: cells[names.index(of: name)]) }
 }

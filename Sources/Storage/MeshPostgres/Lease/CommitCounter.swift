@@ -16,18 +16,18 @@ struct CommitCounter: Sendable {
     var commits: Int = 0
     var feedEnd: UInt64 = 0
 
-    /// Selects a store's commit count, the end of its feed and the term.
     static func query(store: Int) -> SQL {
         """
-        SELECT substring(name FROM 9), substring(value FOR 8), substring(value FROM 9)
-        FROM holdfast.mark WHERE store = (SELECT \(store)) AND \(isCounterRow) ORDER BY name DESC LIMIT 1
+        SELECT substring(name FROM 9) AS commits, substring(value FOR 8) AS feed_end,
+        substring(value FROM 9) AS term FROM holdfast.mark
+        WHERE store = (SELECT \(store)) AND \(isCounterRow) ORDER BY name DESC LIMIT 1
         """
     }
 
     /// The feed's end, from the result of `query` and the lease row's term and end (`arrival`).
     static func feedEnd(_ rows: [Row], term: Int, arrival: UInt64) -> UInt64 {
         // If the terms differ, version 0.2.0 wrote last. It keeps the feed's end in the lease row.
-        rows.first?.int(2) == term ? CommitCounter(rows).feedEnd : arrival
+        rows.first?["term"].int == term ? CommitCounter(rows).feedEnd : arrival
     }
 
     /// Resets the counter to the values in the lease row.
@@ -53,8 +53,9 @@ struct CommitCounter: Sendable {
 }
 
 extension CommitCounter {
-    /// Reads rows that start with the two numbers. Without a row, both are zero.
+    /// Without a row, both numbers are zero.
     init(_ rows: [Row]) {
-        self.init(commits: rows.first?.int(0) ?? 0, feedEnd: rows.first?.unsigned(1) ?? 0)
+        commits = rows.first?["commits"].int ?? 0
+        feedEnd = rows.first?["feed_end"].unsigned ?? 0
     }
 }

@@ -52,12 +52,13 @@ final class Lease: Sendable {
             let token = Sodium.random(Self.tokenByteCount)
             let (result, rows) = try Transaction.run(.write, on: writer) { transaction in
                 let result = try body(transaction)
-                // `beats` counts the lease's heartbeats, and `arrival` is the change feed's end.
+                // `beats` counts the lease's heartbeats.
                 let rows = transaction.queue(
                     """
                     UPDATE holdfast.store SET holder = \(token), beats = beats + 1,
                     lease_seconds = \(settings.leaseSeconds), commits = commits + 1
-                    WHERE store = \(transaction.store) RETURNING commits, arrival, ctid::text
+                    WHERE store = \(transaction.store)
+                    RETURNING commits, arrival AS feed_end, ctid::text AS ctid
                     """)
                 CommitCounter.restart(in: transaction)
                 try transaction.commit()
@@ -65,7 +66,7 @@ final class Lease: Sendable {
             }
             let counter = CommitCounter(rows)
             let row = LeaseRow(
-                store: settings.store, token: token, ctid: rows.first?.text(2) ?? "(0,0)",
+                store: settings.store, token: token, ctid: rows.first?["ctid"].text ?? "(0,0)",
                 feedLimit: counter.feedEnd)
             let previous: LeaseState = state.withLock {
                 exchange(&$0, with: LeaseState(row: row, counter: counter))
@@ -216,10 +217,10 @@ final class Lease: Sendable {
             current.row.ownershipQuery(isLocking: isLocking),
             CommitCounter.query(store: settings.store),
         ]) { results in
-            guard let ownership: Row = results[0].first, !ownership.isNull(0) else {
+            guard let ownership: Row = results[0].first, !ownership.only.isNull else {
                 throw PostgresFailure.missing("the database has no store \(current.row.store)")
             }
-            let holdsLease: Bool = ownership.bool(0)
+            let holdsLease: Bool = ownership.only.bool
             let storedCommits: Int? = holdsLease ? CommitCounter(results[1]).commits : nil
             let lossReason: String? = self.state.withLock { state in
                 state.lossReason =

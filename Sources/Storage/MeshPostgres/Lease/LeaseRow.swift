@@ -35,7 +35,7 @@ struct LeaseRow: Sendable {
             """
         ).map { rows in
             LeaseRow(
-                store: store, token: token, ctid: rows.first?.text(0) ?? ctid, feedLimit: limit)
+                store: store, token: token, ctid: rows.first?.only.text ?? ctid, feedLimit: limit)
         }
     }
 

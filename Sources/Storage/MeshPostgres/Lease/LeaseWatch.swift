@@ -2,22 +2,24 @@
 
 /// The lease row as another process sees it. Every renewal changes it.
 struct ObservedLease: Equatable, Sendable {
-    static let columns: SQL = "holder, beats, lease_seconds, term"
+    static let columns: SQL = "holder, beats AS renewals, lease_seconds, term"
     /// A store that nobody has opened yet.
-    static let unused = ObservedLease(Row(cells: [nil, nil, nil, nil]))
+    static let unused = ObservedLease(holder: nil, renewals: 0, duration: .zero, term: 0)
 
     let holder: [UInt8]?
     let renewals: Int
     let duration: Duration
     /// How often the lease has been taken.
     let term: Int
+}
 
+extension ObservedLease {
     init(_ row: Row) {
-        holder = row.cells[0]
-        renewals = row.int(1)
+        holder = row["holder"].value
+        renewals = row["renewals"].int
         // `HotRowOverlay` may have set a flag in the column, above the bits of the seconds.
-        duration = .seconds(Int32(clamping: row.int(2) % HotRowOverlay.leaseFlag))
-        term = row.int(3)
+        duration = .seconds(Int32(clamping: row["lease_seconds"].int % HotRowOverlay.leaseFlag))
+        term = row["term"].int
     }
 }
 

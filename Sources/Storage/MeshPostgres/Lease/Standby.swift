@@ -111,7 +111,7 @@ package struct Standby: Sendable {
             WHERE store = \(store) \(lock)
             """)
         guard let row = rows.first else { return nil }
-        guard row.bytes(4) == node.array else {
+        guard row["node"].bytes == node.array else {
             throw StoreError.unusable(
                 "store \(store) of this database belongs to another server; set store.number to an unused number"
             )

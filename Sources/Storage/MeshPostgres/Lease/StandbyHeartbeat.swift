@@ -64,9 +64,10 @@ struct StandbyHeartbeat {
     static func count(expected: Int?, in transaction: Transaction) throws -> StandbyCount {
         let row: Row = try transaction.rows(
             """
-            SELECT count(*) FILTER (WHERE value >= int8send(\(now))), count(*) FROM holdfast.mark
-            WHERE store = \(transaction.store) AND \(isHeartbeat)
+            SELECT count(*) FILTER (WHERE value >= int8send(\(now))) AS running, count(*) AS total
+            FROM holdfast.mark WHERE store = \(transaction.store) AND \(isHeartbeat)
             """)[0]
-        return StandbyCount(running: row.int(0), expected: expected ?? min(1, row.int(1)))
+        return StandbyCount(
+            running: row["running"].int, expected: expected ?? min(1, row["total"].int))
     }
 }

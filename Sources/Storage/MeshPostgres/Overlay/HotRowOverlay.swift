@@ -84,7 +84,7 @@ struct HotRowOverlay {
 
     /// The result is nil if there is no overlay.
     func storedPrefix() -> Deferred<[UInt8]?> {
-        transaction.queue("SELECT value FROM \(prefixRow)").map { $0.first?.bytes(0) }
+        transaction.queue("SELECT value FROM \(prefixRow)").map { $0.first?.only.bytes }
     }
 
     /// Starts an empty overlay, and returns its prefix. A new prefix keeps lookups away from the

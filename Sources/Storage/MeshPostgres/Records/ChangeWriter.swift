@@ -211,7 +211,7 @@ final class ChangeWriter {
         let condition = within(slot.log, slot.number...slot.number)
         let rows = try session.rows("SELECT bytes FROM holdfast.record WHERE \(condition)")
         guard let row = rows.first,
-            let record = try? Record(decoding: session.decrypted(row.bytes(0)))
+            let record = try? Record(decoding: session.decrypted(row.only.bytes))
         else { return }
         session.queue(
             """

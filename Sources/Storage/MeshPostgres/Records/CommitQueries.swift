@@ -9,7 +9,6 @@ internal import MeshStore
 /// Reads commits (signed batches of records) from the table `batch`, without their records. To read
 /// from many logs at once, a query joins its inputs as a table `u`.
 struct CommitQueries {
-    /// Rows are read by position in this list. Some queries append `u.number` as column 8.
     private static let columns: SQL = "scope, author, first, last, header, signature, proof, parity"
 
     let session: Session
@@ -32,8 +31,8 @@ struct CommitQueries {
     func overlapping(_ spans: [Span]) -> Deferred<[StoredCommit]> {
         rows(overlapping: spans).map { rows in
             var seen: Set<LogSlot> = []
-            return try rows.filter { seen.insert(LogSlot(try $0.log(), $0.unsigned(2))).inserted }
-                .sorted { $0.unsigned(2) < $1.unsigned(2) }.compactMap(verify)
+            return try rows.filter { seen.insert(try $0.slot("first")).inserted }
+                .sorted { $0["first"].unsigned < $1["first"].unsigned }.compactMap(verify)
         }
     }
 
@@ -43,7 +42,8 @@ struct CommitQueries {
         guard sequence < Dot.sequenceMax else { return ([], nil) }
         let span = Span(log: log, range: (sequence + 1)...Dot.sequenceMax)
         let rows = try rows(overlapping: [span], limit: limit).get()
-        let next = rows.count < limit ? nil : rows.last.map { max($0.unsigned(2), sequence + 1) }
+        let next =
+            rows.count < limit ? nil : rows.last.map { max($0["first"].unsigned, sequence + 1) }
         return (try rows.compactMap(verify), next)
     }
 
@@ -58,9 +58,7 @@ struct CommitQueries {
                 WHERE \(session.matchesInputLog) AND \(side) LIMIT 1) b
             """
         ).map { rows in
-            try rows.reduce(into: [:]) {
-                $0[LogSlot(try $1.log(), $1.unsigned(8))] = try verify($1)
-            }
+            try rows.reduce(into: [:]) { $0[try $1.slot("number")] = try verify($1) }
         }
     }
 
@@ -72,7 +70,7 @@ struct CommitQueries {
         let (number, first) = (cursor.numbers[0], cursor.numbers[1])
         let rows = try session.rows(
             """
-            SELECT b.*, u.number FROM holdfast.log u, LATERAL (
+            SELECT b.*, u.number AS log_number FROM holdfast.log u, LATERAL (
                 SELECT \(Self.columns) FROM holdfast.batch WHERE \(session.matchesInputLog)
                 AND first > CASE u.number WHEN \(number) THEN \(first) ELSE 0 END
                 ORDER BY first LIMIT \(limit)) b
@@ -87,19 +85,21 @@ struct CommitQueries {
                 records += commit.header.count
             }
             if index + 1 == limit || records >= StoreLimits.recordsPerScrub {
-                return (commits, ScrubCursor(numbers: [row.unsigned(8), row.unsigned(2), 0]))
+                let numbers: [UInt64] = [row["log_number"].unsigned, row["first"].unsigned, 0]
+                return (commits, ScrubCursor(numbers: numbers))
             }
         }
         return (commits, nil)
     }
 
     private func verify(_ row: Row) throws -> StoredCommit? {
-        let (log, first, last) = (try row.log(), row.unsigned(2), row.unsigned(3))
-        var reader = WireReader(row.bytes(6))
-        guard let header = try? CommitHeader(decoding: row.bytes(4)), header.log == log,
-            (header.first, header.last) == (first, last), let signature = Signature(row.bytes(5)),
+        let (log, first, last) = (try row.log(), row["first"].unsigned, row["last"].unsigned)
+        var reader = WireReader(row["proof"].bytes)
+        guard let header = try? CommitHeader(decoding: row["header"].bytes), header.log == log,
+            (header.first, header.last) == (first, last),
+            let signature = Signature(row["signature"].bytes),
             let proof = try? CommitProof(from: &reader, count: header.count),
-            let parity = LeafParity(stored: row.bytes(7), count: header.count)
+            let parity = LeafParity(stored: row["parity"].bytes, count: header.count)
         else {
             let furthest = first &+ UInt64(CommitHeader.recordsMax - 1)
             session.corruptItems.insert(.commit(log, first...max(first, min(last, furthest))))

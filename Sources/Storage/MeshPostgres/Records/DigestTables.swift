@@ -39,17 +39,19 @@ struct DigestTables {
     func logDigests() -> Deferred<[LogDigest]> {
         session.queue(
             """
-            SELECT scope, author, frontier, root, CASE WHEN \(LogQueries.isSummary) THEN header END
+            SELECT scope, author, frontier, root,
+            CASE WHEN \(LogQueries.isSummary) THEN header END AS summary
             FROM \(session.logs) l WHERE store = \(session.store)
             """
         ).map { rows in
             try rows.map { row in
                 let log = try row.log()
-                if let header = try? CommitHeader(decoding: row.bytes(4)) {
+                if let header = try? CommitHeader(decoding: row["summary"].bytes) {
                     return .lineageSummary(header)
                 }
+                let root: Digest = row["root"].digest
                 let state = LogState(
-                    author: log.author, frontier: row.unsigned(2), root: row.digest(3))
+                    author: log.author, frontier: row["frontier"].unsigned, root: root)
                 // A summary gets here only if its header is corrupt, so treat it as absent.
                 return log.author.generation.isSummary ? .removed(log) : .log(log.scope, state)
             }
@@ -59,7 +61,7 @@ struct DigestTables {
     func dirtyLeaves() -> Deferred<[LogSlot]> {
         session.queue(
             "SELECT scope, author, leaf FROM holdfast.dirty WHERE store = \(session.store)"
-        ).map { try $0.map { LogSlot(try $0.log(), $0.unsigned(2)) } }
+        ).map { try $0.map { try $0.slot("leaf") } }
     }
 
     /// Reads the hashes of the current records (`share IS NULL`) in each leaf, in order. Corrupt
@@ -76,19 +78,19 @@ struct DigestTables {
             """
             SELECT u.*, (SELECT string_agg(int8send(sequence) || id, '' ORDER BY sequence)
                 FROM holdfast.record WHERE \(inLeaf) AND share IS NULL
-                AND sequence NOT IN (SELECT sequence FROM holdfast.hole WHERE \(inLeaf)))
+                AND sequence NOT IN (SELECT sequence FROM holdfast.hole WHERE \(inLeaf))) AS records
             FROM \(SQL.inputTable(leaves))
             """
         ).map { rows in
             try rows.reduce(into: [:]) { all, row in
-                var reader = WireReader(row.bytes(3))
+                var reader = WireReader(row["records"].bytes)
                 var records: [(offset: UInt8, id: Digest)] = []
                 while let sequence = try? reader.u64().byteSwapped,
                     let id: Digest = try? reader.bytes32()
                 {
                     records.append((UInt8((sequence &- 1) % span), id))
                 }
-                all[LogSlot(try row.log(), row.unsigned(2))] = records
+                all[try row.slot("number")] = records
             }
         }
     }
@@ -99,14 +101,15 @@ struct DigestTables {
             for: parents,
             """
             SELECT d.* FROM unnest(\(Self.columns(of: parents))) u(level, place, scope, author),
-            LATERAL (SELECT scope, author, level, place, hash FROM holdfast.digest
+            LATERAL (SELECT scope, author, level, place AS node_index, hash FROM holdfast.digest
                 WHERE \(session.matchesInputLog) AND level = u.level - 1
                 AND place >= u.place * \(DigestTree.fanOut)
                 AND place < (u.place + 1) * \(DigestTree.fanOut) OFFSET 0) d
             """
         ).map { rows in
             try rows.reduce(into: [:]) {
-                $0[TreeNode(try $1.log(), $1.int(2), at: $1.unsigned(3))] = $1.digest(4)
+                $0[TreeNode(try $1.log(), $1["level"].int, at: $1["node_index"].unsigned)] =
+                    $1["hash"].digest
             }
         }
     }
@@ -118,7 +121,7 @@ struct DigestTables {
             DELETE FROM holdfast.dirty WHERE store = \(session.store)
             AND scope = ANY(\(each: scopes)) RETURNING scope, author, leaf
             """
-        ).map { LogSlot(try $0.log(), $0.unsigned(2)) }
+        ).map { try $0.slot("leaf") }
         let byLog = Dictionary(grouping: leaves, by: \.log)
         let leafRecords = records(in: leaves)
         let headRows = try LogQueries(session: session).headRows(of: Array(byLog.keys)).get()

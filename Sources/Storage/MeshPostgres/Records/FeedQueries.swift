@@ -29,8 +29,10 @@ struct FeedQueries {
             """
         let recordQuery = records.matching("arrival <= (\(lastThatFits)) AND \(live)")
         let removals = try session.rows(
-            "SELECT scope, key, arrival FROM holdfast.notice WHERE store = \(session.store) AND \(pageRange)"
-        )
+            """
+            SELECT scope, key, arrival AS position FROM holdfast.notice
+            WHERE store = \(session.store) AND \(pageRange)
+            """)
         let rows = try recordQuery.get()
         var entries: [(key: KeyName, entry: FeedEntry)] = try rows.compactMap(records.verify).map {
             (
@@ -39,17 +41,19 @@ struct FeedQueries {
             )
         }
         for row in removals {
-            guard let scope = Scope(row.text(0)), let key = try? RecordKey(validating: row.bytes(1))
+            guard let scope = Scope(row["scope"].text),
+                let key = try? RecordKey(validating: row["key"].bytes)
             else { continue }
             let name = KeyName(scope: scope, key: key)
-            entries.append((name, .removed(name, at: FeedPosition(column: row.unsigned(2)))))
+            entries.append(
+                (name, .removed(name, at: FeedPosition(column: row["position"].unsigned))))
         }
-        let byteCount: Int = rows.reduce(0) { $0 + $1.bytes(4).count }  // Column 4 is `bytes`.
+        let byteCount: Int = rows.reduce(0) { $0 + $1["bytes"].bytes.count }
         let isFull: Bool = rows.count == limit || byteCount >= StoreLimits.pageBytes
         // If either query hit its limit, end the page at its last row, so that no entry is skipped.
         let end = min(
-            isFull ? rows.last?.unsigned(7) ?? 0 : .max,  // Column 7 is `arrival`.
-            removals.count == limit ? removals.last?.unsigned(2) ?? 0 : .max)
+            isFull ? rows.last?["position"].unsigned ?? 0 : .max,
+            removals.count == limit ? removals.last?["position"].unsigned ?? 0 : .max)
         entries.removeAll { $0.entry.position.column > end }
         return Array(entries.sorted { $0.entry.position < $1.entry.position }.prefix(limit))
     }
@@ -61,8 +65,7 @@ struct FeedQueries {
     func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
         let oldest: SQL =
             "SELECT arrival FROM \(removalRows(through: position)) ORDER BY arrival LIMIT \(limit)"
-        let row = try session.rows("SELECT max(arrival) FROM (\(oldest)) n")[0]
-        return row.isNull(0) ? nil : FeedPosition(column: row.unsigned(0))
+        return try session.rows("SELECT max(arrival) FROM (\(oldest)) n")[0].only.position
     }
 
     func deleteRemovals(through position: FeedPosition) {
@@ -83,12 +86,14 @@ struct FeedQueries {
             SELECT EXISTS (SELECT FROM holdfast.record WHERE store = \(store) AND arrival = \(number))
             OR EXISTS (SELECT FROM holdfast.record WHERE store = \(store) AND gone = \(number))
             OR EXISTS (SELECT FROM holdfast.notice WHERE store = \(store) AND arrival = \(number))
-            """)[0].bool(0)
+            """)[0].only.bool
         let epochs = try epochQuery.get()
-        guard let index = epochs.firstIndex(where: { $0.bytes(0) == epoch }) else { return false }
+        guard let index = epochs.firstIndex(where: { $0["name"].bytes == epoch }) else {
+            return false
+        }
         let end: UInt64 =
-            try epochs.dropFirst(index + 1).first?.unsigned(1) ?? counter.get().feedEnd
-        let boundaries = [0, end] + epochs.map { $0.unsigned(1) }
+            try epochs.dropFirst(index + 1).first?["start"].unsigned ?? counter.get().feedEnd
+        let boundaries = [0, end] + epochs.map { $0["start"].unsigned }
         return number <= end && (isStored || boundaries.contains(number))
     }
 }

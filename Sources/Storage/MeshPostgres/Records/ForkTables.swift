@@ -47,7 +47,7 @@ struct ForkTables {
             SELECT name, bytes FROM holdfast.loser
             WHERE store = \(session.store) AND name = ANY(\(each: hashes.map(\.array)))
             """
-        ).map { $0.reduce(into: [:]) { $0[$1.digest(0)] = .some(message(in: $1)) } }
+        ).map { $0.reduce(into: [:]) { $0[$1["name"].digest] = .some(message(in: $1)) } }
     }
 
     func losingCommits(
@@ -59,7 +59,7 @@ struct ForkTables {
             AND node = \(node.array) AND number > \(number) AND bytes IS NOT NULL
             ORDER BY number LIMIT \(limit)
             """
-        ).map { ($0.unsigned(0), message(in: $0)) }
+        ).map { ($0["number"].unsigned, message(in: $0)) }
     }
 
     /// Stores a losing commit of `node`, and returns the number of older commits evicted.
@@ -95,6 +95,6 @@ struct ForkTables {
     }
 
     private func message(in row: Row) -> CommitsMessage? {
-        row.cells[1].flatMap { try? CommitsMessage(decoding: session.decrypted($0)) }
+        row["bytes"].value.flatMap { try? CommitsMessage(decoding: session.decrypted($0)) }
     }
 }

@@ -35,8 +35,8 @@ struct LogQueries {
             ? "(SELECT header FROM holdfast.batch WHERE \(sameLog) AND first = 1)" : "NULL::bytea"
         return """
             SELECT scope, author, frontier, header, signature, head,
-            (SELECT sequence FROM holdfast.hole WHERE \(sameLog) ORDER BY sequence LIMIT 1),
-            \(firstHeader) FROM \(session.logs) l WHERE \(condition)
+            (SELECT sequence FROM holdfast.hole WHERE \(sameLog) ORDER BY sequence LIMIT 1)
+            AS first_corrupt, \(firstHeader) AS first_header FROM \(session.logs) l WHERE \(condition)
             """
     }
 
@@ -76,7 +76,8 @@ struct LogQueries {
                 guard var headRow = try verify(row) else { continue }
                 // A log's first commit lists the earlier logs that it continues.
                 let last = headRow.signed.header
-                let first = last.first == 1 ? last : try? CommitHeader(decoding: row.bytes(7))
+                let first =
+                    last.first == 1 ? last : try? CommitHeader(decoding: row["first_header"].bytes)
                 headRow.head.lineage = first?.inherits ?? []
                 headRow.head.hasFirstCommit = first != nil
                 heads[headRow.log.nodeLogs]?[headRow.log.author.generation] = headRow.head
@@ -95,7 +96,7 @@ struct LogQueries {
             SELECT scope, author, frontier FROM \(session.logs) l WHERE store = \(session.store)
             AND substring(author FOR 32) = \(node.array) AND frontier > 0
             """
-        ).map { try $0.reduce(into: [:]) { $0[try $1.log()] = $1.unsigned(2) } }
+        ).map { try $0.reduce(into: [:]) { $0[try $1.log()] = $1["frontier"].unsigned } }
     }
 
     func evidence(where condition: SQL) -> Deferred<[LogName: [SignedHeader]]> {
@@ -115,8 +116,8 @@ struct LogQueries {
 
     private func verifyEvidence(_ rows: [Row]) throws -> [LogName: [SignedHeader]] {
         try rows.reduce(into: [:]) { all, row in
-            guard let header = try? CommitHeader(decoding: row.bytes(2)),
-                try header.log == row.log(), let signature = Signature(row.bytes(3)),
+            guard let header = try? CommitHeader(decoding: row["header"].bytes),
+                try header.log == row.log(), let signature = Signature(row["signature"].bytes),
                 header.isSigned(signature, in: session.mesh)
             else { return }
             all[header.log, default: []].append(SignedHeader(header, signature))
@@ -125,15 +126,15 @@ struct LogQueries {
 
     private func verify(_ row: Row) throws -> HeadRow? {
         let log = try row.log()
-        guard let header = try? CommitHeader(decoding: row.bytes(3)), header.log == log,
-            let signature = Signature(row.bytes(4))
+        guard let header = try? CommitHeader(decoding: row["header"].bytes), header.log == log,
+            let signature = Signature(row["signature"].bytes)
         else {
             session.corruptItems.insert(.head(log))
             return nil
         }
         let head = LogHead(
-            frontier: row.unsigned(2), id: row.digest(5), lineage: [],
-            firstCorrupt: row.isNull(6) ? nil : max(row.unsigned(6), 1))
+            frontier: row["frontier"].unsigned, id: row["head"].digest, lineage: [],
+            firstCorrupt: row["first_corrupt"].isNull ? nil : max(row["first_corrupt"].unsigned, 1))
         return HeadRow(log: log, signed: SignedHeader(header, signature), head: head)
     }
 }

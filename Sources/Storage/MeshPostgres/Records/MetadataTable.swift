@@ -9,7 +9,7 @@ struct MetadataTable {
     func value(of name: String) -> Deferred<[UInt8]?> {
         session.queue(
             "SELECT value FROM holdfast.mark WHERE store = \(session.store) AND name = \(Array(name.utf8))"
-        ).map { $0.first?.bytes(0) }
+        ).map { $0.first?.only.bytes }
     }
 
     /// Identifies this copy of the database by the cluster's ID, its timeline (the first 8 digits
@@ -21,7 +21,7 @@ struct MetadataTable {
             SELECT concat_ws(' ', system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8),
             'holdfast.mark'::regclass::oid) FROM pg_control_system()
             """
-        ).map { $0.text(0) }.joined()
+        ).map { $0.only.text }.joined()
     }
 
     /// Returns a hash per namespace that changes whenever an erasure of records completes there. It
@@ -30,11 +30,11 @@ struct MetadataTable {
     static func erasures(in transaction: Transaction) throws -> ErasureMarks {
         let rows: [Row] = try transaction.rows(
             """
-            SELECT split_part(encode(substring(name FROM 8), 'escape'), '@', 1),
-            sha256(string_agg(name || value, '' ORDER BY name)) FROM holdfast.mark
+            SELECT split_part(encode(substring(name FROM 8), 'escape'), '@', 1) AS namespace,
+            sha256(string_agg(name || value, '' ORDER BY name)) AS hash FROM holdfast.mark
             WHERE store = \(transaction.store) AND name > 'erased/' AND name < 'erased0' GROUP BY 1
             """)
-        return rows.reduce(into: [:]) { $0[$1.text(0)] = $1.bytes(1) }
+        return rows.reduce(into: [:]) { $0[$1["namespace"].text] = $1["hash"].bytes }
     }
 
     func set(_ name: String, to value: [UInt8]) {

@@ -260,7 +260,9 @@ package final class PostgresRecords: RecordStore, LeasedStore {
             return
         }
         // The horizon is the oldest transaction still needed. `check` returns nil for "no change".
-        let horizon: Int? = try lease.read { try $0.rows(OverlayPolicy.horizonQuery).first?.int(0) }
+        let horizon: Int? = try lease.read {
+            try $0.rows(OverlayPolicy.horizonQuery).first?.only.int
+        }
         if let isActive: Bool = writer.withLock({ $0.overlayPolicy.check(horizon: horizon) }) {
             try resetOverlay(isActive: isActive)
         }

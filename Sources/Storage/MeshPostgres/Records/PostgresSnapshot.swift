@@ -78,7 +78,7 @@ final class PostgresSnapshot: RecordSnapshot {
             SELECT DISTINCT key FROM holdfast.record WHERE \(within(scope)) AND gone IS NULL
             AND \(bound) ORDER BY key LIMIT \(limit)
             """
-        ).map { $0.bytes(0) }
+        ).map { $0.only.bytes }
         planReadAhead(of: keys, in: scope)
         return keys
     }
@@ -94,13 +94,13 @@ final class PostgresSnapshot: RecordSnapshot {
     ) throws -> (keys: [[UInt8]], next: [UInt8]?) {
         let rows = try session.rows(
             """
-            SELECT key, count(*) FROM holdfast.record WHERE \(within(scope)) AND gone IS NULL
-            AND key > \(start) GROUP BY key ORDER BY key LIMIT \(limit + 1)
+            SELECT key, count(*) AS count FROM holdfast.record WHERE \(within(scope))
+            AND gone IS NULL AND key > \(start) GROUP BY key ORDER BY key LIMIT \(limit + 1)
             """)
         let page = rows.prefix(limit)
-        let keys = page.filter { $0.int(1) > 1 }.map { $0.bytes(0) }
+        let keys = page.filter { $0["count"].int > 1 }.map { $0["key"].bytes }
         planReadAhead(of: keys, in: scope)
-        return (keys, rows.count > limit ? page.last?.bytes(0) : nil)
+        return (keys, rows.count > limit ? page.last?["key"].bytes : nil)
     }
 
     private func planReadAhead(of keys: [[UInt8]], in scope: Scope) {
@@ -172,7 +172,8 @@ final class PostgresSnapshot: RecordSnapshot {
             "SELECT scope, author, frontier FROM \(session.logs) l WHERE store = \(store)")
         {
             let log = try row.log()
-            ends[log.scope, default: []].append(Dot(author: log.author, sequence: row.unsigned(2)))
+            ends[log.scope, default: []].append(
+                Dot(author: log.author, sequence: row["frontier"].unsigned))
         }
         let summaries = Dictionary(grouping: try summaryQuery.get(), by: \.scope)
         return ends.reduce(into: [:]) { counts, entry in
@@ -197,10 +198,10 @@ final class PostgresSnapshot: RecordSnapshot {
     ) throws -> (position: FeedPosition?, count: Int) {
         let row = try session.rows(
             """
-            SELECT min(arrival), count(*) FROM (SELECT arrival FROM holdfast.record
-            WHERE \(live(in: log, after: sequence, limit: limit))) r
+            SELECT min(arrival) AS position, count(*) AS count FROM (SELECT arrival
+            FROM holdfast.record WHERE \(live(in: log, after: sequence, limit: limit))) r
             """)[0]
-        return (row.isNull(0) ? nil : FeedPosition(column: row.unsigned(0)), row.int(1))
+        return (row["position"].position, row["count"].int)
     }
 
     private func live(in log: LogName, after sequence: UInt64, limit: Int) -> SQL {
@@ -261,12 +262,12 @@ final class PostgresSnapshot: RecordSnapshot {
         // While an overlay exists, it holds changes that have not yet reached the table `tally`.
         let liveCounts: SQL = session.overlay?.liveCounts ?? "holdfast.tally"
         return try session.rows("SELECT live FROM \(liveCounts) t WHERE \(within(scope))").first?
-            .int(0) ?? 0
+            .only.int ?? 0
     }
 
     /// How many records must be refetched from peers because of corruption.
     func lostRecordCount(in scope: Scope?) throws -> Int {
-        try session.rows("SELECT count(*) FROM holdfast.hole WHERE \(within(scope))")[0].int(0)
+        try session.rows("SELECT count(*) FROM holdfast.hole WHERE \(within(scope))")[0].only.int
     }
 
     /// The size of the tables, which all stores of the database share.
@@ -275,7 +276,7 @@ final class PostgresSnapshot: RecordSnapshot {
             """
             SELECT sum(pg_total_relation_size(oid))::bigint FROM pg_class
             WHERE relnamespace = 'holdfast'::regnamespace AND relkind = 'r'
-            """)[0].int(0)
+            """)[0].only.int
     }
 
     // MARK: Forks and trust
@@ -294,7 +295,7 @@ final class PostgresSnapshot: RecordSnapshot {
     func nodesWithLosingCommits() throws -> [NodeID] {
         try session.rows(
             "SELECT DISTINCT node FROM holdfast.loser WHERE store = \(store) AND bytes IS NOT NULL"
-        ).compactMap { NodeID($0.bytes(0)) }
+        ).compactMap { NodeID($0.only.bytes) }
     }
 
     func losingCommits(

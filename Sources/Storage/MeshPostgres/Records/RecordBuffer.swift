@@ -19,8 +19,8 @@ struct RecordBuffer {
     }
 
     private static let columns: SQL = """
-        scope, author, sequence, key, length(bytes)::bigint, arrival, share, gone, by_author,
-        by_sequence
+        scope, author, sequence, key, length(bytes)::bigint AS byte_count, arrival AS position,
+        share AS undo_bucket, gone AS superseded_at, by_author, by_sequence
         """
 
     private let session: Session
@@ -133,16 +133,15 @@ struct RecordBuffer {
 
     private static func decode(_ row: Row) throws -> (slot: LogSlot, entry: Entry) {
         var entry = Entry(
-            key: row.bytes(3), byteCount: row.int(4),
-            position: FeedPosition(column: row.unsigned(5))
-        )
-        if !row.isNull(6) {
-            var reader = WireReader(row.bytes(8))
+            key: row["key"].bytes, byteCount: row["byte_count"].int,
+            position: FeedPosition(column: row["position"].unsigned))
+        if let bucket: UndoBucket = row["undo_bucket"].undoBucket {
+            var reader = WireReader(row["by_author"].bytes)
             entry.superseded = (
-                FeedPosition(column: row.unsigned(7)), UndoBucket(number: Int64(row.int(6))),
-                Dot(author: try reader.author(), sequence: row.unsigned(9))
+                FeedPosition(column: row["superseded_at"].unsigned), bucket,
+                Dot(author: try reader.author(), sequence: row["by_sequence"].unsigned)
             )
         }
-        return (LogSlot(try row.log(), row.unsigned(2)), entry)
+        return (try row.slot("sequence"), entry)
     }
 }

@@ -24,10 +24,10 @@ struct RecordRow {
 /// Reads and verifies records. To look up many at once, a query joins its inputs as a table `u`,
 /// and `LATERAL (… OFFSET 0)` forces one index lookup per input.
 struct RecordQueries {
-    /// Rows are read by index: 2 is the sequence number, 3 the hash, 4 the record, 5 its key, 6 its
-    /// merge kind and 7 its feed position. 8 is `RecordRow.undoBucket`, and 9 is `supersededAt`.
-    private static let columns: SQL =
-        "scope, author, sequence, id, bytes, key, merge, arrival, share, gone"
+    private static let columns: SQL = """
+        scope, author, sequence, id, bytes, key, merge, arrival AS position, share AS undo_bucket,
+        gone AS superseded_at
+        """
 
     /// The rows that `liveRows` fetches at a time. The unused rest of the last batch is wasted.
     private static let rowsPerBatch: Int = 64
@@ -87,7 +87,7 @@ struct RecordQueries {
                 SELECT FROM holdfast.record WHERE store = \(session.store) AND scope = u.scope
                 AND key = u.key AND gone IS NULL OFFSET 1)
             """
-        ).map { $0.int(0) }
+        ).map { $0.only.int }
         let found: Set<Int> = Set(numbers)
         return Dictionary(zip(names, 1...).map { ($0, found.contains($1)) }) { first, _ in first }
     }
@@ -111,7 +111,7 @@ struct RecordQueries {
                 if let verified = verified(row, of: try row.log()), try !visit(verified) { return }
             }
             guard rows.count >= Self.rowsPerBatch, let last: Row = rows.last else { return }
-            start = start.past(last.bytes(5))
+            start = start.past(last["key"].bytes)
         }
     }
 
@@ -125,10 +125,8 @@ struct RecordQueries {
     func records(in spans: [Span]) -> Deferred<[LogName: [RecordRow]]> {
         rows(in: spans).map { rows in
             var seen: Set<LogSlot> = []
-            let all = try rows.filter {
-                seen.insert(LogSlot(try $0.log(), $0.unsigned(2))).inserted
-            }
-            .sorted { $0.unsigned(2) < $1.unsigned(2) }.compactMap(verify)
+            let all = try rows.filter { seen.insert(try $0.slot("sequence")).inserted }
+                .sorted { $0["sequence"].unsigned < $1["sequence"].unsigned }.compactMap(verify)
             return Dictionary(grouping: all, by: \.log)
         }
     }
@@ -137,9 +135,10 @@ struct RecordQueries {
         rows(in: commits.map { Span(log: $0.header.log, range: $0.header.range) }).map { rows in
             var states: [LogSlot: StoredCommit.Row] = [:]
             for row in rows {
-                let hash = Record.id(of: session.decrypted(row.bytes(4)), in: session.mesh)
-                states[LogSlot(try row.log(), row.unsigned(2))] = StoredCommit.Row(
-                    id: row.digest(3), isLive: row.isNull(8), isIntact: hash == row.digest(3))
+                let hash = Record.id(of: session.decrypted(row["bytes"].bytes), in: session.mesh)
+                states[try row.slot("sequence")] = StoredCommit.Row(
+                    id: row["id"].digest, isLive: row["undo_bucket"].isNull,
+                    isIntact: hash == row["id"].digest)
             }
             return commits.map { commit in
                 var rows: [UInt64: StoredCommit.Row] = [:]
@@ -213,18 +212,19 @@ struct RecordQueries {
 
     /// A corrupt row is reported, so that a peer sends it again.
     private func verified(_ row: Row, of log: LogName) -> VerifiedRow? {
-        let dot = Dot(author: log.author, sequence: row.unsigned(2))
-        let id: Digest = row.digest(3)
-        let bytes: [UInt8] = session.decrypted(row.bytes(4))
+        let dot = Dot(author: log.author, sequence: row["sequence"].unsigned)
+        let id: Digest = row["id"].digest
+        let bytes: [UInt8] = session.decrypted(row["bytes"].bytes)
         guard Record.id(of: bytes, in: session.mesh) == id, let record = EncodedRecord(bytes),
-            record.compareKey(to: row.bytes(5)) == 0,
-            let merge = UInt8(exactly: row.int(6)).flatMap(MergeKind.init)
+            record.compareKey(to: row["key"].bytes) == 0,
+            let merge = UInt8(exactly: row["merge"].int).flatMap(MergeKind.init)
         else {
             session.corruptItems.insert(.record(log, dot.sequence))
             return nil
         }
         return VerifiedRow(
-            record, id: id, dot: dot, merge: merge, position: FeedPosition(column: row.unsigned(7)))
+            record, id: id, dot: dot, merge: merge,
+            position: FeedPosition(column: row["position"].unsigned))
     }
 
     /// Verifies a row, and decodes its record.
@@ -237,8 +237,7 @@ struct RecordQueries {
         }
         return RecordRow(
             log: log, version: version, bytes: verified.record.bytes,
-            storedByteCount: row.bytes(4).count, position: verified.position,
-            undoBucket: row.isNull(8) ? nil : UndoBucket(number: Int64(row.int(8))),
-            supersededAt: row.isNull(9) ? nil : FeedPosition(column: row.unsigned(9)))
+            storedByteCount: row["bytes"].bytes.count, position: verified.position,
+            undoBucket: row["undo_bucket"].undoBucket, supersededAt: row["superseded_at"].position)
     }
 }

@@ -30,10 +30,12 @@ struct ResponseTable {
     func counters() -> Deferred<Counters> {
         session.queue(
             """
-            SELECT max(number), min(number) FROM holdfast.answer
+            SELECT max(number) AS highest, min(number) AS lowest FROM holdfast.answer
             WHERE store = \(session.store) AND number <> 0
             """
-        ).map { Counters(own: max(0, $0[0].int(0)), otherServers: -min(0, $0[0].int(1))) }
+        ).map {
+            Counters(own: max(0, $0[0]["highest"].int), otherServers: -min(0, $0[0]["lowest"].int))
+        }
     }
 
     func responses(to names: [String]) -> Deferred<[String: IdempotencyEntry]> {
@@ -41,10 +43,12 @@ struct ResponseTable {
             for: names,
             """
             SELECT u.n, (SELECT bytes FROM holdfast.answer
-                WHERE store = \(session.store) AND name = u.name)
+                WHERE store = \(session.store) AND name = u.name) AS bytes
             FROM unnest(\(each: names.map(Self.hash))) WITH ORDINALITY u(name, n)
             """
-        ).map { $0.reduce(into: [:]) { $0[names[$1.int(0) - 1]] = Self.decode($1.bytes(1)) } }
+        ).map {
+            $0.reduce(into: [:]) { $0[names[$1["n"].int - 1]] = Self.decode($1["bytes"].bytes) }
+        }
     }
 
     /// Returns this server's oldest retained response, or nil if none has been evicted yet.
@@ -56,7 +60,7 @@ struct ResponseTable {
                 WHERE store = \(session.store) AND number > \(StoreLimits.idempotencyKeys))
             ORDER BY number LIMIT 1
             """
-        ).map { $0.first.flatMap { Self.decode($0.bytes(0)) } }
+        ).map { $0.first.flatMap { Self.decode($0.only.bytes) } }
     }
 
     func add(_ responses: [(name: String, answer: IdempotencyEntry)], counters: inout Counters) {

@@ -119,14 +119,21 @@ extension Author: SQLValue {
 }
 
 extension Row {
-    /// The log that the first two columns name. PostgreSQL's page checksums protect these.
+    /// The row's log. PostgreSQL's page checksums protect its columns.
     func log() throws -> LogName {
-        var reader = WireReader(bytes(1))
-        guard let scope = Scope(text(0)), let author = try? reader.author() else {
+        var reader = WireReader(self["author"].bytes)
+        guard let scope = Scope(self["scope"].text), let author = try? reader.author() else {
             throw PostgresFailure(.permanent, "a row has an invalid scope or author")
         }
         return LogName(scope: scope, author: author)
     }
 
-    func digest(_ column: Int) -> Digest { Digest(bytes(column)) ?? .zero }
+    /// The log, and the number in the named column.
+    func slot(_ name: StaticString) throws -> LogSlot { LogSlot(try log(), self[name].unsigned) }
+}
+
+extension Row.Column {
+    var digest: Digest { Digest(bytes) ?? .zero }
+    var position: FeedPosition? { isNull ? nil : FeedPosition(column: unsigned) }
+    var undoBucket: UndoBucket? { isNull ? nil : UndoBucket(number: Int64(int)) }
 }

@@ -34,25 +34,25 @@ final class StandbyReader: StandbyStore {
     func read<T>(_ body: (any RecordSnapshot, FeedEnd) throws -> T) throws -> T {
         try run { transaction in
             let pending = transaction.queue(CommitCounter.query(store: pool.settings.store))
-            let row: Row = try storeRow("epoch, term, arrival", in: transaction)
+            let row: Row = try storeRow("epoch, term, arrival AS feed_limit", in: transaction)
             let end: UInt64 = CommitCounter.feedEnd(
-                try pending.get(), term: row.int(1), arrival: row.unsigned(2))
+                try pending.get(), term: row["term"].int, arrival: row["feed_limit"].unsigned)
             // Only the rules and anti-entropy use a snapshot's revocations and digests.
             let snapshot = PostgresSnapshot(
                 Session(transaction, trust: trust, cipher: nil), revoked: RevokedLogs(),
                 digests: DigestCache())
             return try body(
-                snapshot, FeedEnd(epoch: row.bytes(0), position: FeedPosition(column: end)))
+                snapshot, FeedEnd(epoch: row["epoch"].bytes, position: FeedPosition(column: end)))
         }
     }
 
-    func isEncrypted() throws -> Bool { try run { try !storeRow("seal", in: $0).isNull(0) } }
+    func isEncrypted() throws -> Bool { try run { try !storeRow("seal", in: $0).only.isNull } }
 
     func scopes() throws -> [Scope] {
         let rows: [Row] = try run {
             try $0.rows("SELECT scope FROM holdfast.tally WHERE store = \($0.store)")
         }
-        return rows.compactMap { Scope($0.text(0)) }
+        return rows.compactMap { Scope($0.only.text) }
     }
 
     func root() throws -> RootDocument {

@@ -31,34 +31,31 @@ struct Takeover {
         try session.transaction.overlay.merge()
         let frontiers = LogQueries(session: session).frontiers(of: node)
         let counterRows: Deferred<[Row]> = session.queue(CommitCounter.query(store: settings.store))
-        // The columns are: 0 the encryption key's ID, 1 the number of leases so far, 2 the writer
-        // generation (NULL in a new store), 3 the SWIM incarnation, 4 the change feed's ID, 5 an
-        // upper bound on the feed's end, and 6 the number of transactions.
+        // `term` counts the leases so far. A new store has no generation.
         let row = try session.rows(
             """
-            SELECT seal, term, life, incarnation, epoch, arrival, commits FROM holdfast.store
-            WHERE store = \(store)
+            SELECT seal AS key_id, term, life AS generation, incarnation, epoch,
+            arrival AS feed_limit, commits FROM holdfast.store WHERE store = \(store)
             """)[0]
-        guard row.cells[0] == keyID?.array else {
+        guard row["key_id"].value == keyID?.array else {
             throw StoreError.unusable(
                 "the records of store \(settings.store) are encrypted with a different key")
         }
         let counter = CommitCounter(try counterRows.get())
         let position = FeedPosition(
             column: CommitCounter.feedEnd(
-                try counterRows.get(), term: row.int(1), arrival: row.unsigned(5)))
-        let generation = WriterGeneration(row.bits(2))
+                try counterRows.get(), term: row["term"].int, arrival: row["feed_limit"].unsigned))
+        let generation = WriterGeneration(row["generation"].bits)
         let previousState = StoredStart(
-            node: node, generation: generation, incarnation: Incarnation(row.bits(3)),
-            epoch: row.bytes(4),
-            position: position,
+            node: node, generation: generation, incarnation: Incarnation(row["incarnation"].bits),
+            epoch: row["epoch"].bytes, position: position,
             recordsWritten: try frontiers.get().filter { $0.key.author.generation == generation }
                 .values
                 .reduce(0, &+))
         let lease = WriterLease(
-            number: row.unsigned(1) + 1, start: decideStart(row.isNull(2) ? nil : previousState),
-            feedEnd: position)
-        save(lease, commits: max(counter.commits, row.int(6)))
+            number: row["term"].unsigned + 1,
+            start: decideStart(row["generation"].isNull ? nil : previousState), feedEnd: position)
+        save(lease, commits: max(counter.commits, row["commits"].int))
         return lease
     }
 

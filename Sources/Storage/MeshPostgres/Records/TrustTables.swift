@@ -13,19 +13,19 @@ struct TrustTables: TrustRows {
             SELECT bytes FROM holdfast.certificate
             WHERE store = \(session.store) AND node = \(node.array)
             """
-        ).map { $0.bytes(0) }
+        ).map { $0.only.bytes }
     }
 
     func certificateRows() throws -> [(node: NodeID?, bytes: [UInt8])] {
         try session.rows(
             "SELECT node, bytes FROM holdfast.certificate WHERE store = \(session.store)"
-        ).map { (NodeID($0.bytes(0)), $0.bytes(1)) }
+        ).map { (NodeID($0["node"].bytes), $0["bytes"].bytes) }
     }
 
     func revocationRows() throws -> [[UInt8]] {
         try session.rows(
             "SELECT bytes FROM holdfast.revocation WHERE store = \(session.store) ORDER BY hash"
-        ).map { $0.bytes(0) }
+        ).map { $0.only.bytes }
     }
 
     func setCertificateRow(of node: NodeID, hash: Digest, to bytes: [UInt8]?) {

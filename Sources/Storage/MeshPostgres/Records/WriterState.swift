@@ -25,7 +25,7 @@ struct WriterState: Sendable {
         let prefix: Deferred<[UInt8]?> = session.transaction.overlay.storedPrefix()
         lastLogNumber = try session.rows(
             "SELECT max(number) FROM holdfast.log WHERE store = \(session.store) AND number > 0"
-        )[0].int(0)
+        )[0].only.int
         feedEnd = FeedPosition(column: try counter.get().feedEnd)
         overlayPrefix = try prefix.get()
         self.responseCounters = try responseCounters.get()
@@ -46,12 +46,13 @@ struct UndoLedger: Sendable {
     static func load(_ session: Session) -> Deferred<UndoLedger> {
         session.queue(
             """
-            SELECT share, count(*), sum(length(bytes)) FROM holdfast.record
-            WHERE store = \(session.store) AND share IS NOT NULL GROUP BY share
+            SELECT share AS undo_bucket, count(*) AS row_count, sum(length(bytes)) AS byte_count
+            FROM holdfast.record WHERE store = \(session.store) AND share IS NOT NULL GROUP BY share
             """
         ).map { rows in
             rows.reduce(into: UndoLedger()) {
-                $0.add(rows: $1.int(1), bytes: $1.int(2), to: UndoBucket(number: Int64($1.int(0))))
+                let bucket = UndoBucket(number: Int64($1["undo_bucket"].int))
+                $0.add(rows: $1["row_count"].int, bytes: $1["byte_count"].int, to: bucket)
             }
         }
     }

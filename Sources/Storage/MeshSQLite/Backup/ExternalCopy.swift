@@ -45,7 +45,7 @@ enum ExternalCopy {
             let escaped = path.utf8.map { "%" + ($0 < 16 ? "0" : "") + String($0, radix: 16) }
             let db = try Database(
                 path: "file:\(escaped.joined())?immutable=1", options: .init(isReadOnly: true))
-            result = try db.first("PRAGMA integrity_check(1)") { $0.text(0) }
+            result = try db.first("PRAGMA integrity_check(1)") { $0.only.text }
         } catch { throw StoreError(translating: error) }
         guard result == "ok" else {
             throw StoreError.unusable("it fails SQLite's integrity check: \(result ?? "")")

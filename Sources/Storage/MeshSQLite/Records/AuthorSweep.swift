@@ -57,6 +57,6 @@ struct AuthorSweep {
             SELECT id FROM author WHERE id < (SELECT max(id) FROM author)
             AND id NOT IN (SELECT author FROM root) LIMIT ?
             """, .int(Self.candidatesMax)
-        ) { $0.int(0) }[...]
+        ) { $0.only.int }[...]
     }
 }

@@ -35,7 +35,7 @@ struct DeletedRangeBackfill {
     init(resetting db: Database) throws {
         try db.execute(sql: "DROP TABLE IF EXISTS tombstone_run; \(DeletedRanges.table)")
         after = 0
-        through = try db.first("SELECT max(arrival) FROM record") { $0.sequence(0) } ?? 0
+        through = try db.first("SELECT max(arrival) FROM record") { $0.only.sequence } ?? 0
     }
 
     var isFinished: Bool { after >= through }
@@ -52,20 +52,21 @@ struct DeletedRangeBackfill {
         var count = 0
         try db.each(
             """
-            SELECT arrival, scope, key, gone IS NULL AND merge <> ?, bytes FROM record
-            WHERE arrival > ? ORDER BY arrival LIMIT ?
+            SELECT arrival AS position, scope, key, gone IS NULL AND merge <> ? AS is_candidate,
+            bytes FROM record WHERE arrival > ? ORDER BY arrival LIMIT ?
             """,
             list: [
                 .int(Int64(MergeKind.log.rawValue)), .sequence(after),
                 .int(Int64(Self.rowsPerTransaction)),
             ]
         ) { row in
-            (count, after) = (count + 1, max(after, row.sequence(0)))
-            if row.int(3) != 0,
-                ChangedKeys.Event(adding: changes.cipher.decrypted(row.bytes(4))) == .tombstoneAdded
+            (count, after) = (count + 1, max(after, row["position"].sequence))
+            if row["is_candidate"].int != 0,
+                ChangedKeys.Event(adding: changes.cipher.decrypted(row["bytes"].bytes))
+                    == .tombstoneAdded
             {
                 try changes.changedKeys.track(
-                    .tombstoneAdded, key: row.bytes(2), in: row.int(1), db)
+                    .tombstoneAdded, key: row["key"].bytes, in: row["scope"].int, db)
             }
             return true
         }

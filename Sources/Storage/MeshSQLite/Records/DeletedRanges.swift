@@ -38,12 +38,13 @@ struct DeletedRanges {
     func range(containing key: [UInt8]) throws -> KeyRange? {
         try db.first(
             """
-            SELECT first, last, sum FROM tombstone_run WHERE scope = ? AND first <= ?
+            SELECT first, last, sum AS checksum FROM tombstone_run WHERE scope = ? AND first <= ?
             ORDER BY first DESC LIMIT 1
             """, .int(scope), .text(key)
         ) { row in
-            let range = KeyRange(first: row.bytes(0), last: row.bytes(1))
-            return checksum(of: range) == row.bits(2) && !range.last.lexicographicallyPrecedes(key)
+            let range = KeyRange(first: row["first"].bytes, last: row["last"].bytes)
+            return checksum(of: range) == row["checksum"].bits
+                && !range.last.lexicographicallyPrecedes(key)
                 ? range : nil
         }.flatMap(\.self)
     }
@@ -94,7 +95,7 @@ struct DeletedRanges {
     }
 
     private func neighbour(_ sql: String, of key: [UInt8]) throws -> [UInt8]? {
-        try db.first(sql, .int(scope), .text(key)) { $0.bytes(0) }
+        try db.first(sql, .int(scope), .text(key)) { $0.only.bytes }
     }
 
     private func insert(_ range: KeyRange) throws {

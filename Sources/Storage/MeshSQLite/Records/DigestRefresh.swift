@@ -39,8 +39,7 @@ struct DigestRefresh {
     init(_ db: Database) throws {
         var leaves: [LogKey: [UInt64]] = [:]
         try db.each("SELECT scope, author, leaf FROM dirty ORDER BY scope, author, leaf") { row in
-            let log = LogKey(scope: row.int(0), author: row.int(1))
-            leaves[log, default: []].append(row.sequence(2))
+            leaves[row.logKey, default: []].append(row["leaf"].sequence)
             return true
         }
         for (log, indices) in leaves { try refresh(db, log, leaves: indices) }
@@ -132,14 +131,14 @@ struct DigestRefresh {
             AND sequence BETWEEN ? AND ? AND gone IS NULL ORDER BY sequence
             """, list: range
         ) { row -> (offset: UInt8, id: Digest)? in
-            offset(row.sequence(0)).map { (offset: $0, id: row.fixed(1) ?? Digest.zero) }
+            offset(row["sequence"].sequence).map { (offset: $0, id: row["id"].digest) }
         }.compactMap(\.self)
         let damaged: [UInt8?] = try db.rows(
             """
             SELECT sequence FROM damage WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ?
             """, list: range
-        ) { offset($0.sequence(0)) }
+        ) { offset($0.only.sequence) }
         return damaged.isEmpty ? records : records.filter { !damaged.contains($0.offset) }
     }
 
@@ -150,19 +149,19 @@ struct DigestRefresh {
         var corrupt: [NodeKey] = []
         try db.each(
             """
-            SELECT place, hash, sum FROM node WHERE scope = ? AND author = ? AND level = ?
-            AND place BETWEEN ? AND ?
+            SELECT place AS node_index, hash, sum AS checksum FROM node
+            WHERE scope = ? AND author = ? AND level = ? AND place BETWEEN ? AND ?
             """,
             list: [
                 .int(log.scope), .int(log.author), .int(Int64(level - 1)), .sequence(first),
                 .sequence(first + DigestTree.fanOut - 1),
             ]
         ) { row in
-            let node = NodeKey(log: log, level: level - 1, index: row.sequence(0))
-            let hash = row.fixed(1) ?? Digest.zero
+            let node = NodeKey(log: log, level: level - 1, index: row["node_index"].sequence)
+            let hash = row["hash"].digest
             guard node.index >= first, node.index - first < DigestTree.fanOut else { return true }
             children[Int(node.index - first)] = hash
-            if node.checksum(hash) != row.bits(2) { corrupt.append(node) }
+            if node.checksum(hash) != row["checksum"].bits { corrupt.append(node) }
             return true
         }
         for node in corrupt { children[Int(node.index - first)] = try computed(db, node) }
@@ -177,10 +176,12 @@ struct DigestRefresh {
     /// Returns nil if the node's row is corrupt. A node without a row has the hash zero.
     static func storedHash(of node: NodeKey, _ db: Database) throws -> Digest? {
         let row = try db.first(
-            "SELECT hash, sum FROM node WHERE scope = ? AND author = ? AND level = ? AND place = ?",
-            .int(node.log.scope), .int(node.log.author), .int(Int64(node.level)),
+            """
+            SELECT hash, sum AS checksum FROM node
+            WHERE scope = ? AND author = ? AND level = ? AND place = ?
+            """, .int(node.log.scope), .int(node.log.author), .int(Int64(node.level)),
             .sequence(node.index)
-        ) { (hash: $0.fixed(0) ?? Digest.zero, sum: $0.bits(1)) }
+        ) { (hash: $0["hash"].digest, sum: $0["checksum"].bits) }
         guard let row else { return .zero }
         return node.checksum(row.hash) == row.sum ? row.hash : nil
     }

@@ -24,7 +24,7 @@ struct FeedPage {
     }
 
     /// - Parameters:
-    ///   - sql: takes a position and a limit. Its first column is the position of each row.
+    ///   - sql: takes a position and a limit. It selects each row's `position`.
     ///   - entry: returns nil for a corrupt row.
     mutating func read(_ db: Database, _ sql: String, entry: (SQLRow) throws -> FeedEntry?) throws {
         var (count, bytes) = (0, 0)
@@ -35,7 +35,7 @@ struct FeedPage {
                 if case .added(_, let version, _) = next { bytes += version.record.body.count }
             }
             let isFull: Bool = count == limit || bytes >= StoreLimits.pageBytes
-            if isFull { end = min(end, row.sequence(0)) }
+            if isFull { end = min(end, row["position"].sequence) }
             return !isFull
         }
     }

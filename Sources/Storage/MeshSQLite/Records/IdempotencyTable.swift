@@ -29,8 +29,9 @@ final class IdempotencyTable {
         var built = RowNumberIndex(count: try db.integer("SELECT count(*) FROM idempotency"))
         var lastStored: (neighbours: Int64, own: Int64) = (0, 0)
         try db.each("SELECT number, name FROM idempotency") { row in
-            let number: Int64 = row.int(0)
-            built.insert(number, for: RowNumberIndex.hash(row.buffer(1)), exists: { _ in true })
+            let number: Int64 = row["number"].int
+            built.insert(
+                number, for: RowNumberIndex.hash(row["name"].buffer), exists: { _ in true })
             lastStored = (min(lastStored.neighbours, number), max(lastStored.own, number))
             return true
         }
@@ -109,8 +110,8 @@ final class IdempotencyTable {
     }
 
     private static func entry(in row: SQLRow) -> IdempotencyEntry? {
-        guard let request: Digest = row.fixed(0),
-            let stored = try? StoredReceipts.decode(row.bytes(1))
+        guard let request: Digest = row["request"].fixed(),
+            let stored = try? StoredReceipts.decode(row["receipt"].bytes)
         else { return nil }
         return IdempotencyEntry(
             requestHash: request, receipts: stored.receipts, attempts: stored.attempts)

@@ -45,8 +45,8 @@ enum LiveCounts {
     /// Recounts every scope from its rows, as after a rebuild.
     static func recount(_ db: Database) throws {
         let counts = try db.rows(
-            "SELECT scope, count(*) FROM record WHERE gone IS NULL GROUP BY scope"
-        ) { (scope: $0.int(0), live: $0.int(1)) }
+            "SELECT scope, count(*) AS live FROM record WHERE gone IS NULL GROUP BY scope"
+        ) { (scope: $0["scope"].int, live: $0["live"].int) }
         try db.run("DELETE FROM meta WHERE name LIKE 'live %'")
         for entry in counts { try write(entry.scope, entry.live, db: db) }
     }
@@ -54,7 +54,7 @@ enum LiveCounts {
     /// The stored counts that are intact, by scope.
     static func allStored(_ db: Database) throws -> [Int64: Int] {
         let scopes = try db.rows("SELECT substr(name, 6) FROM meta WHERE name LIKE 'live %'") {
-            $0.int(0)
+            $0.only.int
         }
         return try scopes.reduce(into: [:]) { $0[$1] = try stored($1, db).map { Int($0) } }
     }
@@ -68,7 +68,7 @@ enum LiveCounts {
     private static func counted(_ scope: Int64, _ db: Database) throws -> Int64 {
         try db.first(
             "SELECT count(*) FROM record WHERE scope = ? AND gone IS NULL", .int(scope)
-        ) { $0.int(0) } ?? 0
+        ) { $0.only.int } ?? 0
     }
 
     private static func write(_ scope: Int64, _ live: Int64, db: Database) throws {

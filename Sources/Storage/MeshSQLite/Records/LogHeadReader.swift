@@ -42,29 +42,29 @@ final class LogHeadReader {
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
         let corrupt = try db.rows(
-            "SELECT author, min(sequence) FROM damage WHERE scope = ? GROUP BY author", .int(id)
-        ) { ($0.int(0), max($0.sequence(1), 1)) }
+            "SELECT author, min(sequence) AS first FROM damage WHERE scope = ? GROUP BY author",
+            .int(id)
+        ) { ($0["author"].int, max($0["first"].sequence, 1)) }
         let firstCorruptByLog = Dictionary(corrupt, uniquingKeysWith: min)
         let withEvidence = Set(
-            try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.int(0) })
+            try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.only.int })
         let summarised = try summarisedLogs(in: scope)
         var heads: [(log: LogName, head: LogHead)] = []
         try db.each(
             """
-            SELECT log.author, node, life, frontier, header, signature, head, log.sum FROM log
-            JOIN author ON author.id = log.author WHERE log.scope = ?
-            ORDER BY log.author DESC
+            SELECT log.author, node, life AS generation, frontier, header, signature, head,
+            log.sum AS checksum FROM log JOIN author ON author.id = log.author
+            WHERE log.scope = ? ORDER BY log.author DESC
             """, list: [.int(id)]
         ) { row in
-            guard let node: NodeID = row.fixed(1) else { return true }
-            let author = Author(node: node, generation: WriterGeneration(row.bits(2)))
+            guard let author: Author = row.author else { return true }
             let log = LogName(scope: scope, author: author)
-            let key = LogKey(scope: id, author: row.int(0))
-            guard Checksums.isIntactHead(key, row, from: 3) else {
+            let key = LogKey(scope: id, author: row["author"].int)
+            guard Checksums.isIntactHead(key, row) else {
                 verifier.report(.head(log))
                 return true
             }
-            let frontier: UInt64 = row.sequence(3)
+            let frontier: UInt64 = row["frontier"].sequence
             let isCoveredBySummary: Bool = (summarised[author] ?? 0) >= max(frontier, 1)
             let isObsolete = try isCoveredBySummary && !SQLiteLogs.hasLiveRecords(key, db)
             if isObsolete || author.generation.isSummary { return true }
@@ -72,7 +72,7 @@ final class LogHeadReader {
                 withEvidence.contains(key.author)
                 ? LogHead.Evidence(try evidence(of: log).map(\.header), in: mesh) : nil
             let head = LogHead(
-                frontier: frontier, id: row.fixed(6) ?? .zero, lineage: [],
+                frontier: frontier, id: row["head"].digest, lineage: [],
                 evidence: logEvidence, firstCorrupt: firstCorruptByLog[key.author])
             heads.append((log, head))
             return heads.count < limit
@@ -86,7 +86,7 @@ final class LogHeadReader {
         try db.first(
             "SELECT sequence FROM damage WHERE scope = ? AND author = ? ORDER BY sequence LIMIT 1",
             .int(log.scope), .int(log.author)
-        ) { max($0.sequence(0), 1) }
+        ) { max($0.only.sequence, 1) }
     }
 
     /// Signed headers that prove the log's length, or a fork (two commits at one position).
@@ -96,8 +96,9 @@ final class LogHeadReader {
             "SELECT header, signature FROM evidence WHERE scope = ? AND author = ? ORDER BY first",
             .int(key.scope), .int(key.author)
         ) { row -> (header: CommitHeader, signature: Signature)? in
-            guard let header = try? CommitHeader(decoding: row.bytes(0)), header.log == log,
-                let signature = Signature(row.bytes(1)), header.isSigned(signature, in: mesh)
+            guard let header = try? CommitHeader(decoding: row["header"].bytes), header.log == log,
+                let signature = Signature(row["signature"].bytes),
+                header.isSigned(signature, in: mesh)
             else { return nil }
             return (header, signature)
         }.compactMap(\.self)

@@ -8,7 +8,7 @@ enum Meta {
     static func get(_ db: Database, _ name: String) throws -> [UInt8]? {
         guard
             let stored = try db.first(
-                "SELECT value FROM meta WHERE name = ?", .text(name), map: { $0.bytes(0) }),
+                "SELECT value FROM meta WHERE name = ?", .text(name), map: { $0.only.bytes }),
             stored.count >= 8
         else { return nil }
         let value = Array(stored.dropLast(8))

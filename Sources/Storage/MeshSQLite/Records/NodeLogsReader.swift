@@ -16,12 +16,12 @@ struct NodeLogsReader {
 
     private var db: Database { snapshot.db }
 
-    /// Columns 2 to 6 are the head. 7 to 12 are the first commit, which lists the earlier logs that
-    /// this one continues. 13 is whether any record must be refetched. Each `sum` is a checksum.
+    /// Selects a log's head and its first commit, which lists the earlier logs that it continues.
     private static let columns = """
-        SELECT author.id, life, frontier, log.header, log.signature, head, log.sum,
-        last, batch.header, batch.signature, proof, parity, batch.sum,
-        EXISTS (SELECT 1 FROM damage WHERE scope = ?1 AND author = author.id)
+        SELECT author.id AS author, life AS generation, frontier, log.header, log.signature, head,
+        log.sum AS checksum, last, batch.header AS first_header, batch.signature AS first_signature,
+        proof, parity, batch.sum AS first_checksum,
+        EXISTS (SELECT 1 FROM damage WHERE scope = ?1 AND author = author.id) AS needs_refetch
         """
     private static let conditions = """
         LEFT JOIN batch ON batch.scope = ?1 AND batch.author = author.id AND first = 1
@@ -51,11 +51,11 @@ struct NodeLogsReader {
                 SELECT DISTINCT life FROM evidence CROSS JOIN author
                 WHERE scope = ? AND author.id = evidence.author AND node = ?
                 """, .int(scope), .fixed(id.node)
-            ) { WriterGeneration($0.bits(0)) })
+            ) { WriterGeneration($0.only.bits) })
         try db.each(try query(in: scope), list: [.int(scope), .fixed(id.node)]) { row in
-            let generation = WriterGeneration(row.bits(1))
+            let generation = WriterGeneration(row["generation"].bits)
             heads[generation] = intactHead(
-                row, of: generation, LogKey(scope: scope, author: row.int(0)))
+                row, of: generation, LogKey(scope: scope, author: row["author"].int))
             if heads[generation] == nil { needSeparateRead.insert(generation) }
             return true
         }
@@ -72,7 +72,7 @@ struct NodeLogsReader {
             SELECT NOT EXISTS (
                 SELECT 1 FROM log WHERE scope = ?1 LIMIT 1 OFFSET (SELECT count FROM lives))
             """, .int(scope), .fixed(id.node)
-        ) { $0.int(0) != 0 }
+        ) { $0.only.int != 0 }
         return hasFewerLogs == true ? Self.byLogs : Self.byGenerations
     }
 
@@ -80,18 +80,18 @@ struct NodeLogsReader {
     private func intactHead(_ row: SQLRow, of generation: WriterGeneration, _ key: LogKey)
         -> LogHead?
     {
-        guard row.int(13) == 0, !row.isNull(7), Checksums.isIntactHead(key, row, from: 2) else {
-            return nil
-        }
-        let header = row.bytes(8)
+        guard row["needs_refetch"].int == 0, !row["last"].isNull, Checksums.isIntactHead(key, row)
+        else { return nil }
+        let header = row["first_header"].bytes
         let checksum = Checksums.commit(
-            key, 1, last: row.sequence(7), header: header, signature: row.bytes(9),
-            proof: row.bytes(10), parity: row.bytes(11))
-        guard checksum == row.bits(12), let first = try? CommitHeader(decoding: header),
-            first.log == log(of: generation)
+            key, 1, last: row["last"].sequence, header: header,
+            signature: row["first_signature"].bytes, proof: row["proof"].bytes,
+            parity: row["parity"].bytes)
+        guard checksum == row["first_checksum"].bits,
+            let first = try? CommitHeader(decoding: header), first.log == log(of: generation)
         else { return nil }
         return LogHead(
-            frontier: row.sequence(2), id: row.fixed(5) ?? .zero, lineage: first.inherits)
+            frontier: row["frontier"].sequence, id: row["head"].digest, lineage: first.inherits)
     }
 
     /// Reads one log, and reports its corrupt rows. Nil if it has neither a head nor evidence.

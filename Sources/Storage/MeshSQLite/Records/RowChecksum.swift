@@ -106,12 +106,11 @@ enum Checksums {
         return checksum.value
     }
 
-    /// Verifies a row of `log`, with `frontier, header, signature, head, sum` starting at `column`.
-    static func isIntactHead(_ key: LogKey, _ row: SQLRow, from column: Int32) -> Bool {
+    /// Verifies a row of `log`.
+    static func isIntactHead(_ key: LogKey, _ row: SQLRow) -> Bool {
         log(
-            key, row.sequence(column), header: row.bytes(column + 1),
-            signature: row.bytes(column + 2),
-            head: row.fixed(column + 3) ?? .zero) == row.bits(column + 4)
+            key, row["frontier"].sequence, header: row["header"].bytes,
+            signature: row["signature"].bytes, head: row["head"].digest) == row["checksum"].bits
     }
 
     static func root(_ log: LogKey, _ root: Digest) -> UInt64 {

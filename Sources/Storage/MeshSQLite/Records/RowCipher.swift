@@ -20,7 +20,7 @@ struct RowCipher: Sendable {
         if storedKeyID == cipher?.keyID.array { return }
         // If the stored key ID is missing or corrupt, try to decrypt some rows.
         let samples = try pool.read {
-            try $0.rows("SELECT bytes FROM record LIMIT 64") { $0.bytes(0) }
+            try $0.rows("SELECT bytes FROM record LIMIT 64") { $0.only.bytes }
         }
         guard storedKeyID == nil, let cipher,
             samples.isEmpty || samples.contains(where: { cipher.decrypt($0) != nil })

@@ -34,10 +34,11 @@ final class RowVerifier {
 
     // MARK: Records
 
-    /// Rows are read by index into this list. `arrival` is the change feed position. Columns 8 to
-    /// 11 are NULL until the record is superseded: when, under which retention quota, and by what.
-    static let recordColumns =
-        "arrival, scope, author, sequence, key, id, bytes, merge, gone, undo, by_author, by_sequence, sum"
+    /// The columns from `superseded_at` to `by_sequence` are NULL while the record is live.
+    static let recordColumns = """
+        arrival AS position, scope, author, sequence, key, id, bytes, merge, gone AS superseded_at,
+        undo AS undo_bucket, by_author, by_sequence, sum AS checksum
+        """
 
     struct RecordRow {
         let feedPosition: UInt64
@@ -56,14 +57,14 @@ final class RowVerifier {
     /// a client would see no value and might write the key. That write would replace the intact
     /// record on every server.
     func verified(_ row: SQLRow) throws -> VerifiedRow? {
-        let feedPosition = row.sequence(0)
-        let bytes = cipher.decrypted(row.bytes(6))
+        let feedPosition = row["position"].sequence
+        let bytes = cipher.decrypted(row["bytes"].bytes)
         let computedHash = Record.id(of: bytes, in: mesh)
-        let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
-        let matchesChecksum = metadata.checksum == row.bits(12)
+        let metadata = Self.metadata(row, id: row["id"].digest)
+        let matchesChecksum = metadata.checksum == row["checksum"].bits
         // If the checksum fits the computed hash, only the stored hash is corrupt.
         let isMetadataTrusted =
-            matchesChecksum || Self.metadata(row, id: computedHash).checksum == row.bits(12)
+            matchesChecksum || Self.metadata(row, id: computedHash).checksum == row["checksum"].bits
         guard try isMetadataTrusted || isConfirmedByCommit(computedHash, metadata),
             let log = try caches.logName(db, metadata.log),
             let merge = try isMetadataTrusted
@@ -74,8 +75,8 @@ final class RowVerifier {
         }
         if !matchesChecksum { report(.record(log, metadata.sequence)) }
         let areBytesCorrupt = matchesChecksum && computedHash != metadata.id
-        guard !areBytesCorrupt, let record = EncodedRecord(bytes), row.isText(4),
-            record.hasKey(row.buffer(4))
+        guard !areBytesCorrupt, let record = EncodedRecord(bytes), row["key"].isText,
+            record.hasKey(row["key"].buffer)
         else {
             report(.record(log, metadata.sequence))
             return nil
@@ -88,7 +89,7 @@ final class RowVerifier {
     /// Verifies a row, and decodes its record.
     func record(_ row: SQLRow) throws -> RecordRow? {
         guard let verified: VerifiedRow = try verified(row),
-            let log = try caches.logName(db, LogKey(scope: row.int(1), author: row.int(2)))
+            let log = try caches.logName(db, row.logKey)
         else { return nil }
         guard let version: RecordVersion = try? verified.decoded() else {
             report(.record(log, verified.dot.sequence))
@@ -96,7 +97,8 @@ final class RowVerifier {
         }
         return RecordRow(
             feedPosition: verified.position.column, log: log, version: version,
-            bytes: verified.record.bytes, supersededAt: row.isNull(8) ? nil : row.sequence(8))
+            bytes: verified.record.bytes,
+            supersededAt: row["superseded_at"].isNull ? nil : row["superseded_at"].sequence)
     }
 
     func records(_ clauses: String, _ values: SQLValue...) throws -> [RecordRow] {
@@ -116,14 +118,14 @@ final class RowVerifier {
 
     /// The columns that a row's checksum covers, with `id` as the record's hash.
     static func metadata(_ row: SQLRow, id: Digest) -> RowMetadata {
-        let log = LogKey(scope: row.int(1), author: row.int(2))
+        let log = row.logKey
         var metadata = RowMetadata(
-            log: log, sequence: row.sequence(3), id: id,
-            merge: UInt8(truncatingIfNeeded: row.int(7)), superseded: nil)
-        if !row.isNull(8) {
+            log: log, sequence: row["sequence"].sequence, id: id,
+            merge: UInt8(truncatingIfNeeded: row["merge"].int), superseded: nil)
+        if !row["superseded_at"].isNull {
             metadata.superseded = (
-                row.sequence(8), UndoBucket(number: row.int(9)),
-                LogKey(scope: log.scope, author: row.int(10)), row.sequence(11)
+                row["superseded_at"].sequence, UndoBucket(number: row["undo_bucket"].int),
+                LogKey(scope: log.scope, author: row["by_author"].int), row["by_sequence"].sequence
             )
         }
         return metadata
@@ -171,17 +173,19 @@ final class RowVerifier {
     // MARK: Commits
 
     /// Columns of the commit table, `batch`. `parity` can restore the lost hash of a record.
-    static let commitColumns = "first, last, header, signature, proof, parity, sum"
+    static let commitColumns = "first, last, header, signature, proof, parity, sum AS checksum"
 
     func commit(_ row: SQLRow, of log: LogName, _ logKey: LogKey) -> StoredCommit? {
-        let (first, last) = (row.sequence(0), row.sequence(1))
-        let (header, signature, proof) = (row.bytes(2), row.bytes(3), row.bytes(4))
-        let parity = row.bytes(5)
+        let (first, last) = (row["first"].sequence, row["last"].sequence)
+        let header = row["header"].bytes
+        let signature = row["signature"].bytes
+        let proof = row["proof"].bytes
+        let parity = row["parity"].bytes
         var reader = WireReader(proof)
         guard
             Checksums.commit(
                 logKey, first, last: last, header: header, signature: signature, proof: proof,
-                parity: parity) == row.bits(6),
+                parity: parity) == row["checksum"].bits,
             let decoded = try? CommitHeader(decoding: header), decoded.log == log,
             decoded.first == first, decoded.last == last, let signature = Signature(signature),
             let proof = try? CommitProof(from: &reader, count: decoded.count),
@@ -238,13 +242,13 @@ final class RowVerifier {
                 .sequence(commit.header.last),
             ]
         ) { row in
-            let computedHash = Record.id(of: cipher.decrypted(row.bytes(6)), in: mesh)
-            let metadata = Self.metadata(row, id: row.fixed(5) ?? .zero)
+            let computedHash = Record.id(of: cipher.decrypted(row["bytes"].bytes), in: mesh)
+            let metadata = Self.metadata(row, id: row["id"].digest)
             guard commit.header.range.contains(metadata.sequence) else { return true }
             // If the checksum fails, the stored hash may itself be corrupt, so a different hash
             // does not prove that the record is corrupt. Return the computed hash instead. The
             // caller can check the computed hash against the commit's Merkle root.
-            let matchesChecksum = metadata.checksum == row.bits(12)
+            let matchesChecksum = metadata.checksum == row["checksum"].bits
             rows[metadata.sequence] = StoredCommit.Row(
                 id: matchesChecksum ? metadata.id : computedHash,
                 isLive: metadata.superseded == nil,
@@ -309,13 +313,14 @@ final class RowVerifier {
     func logRow(_ logKey: LogKey, _ log: LogName) throws -> LogRow? {
         let row = try db.first(
             """
-            SELECT frontier, header, signature, head, sum FROM log WHERE scope = ? AND author = ?
+            SELECT frontier, header, signature, head, sum AS checksum FROM log
+            WHERE scope = ? AND author = ?
             """, .int(logKey.scope), .int(logKey.author)
         ) { row in
-            let (frontier, head) = (row.sequence(0), row.fixed(3) ?? Digest.zero)
-            guard Checksums.isIntactHead(logKey, row, from: 0),
-                let decoded = try? CommitHeader(decoding: row.bytes(1)),
-                let signature = Signature(row.bytes(2))
+            let (frontier, head) = (row["frontier"].sequence, row["head"].digest)
+            guard Checksums.isIntactHead(logKey, row),
+                let decoded = try? CommitHeader(decoding: row["header"].bytes),
+                let signature = Signature(row["signature"].bytes)
             else { return nil as LogRow? }
             return LogRow(frontier: frontier, header: decoded, signature: signature, head: head)
         }

@@ -2,6 +2,7 @@
 
 internal import CSQLite
 internal import MeshCore
+internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
 
@@ -18,12 +19,23 @@ extension SQLValue {
     }
 }
 
+extension SQLColumn {
+    var sequence: UInt64 { UInt64(clamping: int) }
+    var bits: UInt64 { UInt64(bitPattern: int) }
+    var digest: Digest { Digest(buffer) ?? .zero }
+    var position: FeedPosition? { isNull ? nil : FeedPosition(column: sequence) }
+
+    func fixed<Value: FixedBytes>() -> Value? { Value(buffer) }
+}
+
 extension SQLRow {
-    func sequence(_ column: Int32) -> UInt64 { UInt64(clamping: int(column)) }
+    var logKey: LogKey { LogKey(scope: self["scope"].int, author: self["author"].int) }
 
-    func bits(_ column: Int32) -> UInt64 { UInt64(bitPattern: int(column)) }
-
-    func fixed<Value: FixedBytes>(_ column: Int32) -> Value? { Value(buffer(column)) }
+    /// Nil if the node's ID is corrupt.
+    var author: Author? {
+        guard let node: NodeID = self["node"].fixed() else { return nil }
+        return Author(node: node, generation: WriterGeneration(self["generation"].bits))
+    }
 }
 
 extension StoreError {

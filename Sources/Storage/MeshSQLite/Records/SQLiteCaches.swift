@@ -64,7 +64,7 @@ final class SQLiteCaches {
         if let id = names.scopeIDs[scope] { return id }
         let id = try db.first(
             "SELECT id FROM scope WHERE name = ?", .text(scope.description)
-        ) { $0.int(0) }
+        ) { $0.only.int }
         if let id {
             names.scopeIDs[scope] = id
             names.scopes[id] = scope
@@ -74,7 +74,7 @@ final class SQLiteCaches {
 
     func scope(_ db: Database, _ id: Int64) throws -> Scope? {
         if let scope = names.scopes[id] { return scope }
-        let scope = try db.first("SELECT name FROM scope WHERE id = ?", .int(id)) { $0.text(0) }
+        let scope = try db.first("SELECT name FROM scope WHERE id = ?", .int(id)) { $0.only.text }
             .flatMap { Scope($0) }
         if let scope { names.scopes[id] = scope }
         return scope
@@ -85,7 +85,7 @@ final class SQLiteCaches {
         let id = try db.first(
             "SELECT id FROM author WHERE node = ? AND life = ?", .fixed(author.node),
             .bits(author.generation.value)
-        ) { $0.int(0) }
+        ) { $0.only.int }
         if let id {
             authorIDs[author] = id
             names.authors[id] = author
@@ -95,9 +95,8 @@ final class SQLiteCaches {
 
     func author(_ db: Database, _ id: Int64) throws -> Author? {
         if let author = names.authors[id] { return author }
-        let author = try db.first("SELECT node, life FROM author WHERE id = ?", .int(id)) { row in
-            row.fixed(0).map { Author(node: $0, generation: WriterGeneration(row.bits(1))) }
-        }.flatMap(\.self)
+        let sql: String = "SELECT node, life AS generation FROM author WHERE id = ?"
+        let author = try db.first(sql, .int(id)) { $0.author }.flatMap(\.self)
         if let author { names.authors[id] = author }
         return author
     }
@@ -152,7 +151,7 @@ final class SQLiteCaches {
     }
 
     private func nextID(_ db: Database, _ table: String) throws -> Int64 {
-        (try db.first("SELECT max(id) FROM \(table)") { $0.int(0) } ?? 0) + 1
+        (try db.first("SELECT max(id) FROM \(table)") { $0.only.int } ?? 0) + 1
     }
 
     func makeKey(_ db: Database, _ log: LogName) throws -> LogKey {

@@ -201,8 +201,8 @@ final class SQLiteChanges {
     }
 
     private static let selectRows = """
-        SELECT arrival, sequence, key, length(bytes), gone, undo, id, merge, scope, author
-        FROM record WHERE
+        SELECT arrival AS position, sequence, key, length(bytes) AS byte_count,
+        gone AS superseded_at, undo AS undo_bucket, id, merge, scope, author FROM record WHERE
         """
     private static let selectRange =
         selectRows + " scope = ? AND author = ? AND sequence BETWEEN ? AND ?"
@@ -210,11 +210,12 @@ final class SQLiteChanges {
     private func rows(_ sql: String, _ values: [SQLValue], db: Database) throws -> [Row] {
         try db.rows(sql, list: values) { row in
             Row(
-                feedPosition: row.sequence(0), sequence: row.sequence(1), key: row.bytes(2),
-                byteCount: Int(row.int(3)),
-                undoBucket: row.isNull(4) ? nil : UndoBucket(number: row.int(5)),
-                id: row.fixed(6) ?? .zero, merge: UInt8(truncatingIfNeeded: row.int(7)),
-                scope: row.int(8), author: row.int(9))
+                feedPosition: row["position"].sequence, sequence: row["sequence"].sequence,
+                key: row["key"].bytes, byteCount: Int(row["byte_count"].int),
+                undoBucket: row["superseded_at"].isNull
+                    ? nil : UndoBucket(number: row["undo_bucket"].int),
+                id: row["id"].digest, merge: UInt8(truncatingIfNeeded: row["merge"].int),
+                scope: row["scope"].int, author: row["author"].int)
         }
     }
 
@@ -329,9 +330,8 @@ final class SQLiteChanges {
             WHERE scope = ? AND author = ? AND sequence = ?
             """, .int(logKey.scope), .int(logKey.author), .sequence(sequence)
         ) { row -> (metadata: RowMetadata, key: RecordKey)? in
-            guard let record = try? Record(decoding: cipher.decrypted(row.bytes(6))) else {
-                return nil
-            }
+            guard let record = try? Record(decoding: cipher.decrypted(row["bytes"].bytes))
+            else { return nil }
             return (RowVerifier.metadata(row, id: id), record.key)
         }
         guard case (var metadata, let recordKey)? = decoded.flatMap(\.self) else { return }

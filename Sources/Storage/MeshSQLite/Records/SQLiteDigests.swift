@@ -52,29 +52,29 @@ struct SQLiteDigests {
         return true
     }
 
-    /// Loads the root of every log, once per process. The columns `node` (a server ID) and `life`
-    /// (a writer generation) identify the log's author.
+    /// Loads the root of every log, once per process.
     private mutating func build(_ db: Database) throws {
         var states: [Int64: [LogState]] = [:]
         var invalidRoots: [LogKey] = []
         try db.each(
             """
-            SELECT log.scope, log.author, node, life, frontier, root, root.sum,
-            frontier, header, signature, head, log.sum FROM log
+            SELECT log.scope, log.author, node, life AS generation, frontier, root,
+            root.sum AS root_checksum, header, signature, head, log.sum AS checksum FROM log
             JOIN author ON author.id = log.author
             LEFT JOIN root ON root.scope = log.scope AND root.author = log.author
             """
         ) { row in
-            let key = LogKey(scope: row.int(0), author: row.int(1))
+            let key = row.logKey
             // Leave out a log with a corrupt head, so that a peer sends it again.
-            guard let node: NodeID = row.fixed(2), Checksums.isIntactHead(key, row, from: 7) else {
+            guard let author: Author = row.author, Checksums.isIntactHead(key, row) else {
                 return true  // Continue with the next row.
             }
-            let root: Digest? = row.fixed(5)
-            if root.map({ Checksums.root(key, $0) }) != row.bits(6) { invalidRoots.append(key) }
-            let author = Author(node: node, generation: WriterGeneration(row.bits(3)))
+            let root: Digest? = row["root"].fixed()
+            if root.map({ Checksums.root(key, $0) }) != row["root_checksum"].bits {
+                invalidRoots.append(key)
+            }
             states[key.scope, default: []].append(
-                LogState(author: author, frontier: row.sequence(4), root: root ?? .zero))
+                LogState(author: author, frontier: row["frontier"].sequence, root: root ?? .zero))
             return true
         }
         logsByScopeID = states.mapValues { ComparedLogs($0) }
@@ -95,7 +95,7 @@ struct SQLiteDigests {
     private mutating func addNewScopes(_ db: Database) throws {
         let rows = try db.rows(
             "SELECT id, name FROM scope WHERE id > ? ORDER BY id", .int(lastScopeID)
-        ) { (id: $0.int(0), scope: Scope($0.text(1))) }
+        ) { (id: $0["id"].int, scope: Scope($0["name"].text)) }
         for scope in rows.compactMap(\.scope) { directory.add(scope) }
         lastScopeID = rows.last?.id ?? lastScopeID
     }
@@ -125,7 +125,7 @@ extension SQLiteSnapshot {
     private static let usedScope = usedScopes + " AND name = ?"
 
     func scopes() throws -> [Scope] {
-        try db.rows(Self.usedScopes) { Scope($0.text(0)) }.compactMap { $0 }.sorted()
+        try db.rows(Self.usedScopes) { Scope($0.only.text) }.compactMap { $0 }.sorted()
     }
 
     func scopes(ofSites sites: Set<String>) throws -> [Scope] {

@@ -26,7 +26,7 @@ extension SQLiteChanges {
         let all = try db.rows(
             "SELECT id, header FROM evidence WHERE scope = ? AND author = ?", .int(key.scope),
             .int(key.author)
-        ) { (number: $0.int(0), header: try? CommitHeader(decoding: $0.bytes(1))) }
+        ) { (number: $0["id"].int, header: try? CommitHeader(decoding: $0["header"].bytes)) }
         let retained = RecordTransaction.evidenceToRetain(
             all.compactMap(\.header), in: trust.root.meshID)
         for entry in all where entry.header.map({ !retained.contains($0) }) ?? true {
@@ -74,7 +74,7 @@ enum StoredLosingCommit {
         _ hash: Digest, _ cipher: RowCipher, db: Database
     ) throws -> (isKnown: Bool, message: CommitsMessage?) {
         let row = try db.first("SELECT bytes FROM loser WHERE name = ?", .fixed(hash)) { row in
-            row.isNull(0) ? nil : row.bytes(0)
+            row.only.isNull ? nil : row.only.bytes
         }
         guard let row else { return (false, nil) }
         return (true, row.flatMap { try? CommitsMessage(decoding: cipher.decrypted($0)) })

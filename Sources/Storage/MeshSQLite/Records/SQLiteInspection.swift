@@ -92,7 +92,7 @@ struct SQLiteInspection {
             AND sequence BETWEEN ? AND ?
             """
         for query in [indexed, lost] {
-            accountedFor.formUnion(try db.rows(query, list: target.bounds) { $0.sequence(0) })
+            accountedFor.formUnion(try db.rows(query, list: target.bounds) { $0.only.sequence })
         }
         let first = target.range.lowerBound
         let isComplete = target.commit.proof.presentOffsets.allSatisfy {
@@ -148,7 +148,7 @@ struct SQLiteInspection {
             try db.first(
                 "SELECT max(last) FROM batch WHERE scope = ? AND author = ? AND first < ?",
                 target.logValues[0], target.logValues[1], .sequence(target.range.lowerBound)
-            ) { $0.sequence(0) } ?? 0
+            ) { $0.only.sequence } ?? 0
         if target.range.lowerBound > before + 1 {
             try addOrphans(of: log, target.key, in: before + 1...target.range.lowerBound - 1, db)
         }
@@ -168,7 +168,7 @@ struct SQLiteInspection {
             SELECT scope, author FROM log WHERE NOT EXISTS(
                 SELECT 1 FROM batch WHERE batch.scope = log.scope AND batch.author = log.author)
             """
-        ) { LogKey(scope: $0.int(0), author: $0.int(1)) }
+        ) { $0.logKey }
         for key in keys {
             guard let log = try snapshot.caches.logName(db, key) else { continue }
             try addOrphans(of: log, key, in: 1...Dot.sequenceMax, db)
@@ -182,12 +182,13 @@ struct SQLiteInspection {
         let db = snapshot.db
         var corrupt: [LogKey] = []
         var ends: [(key: LogKey, header: CommitHeader, signature: Signature)] = []
-        try db.each("SELECT scope, author, frontier, header, signature, head, sum FROM log") {
-            row in
-            let key = LogKey(scope: row.int(0), author: row.int(1))
-            if Checksums.isIntactHead(key, row, from: 2),
-                let header = try? CommitHeader(decoding: row.bytes(3)),
-                let signature = Signature(row.bytes(4))
+        try db.each(
+            "SELECT scope, author, frontier, header, signature, head, sum AS checksum FROM log"
+        ) { row in
+            let key = row.logKey
+            if Checksums.isIntactHead(key, row),
+                let header = try? CommitHeader(decoding: row["header"].bytes),
+                let signature = Signature(row["signature"].bytes)
             {
                 ends.append((key, header, signature))
             } else {
@@ -215,9 +216,9 @@ struct SQLiteInspection {
             """
         ) { row in
             (
-                key: LogKey(scope: row.int(0), author: row.int(1)),
-                header: try? CommitHeader(decoding: row.bytes(2)),
-                signature: Signature(row.bytes(3))
+                key: row.logKey,
+                header: try? CommitHeader(decoding: row["header"].bytes),
+                signature: Signature(row["signature"].bytes)
             )
         }
         for (key, header, signature) in rows {
@@ -259,7 +260,7 @@ struct SQLiteInspection {
             ORDER BY sequence LIMIT ?
             """, .int(key.scope), .int(key.author), .sequence(range.lowerBound),
             .sequence(range.upperBound), .int(Int64(CommitHeader.recordsMax))
-        ) { $0.sequence(0) }
+        ) { $0.only.sequence }
         for sequence in sequences { corruptItems.insert(.commit(log, sequence...sequence)) }
     }
 
@@ -272,7 +273,7 @@ struct SQLiteInspection {
         var dirty = Set<UInt64>(
             try db.rows(
                 "SELECT leaf FROM dirty WHERE scope = ? AND author = ?", list: target.logValues
-            ) { $0.sequence(0) })
+            ) { $0.only.sequence })
         let leaves =
             DigestTree.leaf(
                 of: target.range.lowerBound)...DigestTree.leaf(of: target.range.upperBound)

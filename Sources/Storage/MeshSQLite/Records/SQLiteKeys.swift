@@ -26,7 +26,7 @@ extension SQLiteSnapshot {
             SELECT DISTINCT key FROM record WHERE scope = ? AND gone IS NULL AND key \(comparison) ?
             ORDER BY key LIMIT ?
             """, .int(id), .text(start), .int(Int64(limit))
-        ) { $0.bytes(0) }
+        ) { $0.only.bytes }
     }
 
     func hasSiblings(_ key: KeyName) throws -> Bool {
@@ -84,7 +84,7 @@ extension SQLiteSnapshot {
         guard let id = try caches.scopeID(db, scope) else { return [] }
         var all: [KeyVersions] = []
         try eachLiveRow(in: id, .from(includesStart ? start : start + [0])) { row in
-            let key = row.bytes(4)  // The position of `key` in `recordColumns`.
+            let key = row["key"].bytes
             if all.last?.key != key {
                 if all.count == limit { return false }
                 all.append((key, []))
@@ -110,7 +110,7 @@ extension SQLiteSnapshot {
             SELECT key FROM record WHERE scope = ? AND gone IS NULL AND key > ? ORDER BY key
             """, list: [.int(id), .text(start)]
         ) { row in
-            let key = row.bytes(0)
+            let key = row.only.bytes
             if key == last {
                 if keys.last != key { keys.append(key) }
                 return true

@@ -182,18 +182,18 @@ struct SQLiteLoader {
         return all.values.sorted { $0.header.first < $1.header.first }
     }
 
-    /// The last sequence number of each of a node's logs. `life` is the writer generation.
+    /// The last sequence number of each of a node's logs.
     func logs(of node: NodeID) throws -> [LogName: UInt64] {
         let rows = try db.rows(
             """
-            SELECT scope.name, life, frontier FROM log
+            SELECT scope.name AS scope, life AS generation, frontier FROM log
             JOIN author ON author.id = log.author JOIN scope ON scope.id = log.scope
             WHERE node = ? AND frontier > 0
             """, .fixed(node)
         ) { row -> (LogName, UInt64)? in
-            guard let scope = Scope(row.text(0)) else { return nil }
-            let author = Author(node: node, generation: WriterGeneration(row.bits(1)))
-            return (LogName(scope: scope, author: author), row.sequence(2))
+            guard let scope = Scope(row["scope"].text) else { return nil }
+            let author = Author(node: node, generation: WriterGeneration(row["generation"].bits))
+            return (LogName(scope: scope, author: author), row["frontier"].sequence)
         }
         return Dictionary(rows.compactMap(\.self), uniquingKeysWith: max)
     }
@@ -229,13 +229,13 @@ struct SQLiteLoader {
         var usage: [UndoBucket: UndoUsage] = [:]
         try db.each(
             """
-            SELECT undo, count(*), sum(length(bytes)) FROM record WHERE gone IS NOT NULL
-            GROUP BY undo
+            SELECT undo AS undo_bucket, count(*) AS row_count, sum(length(bytes)) AS byte_count
+            FROM record WHERE gone IS NOT NULL GROUP BY undo
             """, list: []
         ) { row in
-            let bucket = UndoBucket(number: row.int(0))
-            usage[bucket, default: UndoUsage()].rows += Int(clamping: row.int(1))
-            usage[bucket, default: UndoUsage()].bytes += Int(clamping: row.int(2))
+            let bucket = UndoBucket(number: row["undo_bucket"].int)
+            usage[bucket, default: UndoUsage()].rows += Int(clamping: row["row_count"].int)
+            usage[bucket, default: UndoUsage()].bytes += Int(clamping: row["byte_count"].int)
             return true
         }
         snapshot.caches.undoBucketUsage = usage

@@ -19,7 +19,7 @@ enum SQLiteLogs {
             SELECT log.author FROM log JOIN author ON author.id = log.author
             WHERE log.scope = ? AND life BETWEEN ? AND -1
             """, .int(scope), .bits(WriterGeneration.firstSummary.value)
-        ) { LogKey(scope: scope, author: $0.int(0)) }.compactMap { try lastHeader(of: $0, db) }
+        ) { LogKey(scope: scope, author: $0.only.int) }.compactMap { try lastHeader(of: $0, db) }
     }
 
     /// The last sequence number of a log, or nil if the table `log` has no row for the log.
@@ -27,17 +27,18 @@ enum SQLiteLogs {
         try db.first(
             "SELECT frontier FROM log WHERE scope = ? AND author = ?", .int(log.scope),
             .int(log.author)
-        ) { $0.sequence(0) }
+        ) { $0.only.sequence }
     }
 
     /// The header of a log's last commit; nil if it is missing or corrupt.
     static func lastHeader(of log: LogKey, _ db: Database) throws -> CommitHeader? {
         try db.first(
-            "SELECT frontier, header, signature, head, sum FROM log WHERE scope = ? AND author = ?",
-            .int(log.scope), .int(log.author)
+            """
+            SELECT frontier, header, signature, head, sum AS checksum FROM log
+            WHERE scope = ? AND author = ?
+            """, .int(log.scope), .int(log.author)
         ) {
-            Checksums.isIntactHead(log, $0, from: 0)
-                ? try? CommitHeader(decoding: $0.bytes(1)) : nil
+            Checksums.isIntactHead(log, $0) ? try? CommitHeader(decoding: $0["header"].bytes) : nil
         }
         .flatMap(\.self)
     }
@@ -52,7 +53,7 @@ enum SQLiteLogs {
             ELSE NOT EXISTS(
                 SELECT 1 FROM root WHERE scope = ?1 AND author = ?2 AND root = zeroblob(32)) END
             """, .int(log.scope), .int(log.author)
-        ) { $0.int(0) != 0 } ?? true
+        ) { $0.only.int != 0 } ?? true
     }
 
     /// Whether a log holds no record, live or superseded.

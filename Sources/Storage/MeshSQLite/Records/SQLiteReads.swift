@@ -26,14 +26,15 @@ extension SQLiteSnapshot {
         try page.read(
             db,
             """
-            SELECT arrival, scope.name, key FROM notice JOIN scope ON scope.id = notice.scope
-            WHERE arrival > ? ORDER BY arrival LIMIT ?
+            SELECT arrival AS position, scope.name, key FROM notice
+            JOIN scope ON scope.id = notice.scope WHERE arrival > ? ORDER BY arrival LIMIT ?
             """
         ) { row in
-            guard let scope = Scope(row.text(1)), let key = try? RecordKey(validating: row.bytes(2))
+            guard let scope = Scope(row["name"].text),
+                let key = try? RecordKey(validating: row["key"].bytes)
             else { return nil }
             return .removed(
-                KeyName(scope: scope, key: key), at: FeedPosition(column: row.sequence(0)))
+                KeyName(scope: scope, key: key), at: FeedPosition(column: row["position"].sequence))
         }
         return page.entries
     }
@@ -46,7 +47,7 @@ extension SQLiteSnapshot {
             SELECT max(arrival) FROM
             (SELECT arrival FROM notice WHERE arrival <= ? ORDER BY arrival LIMIT ?)
             """, .sequence(position.column), .int(Int64(limit))
-        ) { $0.isNull(0) ? nil : FeedPosition(column: $0.sequence(0)) }.flatMap(\.self)
+        ) { $0.only.position }.flatMap(\.self)
     }
 
     func firstFeedPosition(
@@ -55,15 +56,10 @@ extension SQLiteSnapshot {
         guard let key = try caches.key(db, log) else { return (nil, 0) }
         let result = try db.first(
             """
-            SELECT min(arrival), count(*) FROM (SELECT arrival FROM record
+            SELECT min(arrival) AS position, count(*) AS count FROM (SELECT arrival FROM record
             WHERE scope = ? AND author = ? AND sequence > ? AND gone IS NULL LIMIT ?)
             """, .int(key.scope), .int(key.author), .sequence(sequence), .int(Int64(limit))
-        ) {
-            (
-                position: $0.isNull(0) ? nil : FeedPosition(column: $0.sequence(0)),
-                count: Int($0.int(1))
-            )
-        }
+        ) { (position: $0["position"].position, count: Int($0["count"].int)) }
         return result ?? (nil, 0)
     }
 
@@ -73,7 +69,7 @@ extension SQLiteSnapshot {
     /// cursor consists of a position and the epoch in which the server issued the cursor.
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         let epochs = try db.rows("SELECT name, start FROM epoch ORDER BY start, number") {
-            (name: $0.bytes(0), start: $0.sequence(1))
+            (name: $0["name"].bytes, start: $0["start"].sequence)
         }
         guard let index = epochs.firstIndex(where: { $0.name == epoch }) else { return nil }
         // A cursor past the end of its epoch has seen changes that were lost, so it is refused.
@@ -108,12 +104,14 @@ extension SQLiteSnapshot {
     func knownCounts() throws -> [Scope: UInt64] {
         var endsByScope: [Int64: [Dot]] = [:]
         try db.each(
-            "SELECT scope, node, life, frontier FROM log JOIN author ON author.id = log.author"
+            """
+            SELECT scope, node, life AS generation, frontier FROM log
+            JOIN author ON author.id = log.author
+            """
         ) { row in
-            guard let node: NodeID = row.fixed(1) else { return true }
-            let author = Author(node: node, generation: WriterGeneration(row.bits(2)))
-            let end = Dot(author: author, sequence: row.sequence(3))
-            endsByScope[row.int(0), default: []].append(end)
+            guard let author: Author = row.author else { return true }
+            let end = Dot(author: author, sequence: row["frontier"].sequence)
+            endsByScope[row["scope"].int, default: []].append(end)
             return true
         }
         var counts: [Scope: UInt64] = [:]
@@ -136,7 +134,7 @@ extension SQLiteSnapshot {
         guard let scope else { return try db.integer("SELECT count(*) FROM damage") }
         guard let id = try caches.scopeID(db, scope) else { return 0 }
         return try db.first("SELECT count(*) FROM damage WHERE scope = ?", .int(id)) {
-            Int($0.int(0))
+            Int($0.only.int)
         } ?? 0
     }
 
@@ -146,13 +144,13 @@ extension SQLiteSnapshot {
         return try db.rows(
             "SELECT DISTINCT scope, author FROM evidence WHERE ?1 IS NULL OR scope = ?1",
             id.map { .int($0) } ?? .null
-        ) { LogKey(scope: $0.int(0), author: $0.int(1)) }.compactMap { try caches.logName(db, $0) }
+        ) { $0.logKey }.compactMap { try caches.logName(db, $0) }
     }
 
     /// If a server signs two commits for one log position, only one commit takes effect. The other
     /// is kept in the table `loser`. Returns the servers that have a commit in that table.
     func nodesWithLosingCommits() throws -> [NodeID] {
-        try db.rows("SELECT DISTINCT node FROM loser WHERE bytes IS NOT NULL") { $0.fixed(0) }
+        try db.rows("SELECT DISTINCT node FROM loser WHERE bytes IS NOT NULL") { $0.only.fixed() }
             .compactMap(\.self)
     }
 
@@ -165,12 +163,13 @@ extension SQLiteSnapshot {
             ORDER BY number LIMIT ?
             """, .fixed(node), .sequence(number), .int(Int64(limit))
         ) { row in
-            (row.sequence(0), try? CommitsMessage(decoding: cipher.decrypted(row.bytes(1))))
+            let bytes: [UInt8] = cipher.decrypted(row["bytes"].bytes)
+            return (row["number"].sequence, try? CommitsMessage(decoding: bytes))
         }
     }
 
     func certificates() throws -> [Certificate] {
-        try db.rows("SELECT bytes FROM certificate") { $0.bytes(0) }
+        try db.rows("SELECT bytes FROM certificate") { $0.only.bytes }
             .compactMap { trust.verified($0) }
     }
 

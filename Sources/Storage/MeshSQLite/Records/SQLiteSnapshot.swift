@@ -76,7 +76,7 @@ final class SQLiteSnapshot: RecordSnapshot {
             AND last > ? ORDER BY first LIMIT ?
             """, .int(key.scope), .int(key.author), .sequence(earliest), .sequence(sequence),
             .int(Int64(limit))
-        ) { (first: $0.sequence(0), commit: verifier.commit($0, of: log, key)) }
+        ) { (first: $0["first"].sequence, commit: verifier.commit($0, of: log, key)) }
         // Corrupt rows count towards the limit, so that they do not end the paging early.
         let next = rows.count < limit ? nil : rows.last.map { max($0.first, sequence + 1) }
         return (rows.compactMap(\.commit), next)
@@ -99,10 +99,9 @@ final class SQLiteSnapshot: RecordSnapshot {
             """,
             list: [.int(scope), .int(author), .sequence(cursor.numbers[2]), .int(Int64(limit))]
         ) { row in
-            // Columns 7, 8 and 0 are `scope`, `author` and `first`.
-            let key = LogKey(scope: row.int(7), author: row.int(8))
-            visitedKeys.append(
-                ScrubCursor(numbers: [row.sequence(7), row.sequence(8), row.sequence(0)]))
+            let key = row.logKey
+            let numbers = [row["scope"].sequence, row["author"].sequence, row["first"].sequence]
+            visitedKeys.append(ScrubCursor(numbers: numbers))
             isFull = visitedKeys.count == limit
             guard let log = try caches.logName(db, key),
                 let verified = verifier.commit(row, of: log, key)

@@ -50,7 +50,7 @@ enum SQLiteStart {
             SELECT frontier FROM log JOIN author ON author.id = log.author
             WHERE node = ? AND life = ?
             """, .fixed(node), .bits(generation.value)
-        ) { $0.sequence(0) }
+        ) { $0.only.sequence }
         return frontiers.reduce(0) { $0 &+ $1 }
     }
 
@@ -92,7 +92,7 @@ enum SQLiteStart {
     static func migrateIdempotencyNames(_ db: Database) throws -> Bool {
         let space = UInt8(ascii: " ")
         let rows = try db.rows("SELECT number, name FROM idempotency WHERE name GLOB '[~+]* * *'") {
-            (number: $0.int(0), name: $0.bytes(1))
+            (number: $0["number"].int, name: $0["name"].bytes)
         }
         for (number, name) in rows {
             let parts = name.split(separator: space, maxSplits: 2, omittingEmptySubsequences: false)

@@ -6,15 +6,15 @@ internal import MeshStore
 
 extension Database: TrustRows {
     func certificateRows(of node: NodeID) throws -> [[UInt8]] {
-        try rows("SELECT bytes FROM certificate WHERE node = ?", .fixed(node)) { $0.bytes(0) }
+        try rows("SELECT bytes FROM certificate WHERE node = ?", .fixed(node)) { $0.only.bytes }
     }
 
     func certificateRows() throws -> [(node: NodeID?, bytes: [UInt8])] {
-        try rows("SELECT node, bytes FROM certificate") { ($0.fixed(0), $0.bytes(1)) }
+        try rows("SELECT node, bytes FROM certificate") { ($0["node"].fixed(), $0["bytes"].bytes) }
     }
 
     func revocationRows() throws -> [[UInt8]] {
-        try rows("SELECT bytes FROM revocation ORDER BY name") { $0.bytes(0) }
+        try rows("SELECT bytes FROM revocation ORDER BY name") { $0.only.bytes }
     }
 
     func setCertificateRow(of node: NodeID, hash: Digest, to bytes: [UInt8]?) throws {

@@ -22,7 +22,7 @@ struct StoredCounters {
             SELECT max(coalesce((SELECT max(arrival) FROM record), 0),
             coalesce((SELECT max(arrival) FROM notice), 0))
             """
-        ) { $0.sequence(0) }
+        ) { $0.only.sequence }
         counters.feedEnd = max(counters.feedEnd, highest ?? 0)
         return counters
     }

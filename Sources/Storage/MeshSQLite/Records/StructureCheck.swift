@@ -19,25 +19,22 @@ enum StructureCheck {
         for table in smallTables { try check(table: table, db) }
         // Earlier releases leave this flag where SQLite has reported corruption.
         try require(Meta.get(db, "suspect") == nil, "the previous process found corruption")
-        // `life` is the author's writer generation, and `sum` is the row's checksum.
-        try db.each("SELECT id, node, life, sum FROM author") { row in
-            let author = row.fixed(1).map {
-                Author(node: $0, generation: WriterGeneration(row.bits(2)))
-            }
-            let checksum = author.map { SQLiteCaches.checksum(row.int(0), $0) }
-            try require(checksum == row.bits(3), "an author fails its checksum")
+        try db.each("SELECT id, node, life AS generation, sum AS checksum FROM author") { row in
+            let checksum = row.author.map { SQLiteCaches.checksum(row["id"].int, $0) }
+            try require(checksum == row["checksum"].bits, "an author fails its checksum")
             return true
         }
-        try db.each("SELECT id, name, sum FROM scope") { row in
-            let checksum = Checksums.name(row.int(0), row.bytes(1))
-            try require(row.isText(1) && checksum == row.bits(2), "a scope fails its checksum")
+        try db.each("SELECT id, name, sum AS checksum FROM scope") { row in
+            let checksum = Checksums.name(row["id"].int, row["name"].bytes)
+            let isIntact: Bool = row["name"].isText && checksum == row["checksum"].bits
+            try require(isIntact, "a scope fails its checksum")
             return true
         }
     }
 
     /// Checks that a table and its indexes are ordered and agree.
     static func check(table: String, _ db: Database) throws {
-        let result = try db.first("PRAGMA integrity_check('\(table)')") { $0.text(0) }
+        let result = try db.first("PRAGMA integrity_check('\(table)')") { $0.only.text }
         try require(result == "ok", "the table '\(table)' fails its integrity check")
     }
 

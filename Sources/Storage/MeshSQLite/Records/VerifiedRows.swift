@@ -21,8 +21,6 @@ final class VerifiedRows {
     }
 
     private static let byteCountMax: Int = 4 << 20
-    /// Selects live rows. Column 0 is the feed position, 4 the key, 5 the record's ID, 6 its bytes
-    /// and 12 the row's checksum.
     private static let select: String = """
         SELECT \(RowVerifier.recordColumns) FROM record
         WHERE scope = ? AND key = ? AND gone IS NULL
@@ -55,18 +53,18 @@ final class VerifiedRows {
     }
 
     private func add(_ version: RecordVersion, of row: SQLRow) {
-        let entry = Entry(stored: row.bytes(6), checksum: row.bits(12), version: version)
+        let entry = Entry(
+            stored: row["bytes"].bytes, checksum: row["checksum"].bits, version: version)
         if byteCount + entry.byteCount > Self.byteCountMax { (entries, byteCount) = ([:], 0) }
-        let old: Entry? = entries.updateValue(entry, forKey: row.sequence(0))
+        let old: Entry? = entries.updateValue(entry, forKey: row["position"].sequence)
         byteCount += entry.byteCount - (old?.byteCount ?? 0)
     }
 
     private func version(in row: SQLRow) -> RecordVersion? {
-        guard let entry = entries[row.sequence(0)], entry.checksum == row.bits(12),
-            RowVerifier.metadata(row, id: row.fixed(5) ?? .zero).checksum == entry.checksum,
-            row.isText(4),
-            Self.areEqual(row.buffer(4), entry.version.record.key.utf8),
-            Self.areEqual(row.buffer(6), entry.stored)
+        guard let entry = entries[row["position"].sequence], entry.checksum == row["checksum"].bits,
+            RowVerifier.metadata(row, id: row["id"].digest).checksum == entry.checksum,
+            row["key"].isText, Self.areEqual(row["key"].buffer, entry.version.record.key.utf8),
+            Self.areEqual(row["bytes"].buffer, entry.stored)
         else { return nil }
         return entry.version
     }

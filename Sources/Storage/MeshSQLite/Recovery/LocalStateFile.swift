@@ -97,7 +97,7 @@ struct LocalStateFile {
                 do {
                     try pool.withWriter { db in
                         try db.each("SELECT * FROM note \(filter) ORDER BY \(order)") { row in
-                            rows.append((0..<3).map(row.value))
+                            rows.append((0..<3).map { (column: Int32) in row[column].value })
                             return true
                         }
                     }
@@ -110,7 +110,7 @@ struct LocalStateFile {
     /// Reads every page, because `connect` reads only the schema.
     private static func verify(_ pool: DatabasePool) throws {
         let finding: String? = try pool.withWriter {
-            try $0.first("PRAGMA quick_check(1)") { $0.text(0) }
+            try $0.first("PRAGMA quick_check(1)") { $0.only.text }
         }
         if finding != "ok" {
             throw StoreError.database(code: SQLITE_CORRUPT, message: finding ?? "")

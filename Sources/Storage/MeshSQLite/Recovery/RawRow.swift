@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
 internal import MeshSQL
 
 /// A row or index entry decoded from a B-tree page, without knowing which tree it belongs to.
@@ -10,6 +11,18 @@ struct RawRow {
     private static let maxPayload = 8 << 20
     private static let maxColumns = 32
     private static let usableSize = PageChecksum.offset
+    private static let recordNames: String = """
+        position scope author sequence key id bytes merge superseded_at undo_bucket \
+        by_author by_sequence checksum
+        """
+    /// The columns of the tables that `RowSalvage` verifies, by `columnTypes`.
+    private static let names: [String: ColumnNames] = [
+        "riiitbbinnnni": recordNames, "riiitbbiiiiii": recordNames,
+        "iiiibbbbi": "scope author first last header signature proof parity checksum",
+        "iiibbbi": "scope author frontier header signature head checksum",
+        "bbb": "node hash bytes", "bb": "hash bytes",
+        "rti": "id name checksum", "rbii": "id node generation checksum",
+    ].mapValues { (list: String) in ColumnNames(list.split(separator: " ").map { String($0) }) }
 
     private enum PageKind: UInt8 {
         case indexInterior = 2
@@ -23,6 +36,7 @@ struct RawRow {
     private(set) var columnTypes = ""
     /// Whether every page that the row spans is intact.
     private(set) var isIntact: Bool
+    private var columnNames: ColumnNames = ColumnNames([])
 
     static func scan(
         _ page: DatabaseImage.Page, in image: DatabaseImage, visit: (RawRow) throws -> Void
@@ -38,14 +52,19 @@ struct RawRow {
         }
     }
 
-    func int(_ column: Int) -> Int64 {
-        if case .int(let value) = values[column] { value } else { 0 }
+    subscript(name: StaticString) -> SQLValue {
+        get { values[columnNames.index(of: name)] }
+        set { values[columnNames.index(of: name)] = newValue }
     }
 
-    func bits(_ column: Int) -> UInt64 { UInt64(bitPattern: int(column)) }
+    func int(_ column: StaticString) -> Int64 {
+        if case .int(let value) = self[column] { value } else { 0 }
+    }
 
-    func bytes(_ column: Int) -> [UInt8] {
-        switch values[column] {
+    func bits(_ column: StaticString) -> UInt64 { UInt64(bitPattern: int(column)) }
+
+    func bytes(_ column: StaticString) -> [UInt8] {
+        switch self[column] {
         case .bytes(let bytes), .text(let bytes): bytes
         default: []
         }
@@ -76,6 +95,7 @@ struct RawRow {
             values[0] = .int(Int64(rowID))
             columnTypes = "r" + columnTypes.dropFirst()
         }
+        if let known: ColumnNames = Self.names[columnTypes] { columnNames = known }
     }
 
     private mutating func decode(_ payload: [UInt8]) -> Bool {

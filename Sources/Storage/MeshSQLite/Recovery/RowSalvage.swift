@@ -43,23 +43,22 @@ struct RowSalvage {
     }
 
     private mutating func copy(_ row: RawRow) throws {
-        // The column types identify a table of `Schema`, with one letter each for rowid, integer,
-        // text, blob and null. For example, "rti" is `scope(id, name, sum)`.
+        // The column types identify a table of `Schema`.
         switch row.columnTypes {
         case "riiitbbinnnni", "riiitbbiiiiii": try copyRecord(row)
         case "iiiibbbbi": try copyCommit(row)
         case "iiibbbi": try copyLogHead(row)
-        case "bbb" where Blake2b.hash(row.bytes(2)).array == row.bytes(1):
+        case "bbb" where Blake2b.hash(row.bytes("bytes")).array == row.bytes("hash"):
             try copyCertificate(row)
-        case "bb" where Blake2b.hash(row.bytes(1)).array == row.bytes(0):
+        case "bb" where Blake2b.hash(row.bytes("bytes")).array == row.bytes("hash"):
             try insert(row.values, into: "revocation")
-        case "rti" where Checksums.name(row.int(0), row.bytes(1)) == row.bits(2):
+        case "rti" where Checksums.name(row.int("id"), row.bytes("name")) == row.bits("checksum"):
             try insert(row.values, into: "scope")
         case "rbii":
-            let author = NodeID(row.bytes(1)).map {
-                Author(node: $0, generation: WriterGeneration(row.bits(2)))
+            let author = NodeID(row.bytes("node")).map {
+                Author(node: $0, generation: WriterGeneration(row.bits("generation")))
             }
-            if let author, SQLiteCaches.checksum(row.int(0), author) == row.bits(3) {
+            if let author, SQLiteCaches.checksum(row.int("id"), author) == row.bits("checksum") {
                 try insert(row.values, into: "author")
             }
         case "tb": try insert(row.values, into: "meta")  // `Meta` verifies each value as it reads.
@@ -79,73 +78,77 @@ struct RowSalvage {
 
     /// Takes the `node` column from the certificate itself, because the hash does not cover it.
     private func copyCertificate(_ row: RawRow) throws {
-        var values: [SQLValue] = row.values
+        var repaired: RawRow = row
         // A certificate that this root document does not accept keeps its stored column.
         let certificate: Certificate? = try? Certificate(
-            decoding: row.bytes(2), root: root, waiving: [.trustedKey, .approval])
-        if let certificate { values[0] = .fixed(certificate.node) }
-        try insert(values, into: "certificate")
+            decoding: row.bytes("bytes"), root: root, waiving: [.trustedKey, .approval])
+        if let certificate { repaired["node"] = .fixed(certificate.node) }
+        try insert(repaired.values, into: "certificate")
     }
 
-    /// Columns: 0 feed position, 1 and 2 log, 3 sequence number, 4 key, 5 hash, 6 record, 7 merge
-    /// kind, 8 to 11 how it was superseded (NULL if live), 12 checksum.
     private mutating func copyRecord(_ row: RawRow) throws {
-        let bytes = cipher.decrypted(row.bytes(6))
+        let bytes = cipher.decrypted(row.bytes("bytes"))
         let computedHash = Record.id(of: bytes, in: root.meshID)
-        let log = LogKey(scope: row.int(1), author: row.int(2))
+        let log = LogKey(scope: row.int("scope"), author: row.int("author"))
         func matchesChecksum(_ hash: Digest) -> Bool {
             var metadata = RowMetadata(
-                log: log, sequence: row.bits(3), id: hash,
-                merge: UInt8(truncatingIfNeeded: row.int(7)), superseded: nil)
-            if case .int = row.values[8] {
-                let successor = LogKey(scope: log.scope, author: row.int(10))
+                log: log, sequence: row.bits("sequence"), id: hash,
+                merge: UInt8(truncatingIfNeeded: row.int("merge")), superseded: nil)
+            if case .int = row["superseded_at"] {
+                let successor = LogKey(scope: log.scope, author: row.int("by_author"))
                 metadata.superseded = (
-                    row.bits(8), UndoBucket(number: row.int(9)), successor, row.bits(11)
+                    row.bits("superseded_at"), UndoBucket(number: row.int("undo_bucket")),
+                    successor, row.bits("by_sequence")
                 )
             }
-            return metadata.checksum == row.bits(12)
+            return metadata.checksum == row.bits("checksum")
         }
-        var values = row.values
+        var repaired: RawRow = row
         let record = matchesChecksum(computedHash) ? try? Record(decoding: bytes) : nil
         if let record {
-            (values[4], values[5]) = (.text(record.key.utf8), .fixed(computedHash))
-        } else if !matchesChecksum(Digest(row.bytes(5)) ?? .zero) {
+            repaired["key"] = .text(record.key.utf8)
+            repaired["id"] = .fixed(computedHash)
+        } else if !matchesChecksum(Digest(row.bytes("id")) ?? .zero) {
             return
         }
         // Only the page checksum covers the feed position. NULL assigns the next free one.
-        if !row.isIntact { values[0] = .null }
-        try insert(values, into: "record")
+        if !row.isIntact { repaired["position"] = .null }
+        try insert(repaired.values, into: "record")
         if record == nil, db.changesCount > 0 {
-            corruptRecords[log, default: []].insert(row.bits(3))
+            corruptRecords[log, default: []].insert(row.bits("sequence"))
         }
     }
 
     private func copyCommit(_ row: RawRow) throws {
-        let key = LogKey(scope: row.int(0), author: row.int(1))
+        let key = LogKey(scope: row.int("scope"), author: row.int("author"))
         let checksum = Checksums.commit(
-            key, row.bits(2), last: row.bits(3), header: row.bytes(4), signature: row.bytes(5),
-            proof: row.bytes(6), parity: row.bytes(7))
-        guard checksum == row.bits(8), let header = try? CommitHeader(decoding: row.bytes(4)) else {
-            return
-        }
+            key, row.bits("first"), last: row.bits("last"), header: row.bytes("header"),
+            signature: row.bytes("signature"), proof: row.bytes("proof"),
+            parity: row.bytes("parity"))
+        guard checksum == row.bits("checksum"),
+            let header = try? CommitHeader(decoding: row.bytes("header"))
+        else { return }
         try insert(row.values, into: "batch")
         try restoreScopeAndAuthor(of: key, from: header)
         // A log's first header and its signature are stored twice.
-        if header.first == 1 { try insert([0, 1, 4, 5].map { row.values[$0] }, into: "beginning") }
+        if header.first == 1 {
+            try insert(
+                [row["scope"], row["author"], row["header"], row["signature"]], into: "beginning")
+        }
     }
 
     private func copyLogHead(_ row: RawRow) throws {
-        let key = LogKey(scope: row.int(0), author: row.int(1))
+        let key = LogKey(scope: row.int("scope"), author: row.int("author"))
         let checksum = Checksums.log(
-            key, row.bits(2), header: row.bytes(3), signature: row.bytes(4),
-            head: Digest(row.bytes(5)) ?? .zero)
-        guard checksum == row.bits(6), let header = try? CommitHeader(decoding: row.bytes(3)) else {
-            return
-        }
+            key, row.bits("frontier"), header: row.bytes("header"),
+            signature: row.bytes("signature"), head: Digest(row.bytes("head")) ?? .zero)
+        guard checksum == row.bits("checksum"),
+            let header = try? CommitHeader(decoding: row.bytes("header"))
+        else { return }
         // Of several heads of one log, keep the one with the highest sequence number (`frontier`).
         try db.run(
-            "DELETE FROM log WHERE scope = ? AND author = ? AND frontier < ?", row.values[0],
-            row.values[1], row.values[2])
+            "DELETE FROM log WHERE scope = ? AND author = ? AND frontier < ?", row["scope"],
+            row["author"], row["frontier"])
         try insert(row.values, into: "log")
         try restoreScopeAndAuthor(of: key, from: header)
     }

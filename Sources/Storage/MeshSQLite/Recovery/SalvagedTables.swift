@@ -26,7 +26,7 @@ struct SalvagedTables {
 
     func logs() throws -> [(key: LogKey, name: LogName)] {
         try db.rows("SELECT scope, author FROM log UNION SELECT scope, author FROM batch") {
-            LogKey(scope: $0.int(0), author: $0.int(1))
+            $0.logKey
         }.compactMap { key in
             guard let log = try changes.caches.logName(db, key) else { return nil }
             return (key, log)
@@ -65,7 +65,7 @@ struct SalvagedTables {
             SELECT name, key FROM record JOIN scope ON scope.id = record.scope
             WHERE gone IS NULL GROUP BY record.scope, key HAVING count(*) > 1
             """
-        ) { (Scope($0.text(0)), try? RecordKey(validating: $0.bytes(1))) }
+        ) { (Scope($0["name"].text), try? RecordKey(validating: $0["key"].bytes)) }
         for case (let scope?, let key?) in names {
             var reads = ReadSet()
             reads.keys = [KeyName(scope: scope, key: key)]
@@ -129,10 +129,13 @@ struct SalvagedTables {
 
     /// Recomputes the stored counts, and schedules the Merkle trees for rehashing.
     func resetDerivedState() throws {
-        // Overwritten records are kept within quotas. The column `undo` names a record's quota.
+        // Overwritten records are kept within quotas.
         changes.counters.undo = [:]
-        try db.each("SELECT undo, length(bytes) FROM record WHERE gone IS NOT NULL") { row in
-            changes.addUndoUsage(UndoBucket(number: row.int(0)), rows: 1, bytes: Int(row.int(1)))
+        try db.each(
+            "SELECT undo AS undo_bucket, length(bytes) AS byte_count FROM record WHERE gone IS NOT NULL"
+        ) { row in
+            let bucket = UndoBucket(number: row["undo_bucket"].int)
+            changes.addUndoUsage(bucket, rows: 1, bytes: Int(row["byte_count"].int))
             return true
         }
         try changes.counters.save(db)
@@ -162,6 +165,6 @@ struct SalvagedTables {
             AND sequence BETWEEN ? AND ? ORDER BY sequence
             """, .int(key.scope), .int(key.author), .sequence(range.lowerBound),
             .sequence(range.upperBound)
-        ) { $0.sequence(0) }
+        ) { $0.only.sequence }
     }
 }
