@@ -43,9 +43,10 @@ public final class MeshNode: Sendable {
     /// Opens the data directory of a joined node, with its records in `backend`.
     package init(
         _ configuration: MeshConfiguration, backend: some StorageBackend, key: UnlockedKey?,
-        logger: Logger
+        logger: Logger, clock: any NodeClock = SystemClock()
     ) throws {
-        parts = try NodeParts(configuration, backend: backend, key: key, logger: logger)
+        parts = try NodeParts(
+            configuration, backend: backend, key: key, logger: logger, clock: clock)
         let (store, engine) = (parts.store, parts.engine)
         (fleet, shards, activity) = (parts.fleet, parts.shards, parts.activity)
         knownSites = KnownSites(store: store.reader, shards: shards)
@@ -55,19 +56,19 @@ public final class MeshNode: Sendable {
             writer: store.writer, records: records.writer, uploads: parts.uploads,
             directory: configuration.dataDirectory)
         files = FileService(writer: fileWriter, reader: records.reader, store: store.reader)
-        changes = ChangeService(store: store.reader, hub: parts.changeHub)
+        changes = ChangeService(store: store.reader, hub: parts.changeHub, clock: clock)
         queries = QueryService(writer: store.writer, queryEngine: parts.queryEngine)
         namespaces = Namespaces(writer: store.writer, shards: shards)
         trust = TrustService(
-            tokens: TokenRegistry(writer: store.writer, clock: parts.clock),
-            pairings: PairingService(writer: store.writer, clock: parts.clock),
+            tokens: TokenRegistry(writer: store.writer, clock: clock),
+            pairings: PairingService(writer: store.writer, clock: clock),
             enrolments: EnrolmentService(store: store.reader, engine: engine, logger: parts.logger),
             revocations: RevocationRegistry(writer: store.writer),
             fleetChanges: FleetRegistry(writer: store.writer, sources: parts.sources),
             root: TrustRoot(identity: store.reader.identity, updater: parts.identity))
         backups = BackupService(
             storage: parts.storage, store: store.reader, configuration: configuration,
-            logger: parts.logger)
+            logger: parts.logger, clock: clock)
         content = ContentService(queue: parts.content)
         siteDirectory = SiteDirectory(writer: store.writer, engine: engine)
         erasures = ErasureService(writer: store.writer, sources: parts.sources, shards: shards)
@@ -75,8 +76,8 @@ public final class MeshNode: Sendable {
         disk = DiskAccess(store: store.reader, monitor: parts.disk)
         let departure = Departure(
             storage: parts.storage, writer: store.writer, directory: configuration.directory,
-            engine: engine,
-            shards: shards, state: parts.departureState, lifecycle: parts.lifecycle)
+            engine: engine, shards: shards, state: parts.departureState, lifecycle: parts.lifecycle,
+            clock: clock)
         control = NodeControl(engine: engine, readiness: parts.readiness, departure: departure)
     }
 
@@ -119,6 +120,7 @@ public final class MeshNode: Sendable {
     // MARK: For the HTTP API
 
     package var configuration: MeshConfiguration { parts.configuration }
+    package var clock: any NodeClock { parts.clock }
     package var tlsDirectory: TLSDirectory {
         TLSDirectory(sources: parts.sources, writer: parts.store.writer)
     }
@@ -135,7 +137,6 @@ public final class MeshNode: Sendable {
 
     /// Creates a DNS-SD responder for this server's API.
     package func makeAdvertiser() -> ServiceAdvertiser {
-        ServiceAdvertiser(
-            own: certificate, interfaces: configuration.interfaces, clock: parts.clock)
+        ServiceAdvertiser(own: certificate, interfaces: configuration.interfaces, clock: clock)
     }
 }

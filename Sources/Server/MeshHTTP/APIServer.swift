@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import Glibc
 public import Logging
 public import Mesh
@@ -142,7 +141,7 @@ public struct APIServer: Sendable {
     private let logger: Logger
     private let limits: APILimits
     private let meter = RequestMeter()
-    private let passes = ContentPasses()
+    private let passes: ContentPasses
     private let pages: PageOrigin
     private let timeouts: ClientTimeoutLog
 
@@ -156,11 +155,14 @@ public struct APIServer: Sendable {
         }
         self.configuration = configuration
         self.logger = logger
+        passes = ContentPasses(clock: node.clock)
         pages = PageOrigin(configuration: configuration, content: node.content)
         node.content.setProbeOrigin(configuration.localOrigin)
         timeouts = ClientTimeoutLog(logger: logger)
         node.process.serveLogs(from: configuration.logTail)
-        limits = APILimits(requestsPerSecond: configuration.requestsPerSecond) { node.count($0) }
+        limits = APILimits(requestsPerSecond: configuration.requestsPerSecond, clock: node.clock) {
+            node.count($0)
+        }
     }
 
     /// How many endpoints are opened.
@@ -185,15 +187,17 @@ public struct APIServer: Sendable {
             let endpoints = AppEndpoints(
                 siteDirectory: node.siteDirectory, advertiser: node.makeAdvertiser(),
                 mesh: node.configuration, configuration: configuration)
-            tasks.addTask(executorPreference: node.disk.readers) { await endpoints.advertise() }
+            tasks.addTask(executorPreference: node.disk.readers) {
+                await endpoints.advertise(on: node.clock)
+            }
             let urls = URLCheck(addresses: endpoints.own, site: node.siteDirectory, tls: tls)
             tasks.addTask(executorPreference: node.disk.readers) {
-                await urls.run(reportingTo: node.clients)
+                await urls.run(reportingTo: node.clients, on: node.clock)
             }
             if let renewable {
                 tasks.addTask { await warnOfExpiry(of: renewable.tls) }
                 tasks.addTask(executorPreference: node.disk.readers) {
-                    await watcher.run(renewable)
+                    await watcher.run(renewable, on: node.clock)
                 }
             } else {
                 tasks.addTask(executorPreference: node.disk.readers) { await watcher.withdraw() }
@@ -221,13 +225,13 @@ public struct APIServer: Sendable {
     /// Logs a daily warning near the certificate's expiry, which would lock out all clients.
     private func warnOfExpiry(of tls: ServerTLS) async {
         while !Task.isCancelled {
-            let days = (tls.expiry - Int(Date().timeIntervalSince1970)) / 86_400
+            let days = (tls.expiry - Int(node.clock.wallMilliseconds / 1000)) / 86_400
             if days < Self.daysOfWarning {
                 let state =
                     days < 0 ? "has expired, so clients reject it" : "expires in \(days) days"
                 logger.log(.certificateEnds, "http.tls.certificate: the certificate \(state)")
             }
-            try? await Task.sleep(for: .seconds(86_400), tolerance: .seconds(600))
+            try? await node.clock.sleep(for: .seconds(86_400), tolerance: .seconds(600))
         }
     }
 

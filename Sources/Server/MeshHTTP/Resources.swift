@@ -44,7 +44,9 @@ final class Resources: Sendable {
         (self.node, self.configuration, self.passes) = (node, configuration, passes)
         (self.feeds, self.meter, self.sharedFleet) = (feeds, meter, sharedFleet)
         self.pages = pages
-        self.reports = reports ?? ResponseCache(fleet: node.fleet, readers: node.disk.readers)
+        self.reports =
+            reports
+            ?? ResponseCache(fleet: node.fleet, readers: node.disk.readers, clock: node.clock)
         let own: Certificate = node.certificate
         isShard = own.ticket.isCentral && own.ticket.shard != nil
         shards = node.shards

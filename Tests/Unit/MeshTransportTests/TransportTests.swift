@@ -229,9 +229,8 @@ private final class StalledPeer: ChannelInboundHandler {
 @Suite struct `A flood of beacons` {
     @Test func `is limited to 500 authentications per second`() {
         var budget = DatagramLimiter(perSecond: 500)
-        let begin = ContinuousClock.now
         var accepted = 0
-        for index in 0..<100_000 where budget.take(at: begin + .microseconds(100 * index)) {
+        for index: Int64 in 0..<100_000 where budget.take(at: .init(nanoseconds: 100_000 * index)) {
             accepted += 1
         }
         // Ten seconds allow the initial burst of 500, plus 500 for each second.

@@ -15,6 +15,13 @@ _IMPURE = re.compile(
 _NONDETERMINISTIC = re.compile(
     rf"{_UNSEEDED}|{_CLOCKS}|\b(?:Task|Thread|DispatchQueue|ObjectIdentifier|Sodium\.random)\b"
 )
+_HOST_TIME = re.compile(
+    rf"{_CLOCKS}|\bSystemClock\b|\bTask\.sleep\b|\bDate\(\)|\b(?:Date|DispatchTime|NIODeadline)\.now\b|\btime\(nil\)"
+)
+# The clock itself, the choice of a node's clock, and the process's log and unlocking, which precede any node.
+_HOST_TIME_FILES = frozenset(
+    f"{name}.swift" for name in ("NodeClock", "MeshNode", "LogEntry", "ProcessLog", "ServerLock", "Unlocking")
+)
 _BANNED = re.compile(r"\btry!|\bas! |\bfatalError\(|@unchecked Sendable|nonisolated\(unsafe\)")
 _UNFINISHED = re.compile(r"\b(?:TODO|FIXME)\b")
 _FORCE_UNWRAP = re.compile(r"[\w)\]]!(?=[\s.)\],]|$)")
@@ -45,6 +52,13 @@ def determinism(source: Source) -> Iterator[Finding]:
     if source.target.name == "MeshSimulator":
         for number, match in source.matches(_NONDETERMINISTIC):
             yield number, f"'{match[0]}' makes a simulation nondeterministic"
+
+
+def clocks(source: Source) -> Iterator[Finding]:
+    """A service takes its time from the node's clock, so that a test can move it."""
+    if source.target.name == "Mesh" and source.path.rpartition("/")[2] not in _HOST_TIME_FILES:
+        for number, match in source.matches(_HOST_TIME):
+            yield number, f"'{match[0]}' uses the host's time; use the node's NodeClock"
 
 
 def traps(source: Source) -> Iterator[Finding]:

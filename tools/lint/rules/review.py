@@ -30,6 +30,7 @@ def rules(sources: Sequence[Source], layers: Mapping[str, str]) -> dict[str, Rul
         "imports": partial(imports.check, layers=layers),
         "purity": calls.purity,
         "determinism": calls.determinism,
+        "clocks": calls.clocks,
         "traps": calls.traps,
         "unfinished": calls.unfinished,
         "processes": calls.processes,

@@ -24,10 +24,10 @@ package final class PairingService: Sendable {
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     private let registry: TokenRegistry
-    private let clock: NodeClock
+    private let clock: any NodeClock
     private let pendingLinks: Mutex<PendingLinks> = Mutex(PendingLinks())
 
-    init(writer: StoreWriter, clock: NodeClock) {
+    init(writer: StoreWriter, clock: any NodeClock) {
         (self.writer, self.clock) = (writer, clock)
         registry = TokenRegistry(writer: writer, clock: clock)
     }

@@ -15,7 +15,7 @@ package struct TokenRegistry: Sendable {
 
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
-    let clock: NodeClock
+    let clock: any NodeClock
 
     /// Detects later changes to tokens or policies. To cache a lookup, get this value first, so
     /// that a change during the lookup invalidates the result. Does no I/O.

@@ -25,6 +25,7 @@ package struct BackupService: Sendable {
     let store: StoreReader
     let configuration: MeshConfiguration
     let logger: Logger
+    let clock: any NodeClock
 
     /// Takes a snapshot with every write acknowledged so far. Blocks on the disk.
     package func begin(includingContent: Bool) async throws -> PendingBackup {
@@ -39,13 +40,13 @@ package struct BackupService: Sendable {
         let (root, ticket) = (store.identity.root, store.fleetConfig.certificate.ticket)
         let manifest = BackupManifest(
             mesh: root.name, meshId: "\(root.meshID)", server: ticket.fullName,
-            version: meshVersion, createdMs: ActivityLog.nowMilliseconds,
+            version: meshVersion, createdMs: clock.wallMilliseconds,
             directory: URL(filePath: configuration.dataDirectory).path, content: includingContent,
             sealed: store.cipher != nil, hasTables: hasTables)
         let json = Array(try MeshJSON.encode(manifest)) + [0x0a]
         // The identity is read after the snapshot, so its root document covers every record.
         return PendingBackup(
-            store: store, logger: logger, time: Int(manifest.createdMs / 1000),
+            store: store, logger: logger, clock: clock, time: Int(manifest.createdMs / 1000),
             files: try [SnapshotFile(name: BackupManifest.path, bytes: json)] + identity(),
             database: database,
             contentDirectory: includingContent ? configuration.content.directory : nil)
@@ -57,10 +58,10 @@ package struct BackupService: Sendable {
     }
 
     private func snapshot(of source: any BackupSource) async throws -> StorageSnapshot {
-        let deadline = ContinuousClock.now + Self.timeout
-        while .now < deadline {
+        let deadline: Duration = clock.uptime + Self.timeout
+        while clock.uptime < deadline {
             if let snapshot = try source.snapshot() { return snapshot }
-            try await Task.sleep(for: Self.retryInterval)
+            try await clock.sleep(for: Self.retryInterval)
         }
         throw MeshError(.busy, "a long read of the database blocks the snapshot; try again")
     }

@@ -8,6 +8,7 @@ internal import MeshStore
 package struct PendingBackup: Sendable {
     let store: StoreReader
     let logger: Logger
+    let clock: any NodeClock
     /// Seconds since 1970.
     let time: Int
     /// The manifest and the identity.
@@ -18,7 +19,7 @@ package struct PendingBackup: Sendable {
 
     /// Passes the archive to `write`, piece by piece. Call it once. Blocks on the disk.
     package func send(to write: @escaping ([UInt8]) async throws -> Void) async throws {
-        let archive = PacedArchive(time: time, store: store, write: write)
+        let archive = PacedArchive(time: time, store: store, clock: clock, write: write)
         do {
             for file in files { try await archive.add(file) }
             try await addDatabase(to: archive)
@@ -57,16 +58,22 @@ final class PacedArchive {
     private var encoder: ArchiveEncoder
     private let store: StoreReader
     private let write: ([UInt8]) async throws -> Void
-    private var chunkStart = ContinuousClock.now
+    private let clock: any NodeClock
+    private var chunkStart: Duration
     private var transactions: Int
     /// The store counts as busy until then, because several chunks can fit between two writes.
-    private var busyUntil = ContinuousClock.now
+    private var busyUntil: Duration = .zero
     private(set) var sentCount = 0
 
-    init(time: Int, store: StoreReader, write: @escaping ([UInt8]) async throws -> Void) {
+    init(
+        time: Int, store: StoreReader, clock: any NodeClock,
+        write: @escaping ([UInt8]) async throws -> Void
+    ) {
         encoder = ArchiveEncoder(time: time)
         self.store = store
+        self.clock = clock
         self.write = write
+        chunkStart = clock.uptime
         transactions = store.transactionCount
     }
 
@@ -93,14 +100,16 @@ final class PacedArchive {
     }
 
     private func flush() async throws {
-        let work = ContinuousClock.now - chunkStart
+        let work: Duration = clock.uptime - chunkStart
         sentCount += encoder.pendingCount
         try await write(encoder.take())
         if transactions != store.transactionCount {
-            (transactions, busyUntil) = (store.transactionCount, .now + .milliseconds(50))
+            (transactions, busyUntil) = (store.transactionCount, clock.uptime + .milliseconds(50))
         }
         // The limit keeps one stalled read from running into the receiver's timeout.
-        if .now < busyUntil { try await Task.sleep(for: min(work * Self.pauseFactor, .seconds(1))) }
-        chunkStart = .now
+        if clock.uptime < busyUntil {
+            try await clock.sleep(for: min(work * Self.pauseFactor, .seconds(1)))
+        }
+        chunkStart = clock.uptime
     }
 }

@@ -9,6 +9,7 @@ package import MeshTrust
 public struct ChangeService: Sendable {
     let store: StoreReader
     let hub: ChangeHub
+    let clock: any NodeClock
 
     /// Returns the changes after a cursor, and then new ones as they arrive.
     ///
@@ -127,7 +128,7 @@ public struct ChangeService: Sendable {
     ) throws -> FeedConnection {
         FeedConnection(
             feed: feed, access: access, tokens: SiteTokens(store: store),
-            subscription: try interest.map(hub.subscribe))
+            subscription: try interest.map(hub.subscribe), clock: clock, opened: clock.uptime)
     }
 
     /// The cursor of the latest change, valid on this node only.

@@ -10,7 +10,8 @@ package struct FeedConnection: Sendable {
     let tokens: SiteTokens
     /// This is nil if the feed ends once it has caught up.
     let subscription: ChangeSubscription?
-    private let opened: ContinuousClock.Instant = .now
+    let clock: any NodeClock
+    let opened: Duration
 
     package var follows: Bool { subscription != nil }
 
@@ -19,7 +20,7 @@ package struct FeedConnection: Sendable {
         if case .token(let token) = access, try !tokens.isValid(token) {
             throw MeshError(.unauthorised, "the token has expired or was revoked")
         }
-        return try feed.nextPage(at: .now - opened)
+        return try feed.nextPage(at: clock.uptime - opened)
     }
 
     /// Waits for a change or a heartbeat. Call this only after a page that has caught up.

@@ -33,7 +33,7 @@ struct ConnectorScan: Sendable {
     }
 
     /// Blocks on the disk.
-    mutating func step(in store: StoreReader, servers: [Certificate], clock: NodeClock) {
+    mutating func step(in store: StoreReader, servers: [Certificate], clock: any NodeClock) {
         let namespaces: [String]? = Self.attempt(in: store) {
             try ConnectorRecord.namespaces(in: store)
         }

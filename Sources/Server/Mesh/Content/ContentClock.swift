@@ -17,8 +17,9 @@ struct ContentClock {
 
     /// - Parameter signed: when the oldest and the newest known release were signed, in seconds
     ///   since 1970. A clock that shows an earlier time must be wrong.
-    func time(at now: Instant, signed: ClosedRange<Int64>?) -> RolloutTime {
-        var hostSeconds = Int64(Glibc.time(nil))
+    func time(by host: any NodeClock, signed: ClosedRange<Int64>?) -> RolloutTime {
+        let now: Instant = host.now
+        var hostSeconds = Int64(host.wallMilliseconds / 1000)
         if let reading {
             let elapsed = now.since(reading.at).nanoseconds / 1_000_000
             hostSeconds = (Int64(clamping: reading.wall) &+ elapsed) / 1000

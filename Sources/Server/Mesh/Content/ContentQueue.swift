@@ -51,7 +51,7 @@ final class ContentQueue: Sendable {
     private let probeCommand: String?
     let probeOrigin: Mutex<String?> = Mutex(nil)
     private let connections: LinkTable
-    private let clock: NodeClock
+    let clock: any NodeClock
     private let queue = DispatchQueue(label: "mesh.content")
     private let worker: Mutex<ContentWorker>
     private let snapshot = Mutex(Snapshot())
@@ -65,7 +65,7 @@ final class ContentQueue: Sendable {
 
     init(
         writer: StoreWriter, settings: ContentSettings, logger: Logger, connections: LinkTable,
-        clock: NodeClock
+        clock: any NodeClock
     ) throws {
         let closed = Flag()
         self.closed = closed

@@ -48,7 +48,7 @@ package struct ContentService: Sendable {
                     store.fleetConfig.state.withCurrentGroups(certificate))
             }
             let time = worker.time
-            let wallNow = ActivityLog.nowMilliseconds
+            let wallNow = queue.clock.wallMilliseconds
             var age: Duration?
             if let (stamp, readAt) = worker.records.heartbeat {
                 // The writer's clock may be ahead, so the age is at least the time since the

@@ -46,11 +46,11 @@ struct ContentWorker {
     private var output = Output()
     private let settings: ContentSettings
     private let logger: Logger
-    private let clock: NodeClock
+    private let clock: any NodeClock
 
     init(
         server: RolloutMember, settings: ContentSettings, records: ContentRecordReader,
-        logger: Logger, clock: NodeClock,
+        logger: Logger, clock: any NodeClock,
         report: @escaping (_ operation: String, any Error) -> Void
     ) throws {
         let contentStore = try DiskContentStore(
@@ -74,7 +74,7 @@ struct ContentWorker {
 
     var now: Instant { clock.now }
 
-    var time: RolloutTime { wallClock.time(at: now, signed: rollout.signingTimes) }
+    var time: RolloutTime { wallClock.time(by: clock, signed: rollout.signingTimes) }
 
     var isBusy: Bool { !exchange.isIdle || rollout.isBusy }
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
 internal import MeshBasics
@@ -18,8 +17,6 @@ final class ActivityLog: Sendable {
     private let notices = Mutex(CircularBuffer<EventsView.Event>())
     /// Operator actions have their own buffer, so that a flapping link cannot evict them.
     private let actions = Mutex(CircularBuffer<EventsView.Event>())
-
-    static var nowMilliseconds: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
 
     /// Oldest first.
     var samples: [HistoryView.Sample] { history.withLock { Array($0) } }
@@ -61,8 +58,10 @@ final class ActivityLog: Sendable {
     }
 
     /// A logger that writes to `logger` and also records events here, whatever the log level.
-    func recording(_ logger: Logger) -> Logger {
-        Logger(label: logger.label) { _ in EventRecorder(base: logger.handler, activity: self) }
+    func recording(_ logger: Logger, clock: any NodeClock) -> Logger {
+        Logger(label: logger.label) { _ in
+            EventRecorder(base: logger.handler, activity: self, clock: clock)
+        }
     }
 }
 
@@ -76,6 +75,7 @@ extension CircularBuffer {
 private struct EventRecorder: LogHandler {
     var base: any LogHandler
     let activity: ActivityLog
+    let clock: any NodeClock
 
     var logLevel: Logger.Level {
         get { min(base.logLevel, .info) }
@@ -99,7 +99,7 @@ private struct EventRecorder: LogHandler {
         guard let code = fields.removeValue(forKey: LogCode.metadataKey) else { return }
         activity.add(
             EventsView.Event(
-                timeMs: ActivityLog.nowMilliseconds, level: event.level.rawValue, code: code,
+                timeMs: clock.wallMilliseconds, level: event.level.rawValue, code: code,
                 message: "\(event.message)", fields: fields))
     }
 }

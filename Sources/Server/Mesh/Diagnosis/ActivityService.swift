@@ -15,6 +15,7 @@ package struct ActivityService: Sendable {
     let engine: EngineHandle
     let directory: String
     let logger: Logger
+    let clock: any NodeClock
 
     package func history() -> HistoryView { HistoryView(samples: log.samples) }
 
@@ -41,7 +42,7 @@ package struct ActivityService: Sendable {
             await engine.snapshot(), store.statistics.counts, ServerReport.Disk(at: directory)
         )
         var sample = HistoryView.Sample(
-            timeMs: ActivityLog.nowMilliseconds, written: counts.written, received: counts.ingested)
+            timeMs: clock.wallMilliseconds, written: counts.written, received: counts.ingested)
         if snapshot.unsent != nil || store.fleetConfig.certificate.ticket.isCentral {
             let pending = Array((snapshot.unsent ?? [:]).values) + snapshot.missing.values
             sample.lagSeconds = (PendingRecords(sum: pending).seconds ?? 0).rounded()

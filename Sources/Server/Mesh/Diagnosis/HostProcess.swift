@@ -21,7 +21,7 @@ package final class HostProcess: Sendable {
     private static let pageBytes: Int = 28 << 10
 
     private let store: StoreReader
-    private let clock: NodeClock
+    private let clock: any NodeClock
     private let turns: SiteTurns
     private let daemon: Mutex<Host?> = Mutex(nil)
     private let logTail: Mutex<@Sendable () -> [String]> = Mutex({ [] })
@@ -30,7 +30,7 @@ package final class HostProcess: Sendable {
     private var host: Host? { daemon.withLock { $0 } }
     private var ticket: Ticket { store.fleetConfig.certificate.ticket }
 
-    init(store: StoreReader, clock: NodeClock, turns: SiteTurns) {
+    init(store: StoreReader, clock: any NodeClock, turns: SiteTurns) {
         self.store = store
         self.clock = clock
         self.turns = turns
@@ -96,9 +96,9 @@ package final class HostProcess: Sendable {
     /// Call this once the response is stored, or the next process would find the request again.
     func beginRestart() {
         daemon.withLock { $0?.isRestartRequested = true }
-        Task { [turns] in
+        Task { [turns, clock] in
             // The response should leave before the connections close.
-            try await Task.sleep(for: .seconds(1))
+            try await clock.sleep(for: .seconds(1))
             turns.requestRestart()
         }
     }

@@ -28,7 +28,7 @@ package final class InquiryResponder: Sendable {
         self.fleet = fleet
         self.process = process
         rights = RightsService(writer: writer)
-        discards = DiscardTransfer(store: writer.reader)
+        discards = DiscardTransfer(store: writer.reader, clock: fleet.sources.clock)
     }
 
     package func servePairing(by handler: PairingHandler?) { pairing.withLock { $0 = handler } }
@@ -51,7 +51,7 @@ package final class InquiryResponder: Sendable {
                     finish(inquiry, status: status)
                 }
             }
-            try? await Task.sleep(for: .milliseconds(250))
+            try? await fleet.sources.clock.sleep(for: .milliseconds(250))
         }
     }
 

@@ -17,7 +17,7 @@ package struct LogEntry: Equatable, Sendable {
         _ level: Logger.Level, code: String, message: String, fields: [String: String] = [:],
         timeMs: UInt64? = nil
     ) {
-        self.timeMs = timeMs ?? ActivityLog.nowMilliseconds
+        self.timeMs = timeMs ?? SystemClock().wallMilliseconds
         self.level = level
         self.code = code
         self.message = message

@@ -84,7 +84,7 @@ package final class ProcessLog: Sendable {
     func page(_ query: LogQuery, of node: String, bytesMax: Int) -> LogLinesView {
         let current: State = state.withLock { $0 }
         let page: (lines: [String], earlier: UInt64?) = current.ring.page(
-            query, nowMs: ActivityLog.nowMilliseconds, bytesMax: bytesMax, isJSON: isJSON)
+            query, nowMs: SystemClock().wallMilliseconds, bytesMax: bytesMax, isJSON: isJSON)
         var view: LogLinesView = LogLinesView(node: node, lines: page.lines)
         view.earlier = page.earlier
         view.notSaved = current.openingFailure ?? current.files.compactMap(\.failure).first

@@ -97,22 +97,22 @@ package final class RemoteInquiries: Sendable {
 
     func exchange(_ inquiry: Inquiry, with target: Certificate) async throws -> Reply {
         let name: String = target.ticket.fullName
-        let deadline = ContinuousClock.now + Self.timeout
+        let deadline: Duration = sources.clock.uptime + Self.timeout
         while !busyServers.withLock({ $0.insert(target.node).inserted }) {
-            guard ContinuousClock.now < deadline else {
+            guard sources.clock.uptime < deadline else {
                 throw MeshError(.busy, "another request to \(name) is in progress; try again")
             }
-            try await Task.sleep(for: Self.pollInterval)
+            try await sources.clock.sleep(for: Self.pollInterval)
         }
         defer { busyServers.withLock { _ = $0.remove(target.node) } }
         try await records.send(inquiry, to: target)
-        while ContinuousClock.now < deadline {
+        while sources.clock.uptime < deadline {
             if let response = try records.response(from: target),
                 response.number == inquiry.number
             {
                 return (response.status, response.body)
             }
-            try await Task.sleep(for: Self.pollInterval)
+            try await sources.clock.sleep(for: Self.pollInterval)
         }
         if inquiry.topic.isAction {
             // Overwrite the request with a read-only one, or it could take effect minutes later.

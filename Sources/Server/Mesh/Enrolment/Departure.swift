@@ -19,6 +19,7 @@ struct Departure: Sendable {
     let shards: ShardService
     let state: DepartureState
     let lifecycle: Lifecycle
+    let clock: any NodeClock
 
     /// Hands over and leaves. Writes are refused meanwhile, because they might never reach a peer.
     ///
@@ -52,7 +53,7 @@ struct Departure: Sendable {
         }
         state.end(hasLeft: true)
         engine.post(.leave)
-        try? await Task.sleep(for: Self.lingerTime)
+        try? await clock.sleep(for: Self.lingerTime)
         lifecycle.leave()
         return target
     }

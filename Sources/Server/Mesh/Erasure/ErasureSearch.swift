@@ -54,9 +54,9 @@ struct ErasureSearch {
         (scopes, alwaysReported) = ([scope], scope)
     }
 
-    func run() throws -> ErasurePreview {
+    func run(on clock: any NodeClock) throws -> ErasurePreview {
         var (results, unmatched) = ([ErasurePreview.Matches](), Set(keys))
-        let start = ActivityLog.nowMilliseconds
+        let start = clock.wallMilliseconds
         for scope in Set(scopes + [alwaysReported].compactMap(\.self)).sorted() {
             var matches = ErasurePreview.Matches(scope: scope.description)
             var collector = CutoffCollector(
@@ -80,7 +80,7 @@ struct ErasureSearch {
             results.append(matches)
         }
         return ErasurePreview(
-            timeMs: ActivityLog.nowMilliseconds, scopes: results,
+            timeMs: clock.wallMilliseconds, scopes: results,
             unmatched: unmatched.sorted().map(\.description))
     }
 

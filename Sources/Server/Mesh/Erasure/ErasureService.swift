@@ -22,7 +22,7 @@ package struct ErasureService: Sendable {
         guard store.fleetConfig.certificate.ticket.isCentral else {
             throw MeshError(.notGranted, "only a central server accepts erasures; connect to one")
         }
-        var preview = try ErasureSearch(selection, in: writer).run()
+        var preview = try ErasureSearch(selection, in: writer).run(on: sources.clock)
         let holders = try await ErasureHolders(sources, shards: shards)
         for index in preview.scopes.indices {
             guard let scope = Scope(preview.scopes[index].scope) else { continue }
@@ -45,7 +45,7 @@ package struct ErasureService: Sendable {
             throw MeshError(.erasureRefused, "the erasure is signed by a retired key")
         }
         // An erasure with a future time would also erase records that are not yet written.
-        guard erasure.before <= ActivityLog.nowMilliseconds else {
+        guard erasure.before <= sources.clock.wallMilliseconds else {
             throw MeshError(
                 .erasureRefused, "the erasure's time is ahead of this server's; check both clocks")
         }

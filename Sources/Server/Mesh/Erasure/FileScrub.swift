@@ -17,6 +17,7 @@ struct FileScrub {
     let directory: DataDirectory
     let index: FieldIndex
     let activityLog: ActivityLog
+    let clock: any NodeClock
 
     var outcome: ErasureReceipt.Outcome {
         if access(directory.migrationBackup, F_OK) == 0 { return .backupRemains }
@@ -49,11 +50,11 @@ struct FileScrub {
         guard let removal = storage.residueRemoval else { return }
         var step = ResidueStep.start
         while step != .finished {
-            let began = ContinuousClock.now
+            let began: Duration = clock.uptime
             let next = try removal.removeResidue(step)
             step = next ?? step
             // Pause for as long as the step took, to leave half of the disk's time to clients.
-            try await Task.sleep(for: next == nil ? Self.blockedPause : .now - began)
+            try await clock.sleep(for: next == nil ? Self.blockedPause : clock.uptime - began)
         }
     }
 }

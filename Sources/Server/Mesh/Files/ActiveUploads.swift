@@ -17,6 +17,9 @@ final class ActiveUploads: Sendable {
     private let count = Mutex<Int>(0)
     private let lockedKeys = Mutex<Set<KeyName>>([])
     private let unfinishedCopies = Mutex<Set<FileCopy>>([])
+    private let clock: any NodeClock
+
+    init(clock: any NodeClock) { self.clock = clock }
 
     func acquireSlot() throws(MeshError) {
         let isAdmitted: Bool = count.withLock { count in
@@ -33,7 +36,7 @@ final class ActiveUploads: Sendable {
 
     func lock(_ key: KeyName) async throws {
         while !lockedKeys.withLock({ $0.insert(key).inserted }) {
-            try await Task.sleep(for: Self.pollInterval)
+            try await clock.sleep(for: Self.pollInterval)
         }
     }
 

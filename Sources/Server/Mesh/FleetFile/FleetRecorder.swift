@@ -30,7 +30,7 @@ final class FleetRecorder: Sendable {
     }
 
     /// Runs until it is cancelled. Blocks on the disk.
-    func run() async {
+    func run(on clock: any NodeClock) async {
         let fleet = writer.reader.fleetConfig
         for await (receipt, seeds) in results.stream where !receipt.isEmpty {
             while !Task.isCancelled {
@@ -51,7 +51,7 @@ final class FleetRecorder: Sendable {
                     logger.log(
                         .fleetNotSaved, "Cannot save a change of groups or seeds; retrying",
                         error: error)
-                    try? await Task.sleep(for: Self.retryDelay)
+                    try? await clock.sleep(for: Self.retryDelay)
                 }
             }
         }

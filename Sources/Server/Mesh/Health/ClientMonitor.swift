@@ -32,13 +32,13 @@ package final class ClientMonitor: Sendable {
 
     private let store: StoreReader
     private let disk: DiskMonitor
-    private let clock: NodeClock
+    private let clock: any NodeClock
     private let intervalNumber: Atomic<Int> = Atomic(0)
     private let urlChecks: Atomic<Int> = Atomic(0)
     private let tally: Mutex<RequestCounts> = Mutex(RequestCounts())
     private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
 
-    init(store: StoreReader, disk: DiskMonitor, clock: NodeClock) {
+    init(store: StoreReader, disk: DiskMonitor, clock: any NodeClock) {
         self.store = store
         self.disk = disk
         self.clock = clock
@@ -99,7 +99,7 @@ package final class ClientMonitor: Sendable {
 
     /// Runs until the task is cancelled. Blocks on the disk.
     func run() async {
-        while (try? await Task.sleep(for: RequestWatch.interval)) != nil {
+        while (try? await clock.sleep(for: RequestWatch.interval)) != nil {
             let ended: RequestCounts = tally.withLock { exchange(&$0, with: RequestCounts()) }
             intervalNumber.wrappingAdd(1, ordering: .relaxed)
             let hasHostFault: Bool = isHostFailing

@@ -8,6 +8,7 @@ struct FleetSources: Sendable {
     let engine: EngineHandle
     let isDiscovering: Bool
     let listenPort: Int
+    let clock: any NodeClock
 }
 
 /// The dependencies needed to take a `HealthSnapshot`, which assesses the health of those servers.
@@ -18,6 +19,6 @@ struct HealthSources: Sendable {
     /// Why the corrupt file of local, unreplicated state could not be replaced at startup.
     let localStateFailure: StoreError?
     let dataDirectory: String
-    let clock: NodeClock
     let clients: ClientMonitor
+    var clock: any NodeClock { fleet.clock }
 }

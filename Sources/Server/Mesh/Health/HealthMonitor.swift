@@ -34,12 +34,12 @@ package struct HealthMonitor: Sendable {
     private let store: StoreReader
     private let contentService: ContentService
     private let engine: EngineHandle
-    private let clock: NodeClock
+    private let clock: any NodeClock
     private let backups: BackupLog
     private let state = HealthMonitorState()
 
     init(
-        store: StoreReader, content: ContentService, engine: EngineHandle, clock: NodeClock,
+        store: StoreReader, content: ContentService, engine: EngineHandle, clock: any NodeClock,
         backups: BackupLog
     ) {
         self.backups = backups
@@ -96,7 +96,7 @@ package struct HealthMonitor: Sendable {
     }
 
     func hasExpiredCertificate() async -> Bool {
-        guard let expiry = certificateExpiry, expiry < ActivityLog.nowMilliseconds / 1000 else {
+        guard let expiry = certificateExpiry, expiry < clock.wallMilliseconds / 1000 else {
             return false
         }
         // Confirm with the engine's health report, which corrects for a wrong clock on this host.
@@ -153,10 +153,10 @@ package struct HealthMonitor: Sendable {
     }
 
     private func waitForStall(orAfter timeout: Duration? = nil) async throws {
-        let began = ContinuousClock.now
+        let began: Duration = clock.uptime
         repeat {
-            try await Task.sleep(for: .milliseconds(250))
-            if let timeout, ContinuousClock.now - began >= timeout { return }
+            try await clock.sleep(for: .milliseconds(250))
+            if let timeout, clock.uptime - began >= timeout { return }
         } while await !reports(.diskStalled)
     }
 

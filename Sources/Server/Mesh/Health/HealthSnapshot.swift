@@ -69,7 +69,7 @@ struct HealthSnapshot: Sendable {
     ) -> HealthFacts {
         let (store, snapshot) = (sources.fleet.store, fleet.engineState)
         let certificate: Certificate = store.fleetConfig.certificate
-        let nowMs = ActivityLog.nowMilliseconds
+        let nowMs = sources.clock.wallMilliseconds
         var facts = HealthFacts(thisServer: fleet.thisServer)
         (facts.now, facts.wallSeconds) = (snapshot.at, nowMs / 1000)
         if store.revoked.contains(certificate) {

@@ -17,7 +17,7 @@ struct IssueReporter: Sendable {
         while !Task.isCancelled {
             sources.fleet.engine.post(.maintenance(.issues(await issues())))
             sources.monitor.record(unready: await readiness.unreadyReason())
-            try? await Task.sleep(for: Self.interval, tolerance: .seconds(1))
+            try? await sources.clock.sleep(for: Self.interval, tolerance: .seconds(1))
         }
     }
 

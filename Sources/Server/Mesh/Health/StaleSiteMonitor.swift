@@ -27,7 +27,7 @@ package final class StaleSiteMonitor: Sendable {
 
     private struct State {
         var sites: SitesByName = [:]
-        var assessedAt: ContinuousClock.Instant = .now
+        var assessedAt: Duration = .zero
         var lifetime: Duration = .zero
         var renewal: Task<SitesByName, Never>?
     }
@@ -44,7 +44,7 @@ package final class StaleSiteMonitor: Sendable {
     /// Like `current()`, but nil if that would have to wait.
     package func cached() -> SitesByName? {
         state.withLock { state in
-            let age: Duration = .now - state.assessedAt
+            let age: Duration = sources.clock.uptime - state.assessedAt
             if age >= state.lifetime / 2 { _ = renewal(&state) }
             return age < state.lifetime ? state.sites : nil
         }
@@ -84,9 +84,9 @@ package final class StaleSiteMonitor: Sendable {
     }
 
     private func renew() async -> SitesByName {
-        let began: ContinuousClock.Instant = .now
+        let began: Duration = sources.clock.uptime
         let sites: SitesByName = await assess()
-        let earned: Duration = (.now - began) * Self.reuseFactor
+        let earned: Duration = (sources.clock.uptime - began) * Self.reuseFactor
         let lifetime: Duration = min(
             max(earned, Self.lifetimes.lowerBound), Self.lifetimes.upperBound)
         state.withLock { $0 = State(sites: sites, assessedAt: began, lifetime: lifetime) }

@@ -6,15 +6,15 @@ internal import MeshCore
 struct DatagramLimiter {
     private let perSecond: Double
     private var tokens: Double
-    private var last = ContinuousClock.now
+    private var last = Instant(nanoseconds: 0)
 
     init(perSecond: Double) {
         self.perSecond = perSecond
         tokens = perSecond
     }
 
-    mutating func take(at now: ContinuousClock.Instant) -> Bool {
-        tokens = min(perSecond, tokens + (now - last).seconds * perSecond)
+    mutating func take(at now: Instant) -> Bool {
+        tokens = min(perSecond, tokens + now.since(last).seconds * perSecond)
         last = now
         guard tokens >= 1 else { return false }
         tokens -= 1

@@ -24,12 +24,12 @@ final class Discovery: Sendable {
     private let configuration: MeshConfiguration
     private let engine: EngineHandle
     private let counters: NodeCounters
-    private let clock: NodeClock
+    private let clock: any NodeClock
 
     init(
         identity: DataDirectory.Identity, incarnation: Incarnation,
         configuration: MeshConfiguration, engine: EngineHandle, counters: NodeCounters,
-        clock: NodeClock
+        clock: any NodeClock
     ) {
         (self.identity, self.incarnation, self.engine) = (identity, incarnation, engine)
         (self.configuration, self.counters, self.clock) = (configuration, counters, clock)
@@ -86,15 +86,15 @@ final class Discovery: Sendable {
             of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let monitor = await InterfaceMonitor.watch(group: group) { changed.yield() }
         await withTaskGroup(of: Void.self) { tasks in
-            tasks.addTask {
+            tasks.addTask { [clock] in
                 while !Task.isCancelled {
                     changed.yield()
-                    try? await Task.sleep(for: .seconds(monitor?.isActive == true ? 60 : 10))
+                    try? await clock.sleep(for: .seconds(monitor?.isActive == true ? 60 : 10))
                 }
             }
             var known: Set<String> = []
             for await _ in changes {
-                try? await Task.sleep(for: Self.settlingTime)
+                try? await clock.sleep(for: Self.settlingTime)
                 await refresh(beacons, known: &known)
             }
         }
@@ -117,7 +117,7 @@ final class Discovery: Sendable {
     }
 
     private func verify(_ arrival: BeaconPort.Arrival) throws(BeaconRefusal) {
-        guard limiter.withLock({ $0.take(at: ContinuousClock.now) }) else { throw .overBudget }
+        guard limiter.withLock({ $0.take(at: clock.now) }) else { throw .overBudget }
         let beacon = try Beacon(decoding: arrival.bytes, mesh: identity.root.meshID) {
             identity.secrets[$0]?.beaconKey
         }

@@ -27,7 +27,7 @@ struct NodeNetwork: Sendable {
     init(
         _ linkPort: LinkPort, links: LinkHandler, discovery: Discovery,
         configuration: MeshConfiguration, engine: EngineHandle, counters: NodeCounters,
-        group: MultiThreadedEventLoopGroup
+        group: MultiThreadedEventLoopGroup, clock: any NodeClock
     ) async throws {
         (self.linkPort, self.links, self.discovery) = (linkPort, links, discovery)
         (self.group, events) = (group, counters)
@@ -37,7 +37,7 @@ struct NodeNetwork: Sendable {
             guard let sender = HostPort.host(source) else {
                 return counters.count(.datagramBadSource)
             }
-            guard limiter.withLock({ $0.take(at: ContinuousClock.now) }) else {
+            guard limiter.withLock({ $0.take(at: clock.now) }) else {
                 return counters.count(.datagramOverBudget)
             }
             engine.post(.datagram(datagram, from: sender))

@@ -12,7 +12,7 @@ internal import Synchronization
 package final class ServiceAdvertiser: Sendable {
     private let own: Certificate
     private let interfaces: [String]?
-    private let clock: NodeClock
+    private let clock: any NodeClock
     /// The node's own loop stops first on a reload, and closing a port on it would then hang.
     private let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
     /// By interface, because each may announce only its own addresses (RFC 6762, §6.2).
@@ -26,7 +26,7 @@ package final class ServiceAdvertiser: Sendable {
         ServiceResponder.host(of: server.node)
     }
 
-    init(own: Certificate, interfaces: [String]?, clock: NodeClock) {
+    init(own: Certificate, interfaces: [String]?, clock: any NodeClock) {
         (self.own, self.interfaces, self.clock) = (own, interfaces, clock)
     }
 
@@ -119,7 +119,7 @@ package final class ServiceAdvertiser: Sendable {
             case .multicast(let bytes, let delay):
                 loop.scheduleTask(in: .nanoseconds(delay.nanoseconds)) { multicast(bytes) }
             case .reply(let bytes):
-                if let requester, limiter.withLock({ $0.take(at: ContinuousClock.now) }) {
+                if let requester, limiter.withLock({ $0.take(at: clock.now) }) {
                     port.send(bytes, to: requester)
                 }
             }

@@ -32,26 +32,27 @@ struct SharedAddress {
     private var records: SiteAddresses { SiteAddresses(writer: writer) }
     private let engine: EngineHandle
     private let readiness: ReadinessCheck
-    private let clock: NodeClock
+    private let clock: any NodeClock
     private let logger: Logger
     private let address: IPAddress
     private let text: String
     private var election: SharedAddressElection
     private var assigned: InterfaceAddress?
     private var polls = 0
-    private var barredUntil = ContinuousClock.now + settlingTime
+    private var barredUntil: Duration
     /// When each server that is alive was first seen without a link to this one.
-    private var unlinkedSince: [NodeID: ContinuousClock.Instant] = [:]
+    private var unlinkedSince: [NodeID: Duration] = [:]
     private var lastFailure: String?
 
     init?(
         _ text: String, writer: StoreWriter, engine: EngineHandle, readiness: ReadinessCheck,
-        clock: NodeClock, logger: Logger
+        clock: any NodeClock, logger: Logger
     ) {
         guard let address = IPAddress(text) else { return nil }
         (self.address, self.text, self.writer, self.engine) = (address, text, writer, engine)
         (self.readiness, self.clock, self.logger) = (readiness, clock, logger)
         election = SharedAddressElection(of: writer.reader.fleetConfig.certificate.node)
+        barredUntil = clock.uptime + Self.settlingTime
     }
 
     /// Takes part in the election until the task is cancelled.
@@ -68,7 +69,7 @@ struct SharedAddress {
                 await store.attempt("claim the shared address") { try await records.claim(text) }
             case .release: release()
             }
-            try? await Task.sleep(for: Self.pollInterval)
+            try? await clock.sleep(for: Self.pollInterval)
         }
         release()
     }
@@ -78,7 +79,7 @@ struct SharedAddress {
         let holder =
             store.attempt("read the holder of the shared address") { try records.holder(of: text) }
             ?? nil
-        let isBarred = ContinuousClock.now < barredUntil
+        let isBarred = clock.uptime < barredUntil
         if holder == own {
             return SharedAddressElection.View(
                 holder: own, reachable: [own], isReady: true, isIneligible: isBarred)
@@ -101,7 +102,7 @@ struct SharedAddress {
     /// The live neighbours. One that has lost its link is left out for `settlingTime`, because it
     /// may have been killed, which the failure detector notices only later.
     private mutating func present(_ neighbours: Neighbours) -> Set<NodeID> {
-        let now = ContinuousClock.now
+        let now = clock.uptime
         unlinkedSince = unlinkedSince.filter { neighbours.alive.contains($0.key) }
         for node in neighbours.linked { unlinkedSince[node] = nil }
         for node in neighbours.alive.subtracting(neighbours.linked) {
@@ -136,7 +137,7 @@ struct SharedAddress {
     }
 
     private mutating func cannotHold(_ reason: String) -> Bool {
-        (assigned, barredUntil) = (nil, .now + Self.failureBackoff)
+        (assigned, barredUntil) = (nil, clock.uptime + Self.failureBackoff)
         if lastFailure != reason { logger.log(.addressFailed, "site.address: \(text): \(reason)") }
         lastFailure = reason
         return false

@@ -15,7 +15,7 @@ struct EngineLoop {
     let content: ContentQueue
     let shards: ShardService
     let counters: NodeCounters
-    let clock: NodeClock
+    let clock: any NodeClock
 
     /// The state that only the event loop touches.
     private final class Session {

@@ -15,13 +15,13 @@ final class Lifecycle: Sendable {
 
     private static let minimumUptime: Duration = .seconds(60)
 
-    private let clock: NodeClock
+    private let clock: any NodeClock
     private let restart = Mutex<Urgency?>(nil)
     private let launch: Mutex<SettingsLaunch> = Mutex(SettingsLaunch())
     private let hasLeft = Atomic<Bool>(false)
     private let firstFailure = Mutex<(any Error)?>(nil)
 
-    init(clock: NodeClock) { self.clock = clock }
+    init(clock: any NodeClock) { self.clock = clock }
 
     var failure: (any Error)? { firstFailure.withLock { $0 } }
 

@@ -13,13 +13,13 @@ struct LoopScheduler: RuntimeScheduler, JobScheduler {
     /// commits wake it at once, so that their memory is freed.
     private static let lazyBytesMax: Int = 64 << 10
 
-    private let clock: NodeClock
+    private let clock: any NodeClock
     private let engine: EngineHandle
     private let links: LinkTable
     private let loop: any EventLoop
     private let storeQueue = DispatchQueue(label: "mesh.lane")
 
-    init(clock: NodeClock, engine: EngineHandle, links: LinkTable, loop: any EventLoop) {
+    init(clock: any NodeClock, engine: EngineHandle, links: LinkTable, loop: any EventLoop) {
         (self.clock, self.engine, self.links, self.loop) = (clock, engine, links, loop)
     }
 
@@ -45,7 +45,7 @@ struct LoopScheduler: RuntimeScheduler, JobScheduler {
         -> RuntimeScheduler.Cancellation
     {
         guard let interval else {
-            let timer = loop.scheduleTask(in: TimeAmount(delay)) { [engine] in engine.post(input) }
+            let timer = clock.schedule(after: delay, on: loop) { [engine] in engine.post(input) }
             return { timer.cancel() }
         }
         let timer = loop.scheduleRepeatedTask(
@@ -58,10 +58,10 @@ struct LoopScheduler: RuntimeScheduler, JobScheduler {
         if mayBlock { storeQueue.async(execute: work) } else { work() }
     }
 
-    /// Unlike `Task.sleep`, this works under libfaketime, which tests use.
+    /// Unlike `SystemClock.sleep`, this works under libfaketime, which tests use.
     func sleep(for delay: Duration) async {
         let (ended, end) = AsyncStream.makeStream(of: Void.self)
-        let timer = loop.scheduleTask(in: TimeAmount(delay)) { end.finish() }
+        let timer = clock.schedule(after: delay, on: loop) { end.finish() }
         for await _ in ended {}
         if Task.isCancelled { timer.cancel() }
     }

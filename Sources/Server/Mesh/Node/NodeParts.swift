@@ -12,7 +12,7 @@ internal import NIOPosix
 final class NodeParts: Sendable {
     let configuration: MeshConfiguration
     let logger: Logger
-    let clock = NodeClock()
+    let clock: any NodeClock
     let counters = NodeCounters()
     let engine = EngineHandle()
     let connections = LinkTable()
@@ -20,7 +20,7 @@ final class NodeParts: Sendable {
     let activityLog = ActivityLog()
     let departureState = DepartureState()
     let files = FileWriteQueue()
-    let uploads = ActiveUploads()
+    let uploads: ActiveUploads
     let storage: any NodeStorage
     let group: MultiThreadedEventLoopGroup
     let scheduler: LoopScheduler
@@ -44,11 +44,13 @@ final class NodeParts: Sendable {
 
     init(
         _ configuration: MeshConfiguration, backend: some StorageBackend, key: UnlockedKey?,
-        logger base: Logger
+        logger base: Logger, clock: any NodeClock
     ) throws {
         self.configuration = configuration
-        logger = activityLog.recording(base)
-        storage = try backend.open(configuration, key: key, logger: logger)
+        self.clock = clock
+        uploads = ActiveUploads(clock: clock)
+        logger = activityLog.recording(base, clock: clock)
+        storage = try backend.open(configuration, key: key, logger: logger, clock: clock)
         let (store, directory) = (storage.store, configuration.dataDirectory)
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         scheduler = LoopScheduler(
@@ -60,18 +62,17 @@ final class NodeParts: Sendable {
         identity = IdentityUpdater(
             directory: configuration.directory, storage: storage, store: store.reader, files: files,
             lifecycle: lifecycle, counters: counters, logger: logger)
-        disk = DiskMonitor(writer: store.writer, directory: configuration.directory, logger: logger)
-        {
-            [engine] in engine.post(.hostState($0))
-        }
+        disk = DiskMonitor(
+            writer: store.writer, directory: configuration.directory, logger: logger, clock: clock
+        ) { [engine] in engine.post(.hostState($0)) }
         clients = ClientMonitor(store: store.reader, disk: disk, clock: clock)
         content = try ContentQueue(
             writer: store.writer, settings: configuration.content, logger: logger,
             connections: connections, clock: clock)
-        queryEngine = QueryEngine(store.reader, directory: directory, hub: changeHub)
+        queryEngine = QueryEngine(store.reader, directory: directory, hub: changeHub, clock: clock)
         sources = FleetSources(
             store: store.reader, engine: engine, isDiscovering: configuration.discovery,
-            listenPort: configuration.listenPort)
+            listenPort: configuration.listenPort, clock: clock)
         engine.post(.maintenance(.issuesPending))
         let health = HealthMonitor(
             store: store.reader, content: ContentService(queue: content), engine: engine,
@@ -88,7 +89,6 @@ final class NodeParts: Sendable {
             sources: HealthSources(
                 fleet: sources, monitor: health, recovery: storage.recoveryStatus,
                 localStateFailure: storage.localStateFailure, dataDirectory: directory,
-                clock: clock,
                 clients: clients),
             readiness: readiness, process: process)
         inquiries = RemoteInquiries(
@@ -100,6 +100,6 @@ final class NodeParts: Sendable {
                 store: store.reader, engine: engine, departure: departureState))
         activity = ActivityService(
             log: activityLog, store: store.reader, engine: engine, directory: directory,
-            logger: logger)
+            logger: logger, clock: clock)
     }
 }

@@ -123,7 +123,7 @@ struct NodeRunner: Sendable {
             parts.lifecycle.fail(error)
             parts.engine.close()
         }
-        observers.operationFailed = { failures.record($0, $1) }
+        observers.operationFailed = { failures.record($0, $1, at: parts.clock.uptime) }
         observers.mayWait = { MultiThreadedEventLoopGroup.currentEventLoop == nil }
         return observers
     }
@@ -149,7 +149,7 @@ struct NodeRunner: Sendable {
             })
         return try await NodeNetwork(
             port, links: links, discovery: discovery, configuration: configuration,
-            engine: parts.engine, counters: parts.counters, group: parts.group)
+            engine: parts.engine, counters: parts.counters, group: parts.group, clock: parts.clock)
     }
 
     private func startEngine(
@@ -183,13 +183,13 @@ struct NodeRunner: Sendable {
     }
 
     private func addBackgroundTasks(to tasks: inout TaskGroup<Void>) {
-        let (engine, index) = (parts.engine, parts.queryEngine.index)
+        let (engine, index, live) = (parts.engine, parts.queryEngine.index, parts.queryEngine.live)
         let housekeeper = Housekeeper(
             store: store.reader, directory: configuration.dataDirectory, disk: parts.disk,
-            activity: parts.activity)
+            activity: parts.activity, clock: parts.clock)
         let files = FileScrub(
             storage: parts.storage, store: parts.store.reader, directory: configuration.directory,
-            index: index, activityLog: parts.activityLog)
+            index: index, activityLog: parts.activityLog, clock: parts.clock)
         let removal = RemovalJobs(
             scheduler: parts.scheduler, writer: store.writer, index: index, engine: engine,
             clock: parts.clock, logger: logger)
@@ -198,7 +198,7 @@ struct NodeRunner: Sendable {
             grace: configuration.fileGrace)
         let readers: ReaderPool = store.reader.readers
         tasks.addTask(executorPreference: readers) { await collector.run(on: parts.scheduler) }
-        tasks.addTask(executorPreference: readers) { await parts.queryEngine.live.update(index) }
+        tasks.addTask(executorPreference: readers) { await live.update(index, on: parts.clock) }
         tasks.addTask { await index.updates.run() }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
         tasks.addTask(executorPreference: readers) { await parts.clients.run() }
@@ -206,7 +206,7 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) { await removal.runErasures(scrubbing: files) }
         tasks.addTask(executorPreference: readers) { await removal.runExpiry() }
         tasks.addTask(executorPreference: readers) { await storageMonitor.run(on: parts.scheduler) }
-        tasks.addTask(executorPreference: readers) { await fleetRecorder.run() }
+        tasks.addTask(executorPreference: readers) { await fleetRecorder.run(on: parts.clock) }
         tasks.addTask(executorPreference: readers) {
             await parts.inquiries.responder.respond(to: parts.changeHub)
         }
@@ -217,7 +217,7 @@ struct NodeRunner: Sendable {
             let monitor = LeaseMonitor(
                 lease: lease, store: store.reader, connections: parts.connections, engine: engine,
                 lifecycle: parts.lifecycle, logger: logger)
-            tasks.addTask { await monitor.run() }
+            tasks.addTask { await monitor.run(on: parts.clock) }
         }
         let shared: SharedAddress? = configuration.siteAddress.flatMap {
             SharedAddress(

@@ -15,7 +15,7 @@ struct ReadinessCheck: Sendable {
     let disk: DiskMonitor
     let health: HealthMonitor
     let engine: EngineHandle
-    let clock: NodeClock
+    let clock: any NodeClock
 
     /// Why applications should use another server; nil if this one is ready.
     func unreadyReason() async -> String? {

@@ -11,17 +11,16 @@ final class StoreFailureLog: Sendable {
     private let counters: NodeCounters
     private let logger: Logger
     /// The keys are string literals, so this cannot grow without bound.
-    private let lastLogged = Mutex<[String: ContinuousClock.Instant]>([:])
+    private let lastLogged = Mutex<[String: Duration]>([:])
 
     init(counters: NodeCounters, logger: Logger) {
         (self.counters, self.logger) = (counters, logger)
     }
 
-    func record(_ operation: String, _ error: any Error) {
+    func record(_ operation: String, _ error: any Error, at now: Duration) {
         // A node that stops or leaves refuses its own remaining work.
         if error is CancellationError || error as? StoreError == .closed { return }
         counters.count(.storeOperationFailed)
-        let now: ContinuousClock.Instant = .now
         let isDue: Bool = lastLogged.withLock { last in
             if let time = last[operation], now - time < Self.interval { return false }
             last[operation] = now

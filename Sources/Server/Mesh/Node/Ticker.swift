@@ -5,9 +5,9 @@ internal import NIOCore
 
 /// Drives every periodic timer of a node from the event loop, whose wake-ups cost least.
 struct Ticker: Sendable {
-    private static let interval: TimeAmount = .milliseconds(200)
+    private static let interval: Duration = .milliseconds(200)
     /// Servers that start together find each other sooner with a shorter interval.
-    private static let startup: (interval: TimeAmount, period: Duration) = (
+    private static let startup: (interval: Duration, period: Duration) = (
         .milliseconds(50), .seconds(2)
     )
     /// `publishMembership` also wakes the content worker, so it runs less often while that is idle.
@@ -19,7 +19,7 @@ struct Ticker: Sendable {
     let disk: DiskMonitor
     let content: ContentQueue
     let changes: ChangeHub
-    let clock: NodeClock
+    let clock: any NodeClock
 
     /// Returns when the node has to stop, or the task is cancelled.
     func run(on loop: any EventLoop) async {
@@ -31,13 +31,13 @@ struct Ticker: Sendable {
     private func tick(on loop: any EventLoop, idleTicks: Int, end: AsyncStream<Void>.Continuation) {
         if lifecycle.shouldStop { return end.finish() }
         if disk.tick(at: clock.now) { lifecycle.requestRestartWithoutWaiting() }
-        guard runtime.tick(wall: ActivityLog.nowMilliseconds) else { return end.finish() }
+        guard runtime.tick(wall: clock.wallMilliseconds) else { return end.finish() }
         let idleTicks: Int = content.isBusy ? 0 : idleTicks % Self.ticksPerIdleUpdate
         if idleTicks == 0 { engine.publishMembership() }
         let uptime: Duration = clock.uptime
         changes.wakeForHeartbeat(at: Int(uptime.components.seconds))
-        loop.scheduleTask(in: uptime < Self.startup.period ? Self.startup.interval : Self.interval)
-        {
+        let delay: Duration = uptime < Self.startup.period ? Self.startup.interval : Self.interval
+        clock.schedule(after: delay, on: loop) {
             tick(on: loop, idleTicks: idleTicks + 1, end: end)
         }
     }

@@ -10,9 +10,9 @@ extension QueryEngine {
     func inTurn<Value>(of access: Access, _ run: () async throws -> Value) async throws -> Value {
         guard access.isGuest else { return try await run() }
         // A request stays queued after its client has left, so only this deadline ends a backlog.
-        let deadline: ContinuousClock.Instant = .now + .seconds(3)
+        let deadline: Duration = clock.uptime + .seconds(3)
         return try await guestTurn.withPermit {
-            guard ContinuousClock.now < deadline else {
+            guard clock.uptime < deadline else {
                 throw MeshError(.busy, "the queries of other guests took too long; try again")
             }
             return try await run()

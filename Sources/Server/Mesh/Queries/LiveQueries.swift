@@ -100,21 +100,23 @@ final class LiveQueries: IndexObserver {
     }
 
     /// Keeps the observed namespaces current, each at its own pace, until the task is cancelled.
-    func update(_ index: FieldIndex) async {
+    func update(_ index: FieldIndex, on clock: any NodeClock) async {
         await withDiscardingTaskGroup { tasks in
             for await namespace in updates.stream {
-                tasks.addTask { await self.update(namespace, with: index.updates) }
+                tasks.addTask { await self.update(namespace, with: index.updates, on: clock) }
             }
         }
     }
 
-    private func update(_ namespace: String, with index: IndexUpdates) async {
+    private func update(_ namespace: String, with index: IndexUpdates, on clock: any NodeClock)
+        async
+    {
         while !Task.isCancelled, takeWrite(in: namespace) {
             let wakesBefore: Int = wakeCount.load(ordering: .relaxed)
             // A persistent error recurs in each subscriber's own query, and ends its stream.
             do { try await index.catchUp(namespace) } catch { indexReplaced(namespace) }
             if wakeCount.load(ordering: .relaxed) == wakesBefore {
-                try? await Task.sleep(for: Self.pause)
+                try? await clock.sleep(for: Self.pause)
             }
         }
     }

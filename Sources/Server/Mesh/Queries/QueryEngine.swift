@@ -8,9 +8,11 @@ final class QueryEngine: Sendable {
     let index: FieldIndex
     let live: LiveQueries
     let spoolSpace: SpoolSpace
+    let clock: any NodeClock
     let guestTurn: AsyncSemaphore = AsyncSemaphore(permits: 1)
 
-    init(_ store: StoreReader, directory: String, hub: ChangeHub) {
+    init(_ store: StoreReader, directory: String, hub: ChangeHub, clock: any NodeClock) {
+        self.clock = clock
         live = LiveQueries(hub: hub)
         // The index holds values in the clear, so with encrypted records it stays in memory.
         let isOnDisk: Bool = store.cipher == nil && store.suspension == nil

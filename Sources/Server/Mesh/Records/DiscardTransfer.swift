@@ -22,10 +22,14 @@ final class DiscardTransfer: Sendable {
     }
 
     private let store: StoreReader
+    private let clock: any NodeClock
     /// The export in progress, with the subject of the inquiry that continues it.
     private let current: Mutex<(subject: String, rest: DiscardExport)?> = Mutex(nil)
 
-    init(store: StoreReader) { self.store = store }
+    init(store: StoreReader, clock: any NodeClock) {
+        self.store = store
+        self.clock = clock
+    }
 
     /// Serves one chunk. The request's subject is `INDEX PUBLIC_KEY INCIDENT NAMESPACE`.
     func chunk(for subject: String) throws -> Chunk {
@@ -45,7 +49,7 @@ final class DiscardTransfer: Sendable {
         let next: String = (["\(index &+ 1)"] + words.dropFirst()).joined(separator: " ")
         current.withLock { $0 = bytes.isEmpty ? nil : (next, export) }
         Task { [self] in
-            try await Task.sleep(for: .seconds(60))
+            try await clock.sleep(for: .seconds(60))
             current.withLock { if $0?.subject == next { $0 = nil } }
         }
         return Chunk(key: Data(key.publicKey.array), box: Data(cipher.encrypt(bytes)))

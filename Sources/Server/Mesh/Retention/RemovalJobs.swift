@@ -24,7 +24,7 @@ struct RemovalJobs: Sendable {
     private var store: StoreReader { writer.reader }
     let index: FieldIndex
     let engine: EngineHandle
-    let clock: NodeClock
+    let clock: any NodeClock
     let logger: Logger
 
     func runExpiry() async {
@@ -102,7 +102,7 @@ struct RemovalJobs: Sendable {
             guard job.begin(outcome: files.outcome) else { return }
             while let step = try job.nextStep(pause: { try Task.checkCancellation() }) {
                 switch step {
-                case .awaitConsumers(let period): try await Task.sleep(for: period)
+                case .awaitConsumers(let period): try await clock.sleep(for: period)
                 case .updateIndex: updateIndex()
                 case .scrubFiles(let batch): try await files.run(for: batch)
                 case .announce(let scopes):

@@ -72,8 +72,8 @@ struct SettingsAgent: Sendable {
 
     /// Runs until the task is cancelled. Blocks on the disk.
     mutating func run() async {
-        let (receipts, hub) = (receipts, hub)
-        await receipts.follow(hub, step: { await step() })
+        let (receipts, hub, clock) = (receipts, hub, sources.clock)
+        await receipts.follow(hub, on: clock, step: { await step() })
     }
 
     /// Returns whether another step is due soon.

@@ -28,13 +28,13 @@ package final class SiteTurns: Sendable {
     private let engine: EngineHandle
     private let readiness: ReadinessCheck
     private let lifecycle: Lifecycle
-    private let clock: NodeClock
+    private let clock: any NodeClock
     private let state: Mutex<State> = Mutex(State())
     private var store: StoreReader { records.writer.reader }
 
     init(
         writer: StoreWriter, engine: EngineHandle, readiness: ReadinessCheck, lifecycle: Lifecycle,
-        clock: NodeClock
+        clock: any NodeClock
     ) {
         records = StatusRecords(writer: writer, prefix: "turn/", empty: TurnRecord())
         self.engine = engine
@@ -73,7 +73,7 @@ package final class SiteTurns: Sendable {
     /// Runs until the task is cancelled. Blocks on the disk.
     func run(_ hub: ChangeHub) async {
         var queue: TurnQueue?
-        await records.follow(hub) { subscription in
+        await records.follow(hub, on: clock) { subscription in
             state.withLock { $0.subscription = subscription }
         } step: {
             guard store.suspension == nil else { return false }

@@ -53,8 +53,8 @@ struct StatusRecords<Value: Codable & Equatable & Sendable>: Sendable {
     ///
     /// - Parameter step: returns whether it must be called again soon.
     func follow(
-        _ hub: ChangeHub, subscribed: (ChangeSubscription) -> Void = { _ in },
-        step: () async -> Bool
+        _ hub: ChangeHub, on clock: any NodeClock,
+        subscribed: (ChangeSubscription) -> Void = { _ in }, step: () async -> Bool
     ) async {
         let interest: ChangeInterest = .records(
             namespaces: [scope.namespace], sites: [store.site], prefix: Array(prefix.utf8))
@@ -66,7 +66,7 @@ struct StatusRecords<Value: Codable & Equatable & Sendable>: Sendable {
         subscription.wake()
         for await _ in subscription.wakeups {
             if await step() { subscription.wake() }
-            do { try await Task.sleep(for: .milliseconds(250)) } catch { return }
+            do { try await clock.sleep(for: .milliseconds(250)) } catch { return }
         }
     }
 

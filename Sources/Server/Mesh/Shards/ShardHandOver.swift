@@ -21,6 +21,7 @@ struct ShardHandOver {
     private var store: StoreReader { writer.reader }
     let engine: EngineHandle
     let service: ShardService
+    private var clock: any NodeClock { service.sources.clock }
 
     /// - Returns: the names of the shards that took over.
     func run() async throws -> [String] {
@@ -61,7 +62,7 @@ struct ShardHandOver {
     private func awaitReplication(_ candidates: [ShardMap.Shard]) async throws
         -> [ShardMap.Shard]
     {
-        let deadline = ContinuousClock.now + Self.timeout
+        let deadline: Duration = clock.uptime + Self.timeout
         var pending = try ScopeFrontiers.all(in: store)
         while true {
             let results = await service.each(of: Set(candidates.map(\.site))) { [pending] site in
@@ -73,8 +74,8 @@ struct ShardHandOver {
             if pending.isEmpty, covers(reached) {
                 return reached.filter { $0.range.slots.overlaps(range.slots) }
             }
-            guard ContinuousClock.now < deadline else { throw Self.failure(pending, results) }
-            try await Task.sleep(for: Self.retryDelay)
+            guard clock.uptime < deadline else { throw Self.failure(pending, results) }
+            try await clock.sleep(for: Self.retryDelay)
             // Stop waiting for records that compaction or a revocation has since removed here.
             let current = Dictionary(
                 uniqueKeysWithValues: try ScopeFrontiers.all(in: store).map {

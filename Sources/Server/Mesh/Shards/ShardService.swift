@@ -111,7 +111,7 @@ package struct ShardService: Sendable {
             for shard in shards {
                 group.addTask {
                     do {
-                        let value = try await Self.withTimeout(timeout ?? Self.replyTimeout) {
+                        let value = try await withTimeout(timeout ?? Self.replyTimeout) {
                             try await ask(shard)
                         }
                         return (shard, .success(value))
@@ -123,13 +123,13 @@ package struct ShardService: Sendable {
     }
 
     /// Cancels `work` after the timeout. Local work that cannot be cancelled still succeeds.
-    private static func withTimeout<Value: Sendable>(
+    private func withTimeout<Value: Sendable>(
         _ timeout: Duration, _ work: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         try await withThrowingTaskGroup(of: Value?.self) { group in
             group.addTask { try await work() }
             group.addTask {
-                try? await Task.sleep(for: timeout); return nil
+                try? await sources.clock.sleep(for: timeout); return nil
             }
             defer { group.cancelAll() }
             if let value = try await group.next() ?? nil { return value }

@@ -48,7 +48,7 @@ final class DiskMonitor: Sendable {
     /// Extra threads during a stall, enough for all admitted requests and background tasks.
     private static let spareReaders: Int = 32
 
-    let waiters = DiskWaiters()
+    let waiters: DiskWaiters
     private let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     /// Nil if the records are in a database server, whose lease shows whether it works.
@@ -60,10 +60,11 @@ final class DiskMonitor: Sendable {
 
     /// - Parameter post: passes a new state to the engine, without blocking.
     init(
-        writer: StoreWriter, directory: DataDirectory, logger: Logger,
+        writer: StoreWriter, directory: DataDirectory, logger: Logger, clock: any NodeClock,
         post: @escaping @Sendable (HostState) -> Void
     ) {
         (self.writer, self.logger, self.post) = (writer, logger, post)
+        waiters = DiskWaiters(clock: clock)
         probe = writer.reader.leasedStore == nil ? DiskProbe(directory) : nil
         var initial = State(refusal: writer.reader.suspension)
         if let refusal = initial.refusal {

@@ -24,7 +24,7 @@ package final class DiskWaiters: Sendable {
 
     private struct Waiter {
         let kind: Kind
-        var deadline: ContinuousClock.Instant?
+        var deadline: Duration?
         let cancel: @Sendable (MeshError) -> Void
     }
 
@@ -37,6 +37,9 @@ package final class DiskWaiters: Sendable {
     }
 
     private let state = Mutex(State())
+    private let clock: any NodeClock
+
+    init(clock: any NodeClock) { self.clock = clock }
 
     /// Registers a request. Call `leave` when its work has ended, even if it was cancelled.
     ///
@@ -52,7 +55,7 @@ package final class DiskWaiters: Sendable {
                     return .failure(stall)
                 }
                 state.attempts[kind, default: 0] += 1
-                waiter.deadline = .now + kind.timeout
+                waiter.deadline = clock.uptime + kind.timeout
             }
             state.lastNumber += 1
             let handle = RequestHandle(
@@ -88,9 +91,9 @@ package final class DiskWaiters: Sendable {
         let overdue: [Waiter] = state.withLock { state in
             state.stall = stall
             guard stall != nil else { return [] }
-            let now: ContinuousClock.Instant = .now
+            let now: Duration = clock.uptime
             return Array(state.waiters).compactMap { handle, waiter in
-                let deadline: ContinuousClock.Instant =
+                let deadline: Duration =
                     waiter.deadline ?? (waiter.kind == .data ? now : now + waiter.kind.timeout)
                 state.waiters[handle]?.deadline = deadline
                 return deadline <= now ? state.waiters.removeValue(forKey: handle) : nil

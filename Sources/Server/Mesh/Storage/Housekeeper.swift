@@ -20,30 +20,31 @@ struct Housekeeper: Sendable {
     let directory: String
     let disk: DiskMonitor
     let activity: ActivityService
+    let clock: any NodeClock
 
     /// Runs until the task is cancelled. A scrub resumes where the last process stopped.
     func run() async {
         var cursor: ScrubCursor = store.scrubber.savedCursor
-        var saved: (cursor: ScrubCursor, at: ContinuousClock.Instant) = (cursor, .now)
+        var saved: (cursor: ScrubCursor, at: Duration) = (cursor, clock.uptime)
         func saveCursor() {
             guard cursor != saved.cursor, store.suspension == nil else { return }
             store.scrubber.save(cursor)
-            saved = (cursor, .now)
+            saved = (cursor, clock.uptime)
         }
         defer { saveCursor() }
-        var scrubDue: ContinuousClock.Instant = .now
+        var scrubDue: Duration = clock.uptime
         var memory = MemoryRelease(transactions: store.transactionCount)
         while !Task.isCancelled {
             disk.report(space: ServerReport.Disk(at: directory))
             await activity.sample()
-            try? await Task.sleep(for: Self.interval, tolerance: .seconds(2))
+            try? await clock.sleep(for: Self.interval, tolerance: .seconds(2))
             if Task.isCancelled { return }
-            if scrubDue <= .now, store.suspension == nil {
+            if scrubDue <= clock.uptime, store.suspension == nil {
                 let (next, isComplete) = scrub(from: cursor)
                 cursor = next
-                if isComplete { scrubDue = .now + Self.pauseBetweenScrubs }
+                if isComplete { scrubDue = clock.uptime + Self.pauseBetweenScrubs }
             }
-            if saved.at + Self.cursorSaveInterval <= .now { saveCursor() }
+            if saved.at + Self.cursorSaveInterval <= clock.uptime { saveCursor() }
             switch memory.step(transactions: store.transactionCount) {
             case .dropPageCache: store.pages?.evictPages()
             case .returnToSystem: Allocator.trim()
@@ -55,8 +56,8 @@ struct Housekeeper: Sendable {
     /// Verifies the next commits. The store fetches the corrupt ones again.
     private func scrub(from start: ScrubCursor) -> (cursor: ScrubCursor, isComplete: Bool) {
         var (cursor, bytes) = (start, 0)
-        let deadline: ContinuousClock.Instant = .now + Self.scrubTimePerInterval
-        while bytes < Self.scrubBytesPerInterval, .now < deadline, !Task.isCancelled {
+        let deadline: Duration = clock.uptime + Self.scrubTimePerInterval
+        while bytes < Self.scrubBytesPerInterval, clock.uptime < deadline, !Task.isCancelled {
             let step = store.attempt("scrub the records") {
                 try store.scrubber.step(after: cursor, limit: 16)
             }

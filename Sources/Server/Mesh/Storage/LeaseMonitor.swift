@@ -19,11 +19,11 @@ struct LeaseMonitor {
     let logger: Logger
 
     /// Runs until it is cancelled or requests a restart. It never waits for the database.
-    func run() async {
+    func run(on clock: any NodeClock) async {
         // Startup continues after some failed reads, so the node restarts to repeat them.
         if lease.failureCount > 0 { return restart("the database failed during the start") }
         var wasAvailable = true
-        while (try? await Task.sleep(for: Self.interval)) != nil {
+        while (try? await clock.sleep(for: Self.interval)) != nil {
             let availability = lease.availability
             if case .lost(let reason) = availability { return restart(reason) }
             if let error = availability.error {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Logging
+internal import MeshCore
 internal import MeshIndex
 internal import MeshRules
 internal import MeshRuntime
@@ -46,7 +47,7 @@ struct StorageMonitor {
 
     func run(on scheduler: some JobScheduler) async {
         var transactions = store.transactionCount
-        var nextRecount = ContinuousClock.now
+        var nextRecount: Instant = scheduler.now
         var unverified = 0
         await scheduler.run(every: Self.interval) {
             // Neither housekeeping nor a rebuild can succeed on a disk that accepts no writes.
@@ -60,12 +61,13 @@ struct StorageMonitor {
             writer.retries.reconcileDeferred()
             logUnverifiedRetries(since: &unverified)
             storage.recoveryStatus.dismissIfRemoved()
-            if storage.recoveryStatus.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now {
+            let isRecountDue: Bool = nextRecount <= scheduler.now
+            if storage.recoveryStatus.awaitsRefill ? await hasCaughtUp() : isRecountDue {
                 // If the disk fails here, the status is unchanged and the next round tries again.
                 let losses = store.attempt("count what a rebuild lost") {
                     try storage.recoveryStatus.finishRefill(of: store)
                 }
-                if losses != nil { nextRecount = .now + Self.recountInterval }
+                if losses != nil { nextRecount = scheduler.now.advanced(by: Self.recountInterval) }
                 for loss in losses ?? [] { logger.log(.writesLost, "After the rebuild, \(loss)") }
             }
             // An error that corruption has caused is logged elsewhere.

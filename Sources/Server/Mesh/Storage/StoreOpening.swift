@@ -7,7 +7,7 @@ internal import MeshStore
 extension StorageBackend {
     /// Checks and locks a node's data directory, then opens its store.
     func open(
-        _ configuration: MeshConfiguration, key: UnlockedKey?, logger: Logger
+        _ configuration: MeshConfiguration, key: UnlockedKey?, logger: Logger, clock: any NodeClock
     ) throws -> any NodeStorage {
         try Sodium.start()
         let directory = configuration.directory
@@ -28,8 +28,7 @@ extension StorageBackend {
         }
         var request = StorageRequest(
             directory: directory, identity: identity, lock: lock, cipher: key?.cipher,
-            watermarkStore: runtime,
-            wallMilliseconds: { ActivityLog.nowMilliseconds })
+            watermarkStore: runtime, wallMilliseconds: { clock.wallMilliseconds })
         request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
         storage.store.reader.repairs.enable(following: storage.recoveryStatus)

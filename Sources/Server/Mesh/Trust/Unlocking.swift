@@ -47,7 +47,7 @@ public final class Unlocking: Sendable {
     /// The server's locked state, not a mutex. It has the key once an operator enters a valid code.
     private let lock: ServerLock
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    private let clock: NodeClock = NodeClock()
+    private let clock: SystemClock = SystemClock()
 
     private init(_ configuration: MeshConfiguration, lock: ServerLock, logger: Logger) {
         (self.configuration, self.lock, self.logger) = (configuration, lock, logger)
@@ -271,10 +271,10 @@ public final class Unlocking: Sendable {
     ) -> BeaconPort {
         let limiter = Mutex(DatagramLimiter(perSecond: 50))
         let (ttl, portMin) = (configuration.beaconTTL, EngineLimits().beaconPortMin)
-        return BeaconPort(group: group, settings: configuration.beacons) { arrival in
+        return BeaconPort(group: group, settings: configuration.beacons) { [clock] arrival in
             // A beacon from outside the local networks counts only if beacons may cross routers.
             let isInRange: Bool = arrival.interface != nil || ttl > 1
-            guard limiter.withLock({ $0.take(at: ContinuousClock.now) }),
+            guard limiter.withLock({ $0.take(at: clock.now) }),
                 let beacon = try? Beacon(
                     decoding: arrival.bytes, mesh: identity.root.meshID,
                     key: { identity.secrets[$0]?.beaconKey }),

@@ -26,7 +26,10 @@ struct APILimits: Sendable {
     let rate: RequestRate
 
     /// - Parameter count: increments a metric whenever a limit is exceeded.
-    init(requestsPerSecond: Int?, count: @escaping @Sendable (NodeEvent) -> Void) {
+    init(
+        requestsPerSecond: Int?, clock: any NodeClock,
+        count: @escaping @Sendable (NodeEvent) -> Void
+    ) {
         let anonymous = Self.connectionCount / Self.anonymousDivisor
         connections = ConnectionLimiter(
             quota: Quota(total: Self.connectionCount - anonymous) {
@@ -36,7 +39,7 @@ struct APILimits: Sendable {
         bodies = Quota(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
         streamedBodies = Quota(total: Self.streamedBytes) { count(.httpBodyOverLimit) }
         feeds = Quota(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
-        rate = RequestRate(setting: requestsPerSecond) { count(.httpRateOverLimit) }
+        rate = RequestRate(setting: requestsPerSecond, clock: clock) { count(.httpRateOverLimit) }
     }
 
     /// Each connection is given two descriptors, because it may have a content file open.

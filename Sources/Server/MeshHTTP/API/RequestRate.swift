@@ -2,6 +2,7 @@
 
 internal import Mesh
 internal import MeshAPI
+internal import MeshCore
 internal import MeshHTTPServer
 internal import NIOCore
 
@@ -18,24 +19,29 @@ struct RequestRate: Sendable {
     private let limiter: RateLimiter<Client>?
     private let delegated: DelegatedRate = DelegatedRate()
     private let exemptsLoopback: Bool
+    private let clock: any NodeClock
     private let onRefusal: @Sendable () -> Void
+    private var now: NIODeadline { .uptimeNanoseconds(UInt64(clock.now.nanoseconds)) }
 
     /// - Parameter setting: see `APIConfiguration.requestsPerSecond`.
-    init(setting: Int?, onRefusal: @escaping @Sendable () -> Void) {
+    init(setting: Int?, clock: any NodeClock, onRefusal: @escaping @Sendable () -> Void) {
         let perSecond = setting ?? Self.defaultPerSecond
         limiter = perSecond > 0 ? RateLimiter(perSecond: perSecond) : nil
         exemptsLoopback = setting == nil
+        self.clock = clock
         self.onRefusal = onRefusal
     }
 
     func admits(_ peer: Peer, as access: Access) -> Bool {
         guard let limiter, peer.host != nil || !exemptsLoopback else { return true }
-        return limiter.admits(Client(host: peer.host, account: access.account))
+        return limiter.admits(Client(host: peer.host, account: access.account), at: now)
     }
 
     /// Counts a request. Probes are exempt, so that load is never taken for a failed server.
     func count(_ request: Request, of access: Access) throws {
-        if case .token(let token) = access, let reason = delegated.refusal(of: request, by: token) {
+        if case .token(let token) = access,
+            let reason = delegated.refusal(of: request, by: token, at: now)
+        {
             onRefusal()
             throw Problem(.rateLimited, "\(reason); try again")
         }

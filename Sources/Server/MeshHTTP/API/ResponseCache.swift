@@ -23,7 +23,7 @@ final class ResponseCache: Sendable {
     private static let entriesMax = 16
 
     private struct Entry {
-        let began = ContinuousClock.now
+        let began: Duration
         /// Nil while the response is being built.
         var cost: Duration?
         let response: Task<Response, any Error>
@@ -31,23 +31,26 @@ final class ResponseCache: Sendable {
     }
 
     private struct Round {
-        let began = ContinuousClock.now
+        let began: Duration
         let fleet: FleetService
         var entries: [String: Entry] = [:]
 
-        func isUsable(within limit: Duration) -> Bool {
+        func isUsable(within limit: Duration, at now: Duration) -> Bool {
             let costs = entries.values.compactMap(\.cost)
             let reusePeriod =
                 costs.count < entries.count ? limit : costs.reduce(.zero, +) * reuseFactor
-            return .now - began < min(limit, reusePeriod)
+            return now - began < min(limit, reusePeriod)
         }
     }
 
     private let round = Mutex<Round?>(nil)
     private let service: FleetService
     private let readers: any TaskExecutor
+    private let clock: any NodeClock
+    private var now: Duration { clock.uptime }
 
-    init(fleet: FleetService, readers: any TaskExecutor) {
+    init(fleet: FleetService, readers: any TaskExecutor, clock: any NodeClock) {
+        self.clock = clock
         (service, self.readers) = (fleet, readers)
     }
 
@@ -65,12 +68,14 @@ final class ResponseCache: Sendable {
         let key = call.request.path + (call.site.map { "?" + $0 } ?? "")
         let (entry, began) = round.withLock { round in
             var current =
-                round.flatMap { $0.isUsable(within: .seconds(seconds)) ? $0 : nil }
-                ?? Round(fleet: service.sharingOneSnapshot())
+                round.flatMap { $0.isUsable(within: .seconds(seconds), at: now) ? $0 : nil }
+                ?? Round(began: now, fleet: service.sharingOneSnapshot())
             let fleet = current.fleet
             let entry =
                 current.entries[key]
-                ?? Entry(response: Task(executorPreference: readers) { try await build(fleet) })
+                ?? Entry(
+                    began: now,
+                    response: Task(executorPreference: readers) { try await build(fleet) })
             if current.entries.count < Self.entriesMax { current.entries[key] = entry }
             round = current
             return (entry, current.began)
@@ -81,11 +86,11 @@ final class ResponseCache: Sendable {
                 return
             }
             if case .failure = result { return round = nil }
-            round?.entries[key]?.cost = stored.cost ?? .now - stored.began
+            round?.entries[key]?.cost = stored.cost ?? now - stored.began
         }
         var response = try result.get()
         response.compressedBodies = entry.compressedBodies
-        response.headers[FieldName("Age")] = "\((ContinuousClock.now - began).components.seconds)"
+        response.headers[FieldName("Age")] = "\((now - began).components.seconds)"
         return response
     }
 }

@@ -55,7 +55,7 @@ struct DelegatedRate: Sendable {
     /// takes nothing from the others.
     ///
     /// - Returns: the reason for a refusal, or nil.
-    func refusal(of request: Request, by token: AppToken, at now: NIODeadline = .now()) -> String? {
+    func refusal(of request: Request, by token: AppToken, at now: NIODeadline) -> String? {
         guard let limits = token.limits else { return nil }
         let access: Access = .token(token)
         let host: String? = request.peer.host

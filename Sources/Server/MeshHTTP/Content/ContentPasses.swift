@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Mesh
 internal import MeshCore
 internal import Synchronization
 
@@ -11,19 +12,22 @@ final class ContentPasses: Sendable {
         let secret: String
         /// The issuer's token, which must still be valid at each use; nil if it needed none.
         let token: String?
-        let expiry: ContinuousClock.Instant
+        let expiry: Duration
     }
 
     static let lifetime: Duration = .seconds(3600)
     private static let countMax: Int = 1024
 
     private let passes = Mutex<[String: Pass]>([:])
+    private let clock: any NodeClock
+
+    init(clock: any NodeClock) { self.clock = clock }
 
     /// A client gets the same pass for half its lifetime, so that it cannot displace those of
     /// others. At the limit, the oldest pass ends early.
     func issue(for token: String?) -> Pass {
-        let now: ContinuousClock.Instant = .now
-        let halfway: ContinuousClock.Instant = now + Self.lifetime / 2
+        let now: Duration = clock.uptime
+        let halfway: Duration = now + Self.lifetime / 2
         return passes.withLock { passes -> Pass in
             passes = passes.filter { $0.value.expiry > now }
             for pass in passes.values where pass.token == token && pass.expiry > halfway {
@@ -42,7 +46,6 @@ final class ContentPasses: Sendable {
     }
 
     subscript(secret: String) -> Pass? {
-        guard let pass = passes.withLock({ $0[secret] }), pass.expiry > .now else { return nil }
-        return pass
+        passes.withLock { $0[secret] }.flatMap { $0.expiry > clock.uptime ? $0 : nil }
     }
 }

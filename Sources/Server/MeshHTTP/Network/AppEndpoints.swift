@@ -15,12 +15,12 @@ struct AppEndpoints: Sendable {
     let configuration: APIConfiguration
 
     /// Publishes the URLs to the site's servers and by DNS-SD, until the task is cancelled.
-    func advertise() async {
+    func advertise(on clock: any NodeClock) async {
         var round: Int = 0
         while !Task.isCancelled {
             // Listing interfaces fails without a free descriptor. Keep the published URLs then.
             guard own.areKnown else {
-                try? await Task.sleep(for: Self.interval)
+                try? await clock.sleep(for: Self.interval)
                 continue
             }
             // The next round retries a failure, such as a full disk. Clients have other servers.
@@ -31,7 +31,7 @@ struct AppEndpoints: Sendable {
                     isEncrypted: configuration.tls != nil)
             }
             round = (round + 1) % Self.roundsPerAnnouncement
-            try? await Task.sleep(for: Self.interval, tolerance: .seconds(1))
+            try? await clock.sleep(for: Self.interval, tolerance: .seconds(1))
         }
         await advertiser.stop()
     }

@@ -31,9 +31,9 @@ struct URLCheck: Sendable {
     }
 
     /// Runs until the task is cancelled. Blocks on the disk.
-    func run(reportingTo monitor: ClientMonitor) async {
+    func run(reportingTo monitor: ClientMonitor, on clock: any NodeClock) async {
         var hasFailed: Bool = false
-        while (try? await Task.sleep(for: .seconds(hasFailed ? 5 : 10))) != nil {
+        while (try? await clock.sleep(for: .seconds(hasFailed ? 5 : 10))) != nil {
             // A failure of the store or the host is reported as a separate health issue.
             let failure: Failure? = monitor.isHostFailing ? nil : try? await firstFailure()
             monitor.record(failingURL: hasFailed ? failure : nil)

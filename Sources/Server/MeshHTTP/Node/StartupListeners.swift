@@ -10,7 +10,7 @@ internal import NIOCore
 struct StartupListeners: Sendable {
     let configuration: APIConfiguration
     let logger: Logger
-    let limits: APILimits = APILimits(requestsPerSecond: nil) { _ in }
+    let limits: APILimits = APILimits(requestsPerSecond: nil, clock: SystemClock()) { _ in }
 
     /// Serves until the task is cancelled, or returns at once if the endpoint is not configured.
     func serve(_ audience: APIHandler.Audience, with handler: some RequestHandler) async throws {

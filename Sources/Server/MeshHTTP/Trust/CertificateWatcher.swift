@@ -14,7 +14,7 @@ struct CertificateWatcher: Sendable {
     let logger: Logger
 
     /// Runs until the task is cancelled. Blocks on the disk.
-    func run(_ initial: RenewableTLS) async {
+    func run(_ initial: RenewableTLS, on clock: any NodeClock) async {
         var renewable: RenewableTLS = initial
         var logged: Set<String> = []
         while !Task.isCancelled {
@@ -23,7 +23,7 @@ struct CertificateWatcher: Sendable {
                 logger.log(.renewalFailed, "\(failure)")
             }
             logged = failures
-            try? await Task.sleep(for: Self.interval, tolerance: .seconds(1))
+            try? await clock.sleep(for: Self.interval, tolerance: .seconds(1))
         }
     }
 
