@@ -275,6 +275,11 @@ targets += [
         "MeshHTTPTests",
         list(["Mesh", "MeshAPI", "MeshHTTP", "MeshHTTPServer", "MeshHealth"], nio("HTTP1"))),
     unit.tests(
+        "MeshServiceTests",
+        list(
+            fixtures, ["Mesh", "MeshAPI", "MeshHTTP", "MeshSQLite"],
+            ["MeshEngine", "MeshHealth", "MeshRuntime"], logging, nio("Core", "Posix"))),
+    unit.tests(
         "MeshTransportTests",
         list(fixtures, ["MeshLink", "MeshTransport", "Mesh"], logging, nio("Core", "Posix"))),
     unit.tests(

@@ -55,7 +55,7 @@ package struct DiskWatch: Sendable {
     /// The time that the process was seen running. All other times are on this scale.
     private var clock: Duration = .zero
     private var lastTick: Instant?
-    private var runningProbe: Probe?
+    package private(set) var runningProbe: Probe?
     private var probeStartedAt: Duration = .zero - probeInterval
     private var syncStartedAt: Duration = .zero
     private var completedWrites: Int = 0
