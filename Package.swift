@@ -35,8 +35,10 @@ let settings: [SwiftSetting] =
 struct Layer {
     let folder: String
 
-    func library(_ name: String, _ needs: Needs = []) -> Target {
-        .target(name: name, dependencies: needs, path: "\(folder)/\(name)", swiftSettings: settings)
+    func library(_ name: String, _ needs: Needs = [], exclude: [String] = []) -> Target {
+        .target(
+            name: name, dependencies: needs, path: "\(folder)/\(name)", exclude: exclude,
+            swiftSettings: settings)
     }
 
     /// A library that mostly waits is optimised for size, which keeps the package within its limit.
@@ -138,7 +140,8 @@ targets += [
     core.library("MeshRules", list(records, ["MeshContent"])),
     core.library("MeshEngine", list(records, protocols)),
     core.library(
-        "MeshHealth", ["MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshContent"]),
+        "MeshHealth", ["MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshContent"],
+        exclude: ["issues.toml"]),
 ]
 
 let storage = Layer(folder: "Sources/Storage")

@@ -60,48 +60,7 @@ extension HealthIssue.Code {
         case uncertainty
     }
 
-    var kind: Kind {
-        switch self {
-        case .away, .locked, .siteVacant: .outage
-        case .unsent, .behind, .contentBehind, .centreUnreachable, .noPeers: .stall
-        case .suspect, .silent, .syncPending, .notObserved: .uncertainty
-        default: .fault
-        }
-    }
-
     var isIncompatibility: Bool { self == .versionIncompatible || self == .rootSplit }
 
     var stopsWrites: Bool { self == .diskFull || self == .diskStalled || self == .diskReadOnly }
-
-    /// The check that fails; nil for clients, connectors, discovery and the results of a diagnosis.
-    package var check: HealthCheck? {
-        switch self {
-        case .away, .suspect, .linkBlocked, .centreUnreachable, .noPeers, .seedSilent, .siteVacant,
-            .notObserved, .neighbourUnreachable:
-            .link
-        case .unsent, .behind, .silent, .syncPending, .stockStranded, .notReady, .incident: .records
-        case .issuesOmitted: nil
-        case .contentBehind, .contentFailed: .content
-        case .clockWrong: .clock
-        case .backupOverdue: .backup
-        case .certificateExpiring, .certificateExpired: .certificate
-        case .revoked, .locked, .replaced, .copied, .forked, .approvalPending, .keyNotEscrowed,
-            .ticketReused, .rootSplit, .changeConflict:
-            .identity
-        case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .noDescriptors, .damaged,
-            .databaseRebuilt, .localStateCorrupt, .expiryFailed, .fileMissing, .standbyMissing:
-            .disk
-        case .versionIncompatible, .unknownTrouble: .version
-        case .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring,
-            .settingsInvalid, .settingsNotApplied:
-            nil
-        case .multicastDisabled, .multicastBlocked, .noInterface, .interfaceMissing,
-            .beaconSendFailed, .beaconUnreachable, .hostRejected, .inSync, .relayed, .left,
-            .dialFailed, .notDialled, .noGrant, .noReplica, .policyUnknown, .connectorStopped,
-            .connectorSilent, .connectorPaused, .connectorFailing, .connectorStandby,
-            .connectorDuplicate, .connectorGap, .connectorWarning, .connectorDeadLetters,
-            .connectorUnreadable:
-            nil
-        }
-    }
 }

@@ -62,6 +62,8 @@ NEXT("icon.svg")
 #embed "Console/icon.svg"
 NEXT("index.html")
 #embed "Console/index.html"
+NEXT("issue-words.js")
+#embed "Console/issue-words.js"
 NEXT("issues.js")
 #embed "Console/issues.js"
 NEXT("json.js")

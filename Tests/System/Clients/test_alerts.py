@@ -61,12 +61,6 @@ def start_monitoring(sandbox, target, url):
     return port
 
 
-def test_the_rules_name_only_codes_that_exist():
-    issues = (TOP / "Sources/Documentation/Reference/Issues.md").read_text()
-    codes = "|".join(re.findall(r'code[=!~]+"(.*?)"', (PACKAGING / "alerts.yaml").read_text())).split("|")
-    assert [code for code in codes if f"| `{code}` |" not in issues] == []
-
-
 def test_a_shops_issue_and_its_outage_reach_the_webhook_by_name(sandbox, mesh, webhook):
     url, received = webhook
     metrics = free_port()

@@ -23,6 +23,13 @@ import Testing
         #expect(HealthText(issue).view.message.contains("\(Int64.max) records"))
     }
 
+    @Test func `differs for every code, even without parameters`() {
+        let messages = HealthIssue.Code.allCases.map {
+            HealthText(HealthIssue($0, "s1/a")).view.message
+        }
+        #expect(Set(messages).count == messages.count)
+    }
+
     @Test func `is documented for every code and parameter`() throws {
         let path = URL(filePath: #filePath).deletingLastPathComponent()
             .appending(path: "../../../Sources/Documentation/Reference/Issues.md")

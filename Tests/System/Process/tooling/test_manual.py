@@ -6,12 +6,33 @@ import unittest
 from pathlib import Path
 
 import pytest
-from manual import links, tutorials
+from manual import issues, links, tutorials
 
 
 @pytest.mark.parametrize("check", ["links", "tables", pytest.param("tutorials", marks=pytest.mark.root)])
 def test_the_manual_passes(command, check):
     command("tools/manual/run", check)
+
+
+DISK_LOW = 'disk_low = {meaning = "Low", message = "low"}\n'
+ISSUE_MISTAKES = {
+    "a code in two sections": (f"[a]\n{DISK_LOW}[b]\n{DISK_LOW}", "", "disk_low is declared twice"),
+    "an unknown tone": (
+        '[a.hot]\nmeaning = "Hot"\nmessage = "hot"\nstaff = ["red", "% is hot"]',
+        "",
+        "hot has the unknown tone 'red'",
+    ),
+    "an alert for an unknown code": (
+        f"[a]\n{DISK_LOW}",
+        'mesh_site_issues{code=~"disk_low|disk_gone"}',
+        "an alert names disk_gone, which is not declared",
+    ),
+}
+
+
+@pytest.mark.parametrize(("declarations", "alerts", "problem"), ISSUE_MISTAKES.values(), ids=list(ISSUE_MISTAKES))
+def test_a_mistake_about_a_health_issue_is_reported(declarations, alerts, problem):
+    assert list(issues.check(issues.read(declarations), alerts)) == [problem]
 
 
 class ManualChecks(unittest.TestCase):
