@@ -27,7 +27,7 @@ struct TypoSearch {
 
     func warning(aboutColumnsOf sink: SinkSettings) async -> String? {
         guard case .postgres(let target) = sink.target else { return nil }
-        var fields: UnseenFields = UnseenFields(of: target.columns)
+        var fields = UnseenFields(of: target.columns)
         do {
             for namespace in sink.filter.namespaces where !fields.isEmpty {
                 let request: FeedRequest = sink.filter.currentRecords(of: namespace)

@@ -10,7 +10,7 @@ package enum EncodedBatch {
     package static func write(
         _ json: [UInt8], optionalKey: String?, skipsUnchanged: Bool, at client: NodeClient
     ) async throws -> WriteCounts? {
-        var call: APICall = APICall("POST", "/v1/batch", json: json)
+        var call = APICall("POST", "/v1/batch", json: json)
         let skipping: String = skipsUnchanged ? ", \(WriteCounts.preference)" : ""
         call.headers.append(("Prefer", "return=minimal" + skipping))
         if let optionalKey { call.headers.append(("Idempotency-Key", optionalKey)) }

@@ -48,7 +48,7 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, from path: String, contentType: String,
         options: NodeClient.WriteOptions = NodeClient.WriteOptions()
     ) async throws -> WriteView {
-        var call: APICall = APICall(
+        var call = APICall(
             method: "PUT",
             path: APICall.target(namespace, key, site: options.site, under: "files"),
             headers: [("Content-Type", contentType)])
@@ -81,7 +81,7 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, site: String? = nil, to path: String
     ) async throws -> RecordMetadata {
         let call = APICall(path: APICall.target(namespace, key, site: site, under: "files"))
-        let partial: URL = URL(fileURLWithPath: "\(path).\(UUID().uuidString).part")
+        let partial = URL(fileURLWithPath: "\(path).\(UUID().uuidString).part")
         try Data().write(to: partial, options: .withoutOverwriting)
         // After a success there is nothing to remove, and after a failure its error matters more.
         defer { try? FileManager.default.removeItem(at: partial) }

@@ -125,7 +125,7 @@ extension NodeClient {
     public func batch(_ batch: BatchRequest, idempotencyKey: String? = nil) async throws
         -> WriteView
     {
-        var options: WriteOptions = WriteOptions()
+        var options = WriteOptions()
         options.idempotencyKey = idempotencyKey
         return try await self.batch(batch, options: options)
     }

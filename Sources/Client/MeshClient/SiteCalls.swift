@@ -64,7 +64,7 @@ extension SiteClient {
             let seconds: Int?
         }
         let body: Data = try MeshJSON.encode(Statement(sql: sql, params: params, seconds: seconds))
-        let call: APICall = APICall("POST", "/v1/sql", json: Array(body))
+        let call = APICall("POST", "/v1/sql", json: Array(body))
         return try await table(from: call, seconds: seconds, partial: partial, within: limit)
     }
 
@@ -73,7 +73,7 @@ extension SiteClient {
         _ name: String, _ values: [String: String] = [:], partial: Bool = false,
         within limit: Duration = .seconds(10)
     ) async throws -> SQLTable {
-        let call: APICall = APICall(path: Path.path(ofStatement: name, values.map { ($0, $1) }))
+        let call = APICall(path: Path.path(ofStatement: name, values.map { ($0, $1) }))
         return try await table(from: call, seconds: nil, partial: partial, within: limit)
     }
 

@@ -82,7 +82,7 @@ public actor SiteClient {
         repeating key: String? = nil, within limit: Duration = .seconds(10),
         _ work: @Sendable (NodeClient) async throws -> WriteView
     ) async throws -> WriteView {
-        let attempts: WriteAttempts = WriteAttempts(repeating: key)
+        let attempts = WriteAttempts(repeating: key)
         let isInDoubt: @Sendable (any Error) -> Bool = { error in
             attempts.mayBeApplied && (error as? Problem)?.coversEarlierAttempts != true
         }

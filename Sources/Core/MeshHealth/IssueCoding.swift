@@ -9,7 +9,7 @@ extension ReportedIssue {
 
     /// Encodes an issue for a server's health report. An empty subject means the report's author.
     init(_ issue: HealthIssue, subject: String = "") {
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         for (name, value) in issue.parameters.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
             // A parameter is its name, a type tag (0 for a number, 1 for text) and its value.
             writer.short(name.rawValue.utf8)
@@ -37,7 +37,7 @@ extension ReportedIssue {
     }
 
     private func parameters() throws(WireError) -> [HealthIssue.Parameter: HealthIssue.Value] {
-        var reader: WireReader = WireReader(details)
+        var reader = WireReader(details)
         var values: [HealthIssue.Parameter: HealthIssue.Value] = [:]
         while reader.left > 0 {
             let name: String = try reader.name("parameter")

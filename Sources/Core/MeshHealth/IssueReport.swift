@@ -46,7 +46,7 @@ package enum IssueReport {
         }
         // Central servers observe each other directly.
         for issue in aboutOthers where !author.isCentral && issue.subject.hasPrefix(prefix) {
-            let name: String = String(issue.subject.dropFirst(prefix.count))
+            let name = String(issue.subject.dropFirst(prefix.count))
             candidates.append(ReportedIssue(issue, subject: Name.isValid(name) ? name : ""))
         }
         var freeBytes: Int = ReportedIssue.byteCountMax - reservedBytes

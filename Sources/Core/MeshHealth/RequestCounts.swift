@@ -44,7 +44,7 @@ package struct RequestCounts: Sendable {
     /// Counts a request with any outcome. Unauthenticated hosts share one entry, so that they
     /// cannot fill the table.
     package mutating func count(_ traffic: ClientTraffic, from host: String, times: Int = 1) {
-        let sender: Sender = Sender(traffic: traffic, host: traffic.token == nil ? "" : host)
+        let sender = Sender(traffic: traffic, host: traffic.token == nil ? "" : host)
         guard requests.count < Self.entriesMax || requests[sender] != nil else { return }
         requests[sender, default: 0] += times
     }
@@ -54,7 +54,7 @@ package struct RequestCounts: Sendable {
         _ traffic: ClientTraffic, from host: String, cause: String?, token: String?,
         namespace: String?
     ) {
-        let kind: ClientFailureKind = ClientFailureKind(traffic: traffic, cause: cause)
+        let kind = ClientFailureKind(traffic: traffic, cause: cause)
         guard traffic.token == nil || requests[Sender(traffic: traffic, host: host)] != nil else {
             return
         }

@@ -50,8 +50,7 @@ struct LineLogHandler: LogHandler {
         guard levels.allows(event.level, of: LogCode(rawValue: name)) else { return }
         guard let suppressed = LogRate.admit(name, event.level) else { return }
         if suppressed > 0 { fields["left_out"] = "\(suppressed)" }
-        let entry: LogEntry = LogEntry(
-            event.level, code: name, message: "\(event.message)", fields: fields)
+        let entry = LogEntry(event.level, code: name, message: "\(event.message)", fields: fields)
         stored.append(entry)
         LogWriter.submit { [journal, isJSON, level = event.level] in
             // `journalctl` shows only the message by default, so the fields are repeated in it.

@@ -104,7 +104,7 @@ struct ServerProcess {
         ready: @escaping @Sendable () -> Void
     ) async throws -> SettingsLaunch? {
         let logger = Logger(label: "mesh")
-        let files: SettingsWatch = SettingsWatch(source: source, settings: settings)
+        let files = SettingsWatch(source: source, settings: settings)
         try settings.store.removeIfDeparted(settings.mesh, logger: logger)
         let configuration: APIConfiguration = try apiConfiguration()
         key = try await Unlocking.key(
@@ -200,7 +200,7 @@ struct ServerProcess {
         LogWriter.flush()
         let argv = CommandLine.arguments.map { strdup($0) } + [nil]
         execv("/proc/self/exe", argv)
-        let reason: String = String(cString: strerror(errno))
+        let reason = String(cString: strerror(errno))
         throw StoreError.unusable("cannot restart: \(reason)")
     }
 }

@@ -50,7 +50,7 @@ final class IncidentPublisher: Sendable {
             $0.clones.seesClone(sightings: cloneGossip &+ $0.cloneBeacons, now: now)
         }
         guard isCloned else { return false }
-        let incident: Incident = Incident(cloneOf: store.author.node, at: store.nowMs)
+        let incident = Incident(cloneOf: store.author.node, at: store.nowMs)
         log.changeFindings { $0.add(incident) }
         return true
     }
@@ -95,7 +95,7 @@ final class IncidentPublisher: Sendable {
         let live: [RecordVersion] = try store.read { try $0.versions(of: counter).map(\.version) }
         for dot in FloorBreach.overdrawnCells(among: live)
         where try log.ticket(of: dot.author.node)?.site == store.site {
-            var incident: Incident = Incident(.floorBreached, of: dot.author.node)
+            var incident = Incident(.floorBreached, of: dot.author.node)
             incident.add(counter.key, in: counter.scope, at: dot)
             incident.detectedAt = store.nowMs
             log.changeFindings { $0.add(incident) }

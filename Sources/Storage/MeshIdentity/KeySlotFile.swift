@@ -21,7 +21,7 @@ package struct KeySlotFile: Sendable {
     package func read(keyID: Digest) throws -> KeySlot? {
         guard FileManager.default.fileExists(atPath: path) else { return nil }
         do {
-            let data: Data = try Data(contentsOf: URL(fileURLWithPath: path))
+            let data = try Data(contentsOf: URL(fileURLWithPath: path))
             return try KeySlot(decoding: Array(data), keyID: keyID)
         } catch let error as WireError {
             throw DirectoryError.unusable("the file key-slot is corrupt: \(error)")

@@ -54,7 +54,7 @@ package struct ResponseWriter: Sendable {
                 guard isChunked, piece.readableBytes > 0 else {
                     return channel.writeAndFlush(piece)
                 }
-                let size: String = String(piece.readableBytes, radix: 16)
+                let size = String(piece.readableBytes, radix: 16)
                 channel.write(ByteBuffer(string: size + "\r\n"), promise: nil)
                 channel.write(piece, promise: nil)
                 return channel.writeAndFlush(ByteBuffer(string: "\r\n"))

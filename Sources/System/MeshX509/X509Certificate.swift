@@ -49,7 +49,7 @@ package struct X509Certificate: Hashable, Sendable {
     /// Signs a copy that starts earlier, with the private key of the same signer.
     package func backdated(key: [UInt8]) throws -> X509Certificate {
         let random: UInt64 = .random(in: 1..<(1 << Self.randomSerialBits))
-        let serial: UInt64 = UInt64(clamping: notBefore) << Self.randomSerialBits | random
+        let serial = UInt64(clamping: notBefore) << Self.randomSerialBits | random
         return try X509Certificate(
             der: try BoringSSL.sign(
                 der, serial: serial,

@@ -15,13 +15,13 @@ struct Driver: Sendable {
     let timeout: Duration
 
     static func main() async throws {
-        let opening: Request = try Request(readLine() ?? "")
+        let opening = try Request(readLine() ?? "")
         let patience: Int = try opening.required("patience_ms")
         let timeout: Int = try opening.required("timeout_ms")
-        let site: SiteClient = try SiteClient(
+        let site = try SiteClient(
             try opening.required("servers"), token: opening.optional("token"),
             timeout: .milliseconds(patience))
-        let driver: Driver = Driver(site: site, timeout: .milliseconds(timeout))
+        let driver = Driver(site: site, timeout: .milliseconds(timeout))
         try emit(["ok": NSNull()])
         while let line = readLine() {
             do { try emit(["ok": try await driver.perform(try Request(line))]) } catch {
@@ -185,7 +185,7 @@ struct Driver: Sendable {
         let field: String = try request.required("field")
         let below: Double = try request.required("below")
         let limit: Int = try request.required("limit")
-        var query: RecordQuery = RecordQuery(
+        var query = RecordQuery(
             namespace, where: .less(field, .number(below)), order: [.ascending(field)], limit: limit
         )
         var keys: [String] = []

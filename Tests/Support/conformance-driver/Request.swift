@@ -30,7 +30,7 @@ struct Request {
     }
 
     var options: NodeClient.WriteOptions {
-        var options: NodeClient.WriteOptions = NodeClient.WriteOptions()
+        var options = NodeClient.WriteOptions()
         options.ack = optional("ack")
         options.wait = optional("wait")
         options.ttl = optional("ttl")
@@ -66,7 +66,7 @@ struct Request {
             query.selector = .less(field, .number(try Request(members: test).required("$lt")))
         }
         if let members: [String: Any] = optional("join") {
-            let join: Request = Request(members: members)
+            let join = Request(members: members)
             query.join = RecordQuery.Join(
                 try join.required("namespace"), key: try join.required("key"))
         }
@@ -98,7 +98,7 @@ func reflect(_ value: Any) throws -> Any {
         return try JSONSerialization.jsonObject(
             with: try MeshJSON.encode(value), options: .fragmentsAllowed)
     }
-    let mirror: Mirror = Mirror(reflecting: value)
+    let mirror = Mirror(reflecting: value)
     let children: [Any] = try mirror.children.map { try reflect($0.value) }
     switch mirror.displayStyle {
     case .optional: return children.first ?? NSNull()

@@ -8,7 +8,7 @@ import Testing
 @Suite struct SilenceRuleTests {
     /// Runs a request that never progresses. Its server answers probes until it dies.
     private func end(limit: Duration, serverDies death: Duration) -> Duration {
-        let rule: SilenceRule = SilenceRule(timeout: .seconds(4), limit: limit)
+        let rule = SilenceRule(timeout: .seconds(4), limit: limit)
         var now: Duration = .zero
         var lastHeard: Duration = .seconds(-60)
         while true {
@@ -35,7 +35,7 @@ import Testing
 
 @Suite struct TypedResultTests {
     @Test func `an expired scan starts again a limited number of times`() async {
-        var query: RecordQuery = RecordQuery("orders")
+        var query = RecordQuery("orders")
         query.scan = true
         var starts: Int = 0
         await #expect(throws: Problem.self) {
@@ -57,14 +57,14 @@ import Testing
     }
 
     @Test func `a batch keeps the names in its values`() throws {
-        var write: BatchWrite = BatchWrite(op: "patch", key: "a")
+        var write = BatchWrite(op: "patch", key: "a")
         write.value = try JSONTree(encoding: ["tableNumber": 4])
-        let json: String = String(decoding: try MeshJSON.encode(write), as: UTF8.self)
+        let json = String(decoding: try MeshJSON.encode(write), as: UTF8.self)
         #expect(json == #"{"key":"a","op":"patch","value":{"tableNumber":4}}"#)
     }
 
     @Test func `a JSON tree keeps every type and all digits`() throws {
-        let json: Data = Data(#"[9007199254740993,1.5,1,true,null,"1",{"a":[]}]"#.utf8)
+        let json = Data(#"[9007199254740993,1.5,1,true,null,"1",{"a":[]}]"#.utf8)
         #expect(try JSONEncoder().encode(JSONDecoder().decode(JSONTree.self, from: json)) == json)
     }
 }

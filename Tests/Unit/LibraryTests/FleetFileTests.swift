@@ -49,12 +49,12 @@ import Testing
         "\u{2028}\u{feff}\u{ffff}", "\u{301}🍜",
     ])
     func `keeps any text through an export`(text: String) throws {
-        let file: FleetFile = FleetFile(statements: ["null": FleetFile.Statement(sql: text)])
+        let file = FleetFile(statements: ["null": FleetFile.Statement(sql: text)])
         #expect(try FleetFile(text: FleetFileWriter.text(of: file)).statements["null"]?.sql == text)
     }
 
     @Test func `has a schema that lists every remote setting`() throws {
-        let path: URL = URL(filePath: #filePath).deletingLastPathComponent()
+        let path = URL(filePath: #filePath).deletingLastPathComponent()
             .appending(path: "../../../tools/packaging/fleet.schema.json")
         let schema: JSONValue = try JSONDecoder().decode(
             JSONValue.self, from: Data(contentsOf: path))

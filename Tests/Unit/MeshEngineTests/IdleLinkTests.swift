@@ -37,14 +37,14 @@ private final class End {
     func step(_ input: Input) { perform(harness.step(input)) }
 
     func perform(_ effects: [Effect]) {
-        let id: LinkID = LinkID(1)
+        let id = LinkID(1)
         let messages: [LinkMessage] = effects.sent.filter { $0.id == id }.map(\.message)
         if !messages.isEmpty { packets.append(messages) }
         if effects.closed.contains(id) { hasClosed = true }
         for message in messages { peer?.step(.message(id, message.encoded)) }
         for case .store(.countRecords) in effects { step(.storeCounted(StoreCounts())) }
         for case .store(.computeSync(id, var session, let message)) in effects {
-            var outcome: SyncSession.Outcome = SyncSession.Outcome()
+            var outcome = SyncSession.Outcome()
             do {
                 if let message {
                     outcome = try session.receive(message, EmptyIndex())
@@ -174,12 +174,12 @@ private final class End {
     /// The arguments are the report intervals of a small and a large site.
     @Test(arguments: [30, 60])
     func `renews a report in time even if samples and pings are late`(interval: Int) {
-        let report: ServerReport = ServerReport(
+        let report = ServerReport(
             key: EngineHarness.key, mesh: EngineHarness.mesh,
             version: .init(incarnation: 1, counter: 1), .init())
-        var throttle: ReportThrottle = ReportThrottle()
-        var random: SeededGenerator = SeededGenerator(seed: 1)
-        var now: Instant = Instant(nanoseconds: 0)
+        var throttle = ReportThrottle()
+        var random = SeededGenerator(seed: 1)
+        var now = Instant(nanoseconds: 0)
         var delivered: Instant = now
         for _ in 0..<1000 {
             now = now.advanced(by: .seconds(interval) + .milliseconds(random.next() % 7000))
@@ -212,14 +212,14 @@ private final class End {
     }
 
     @Test func `does not skip the report of a renewed certificate`() {
-        var throttle: ReportThrottle = ReportThrottle()
-        var content: ServerReport.Content = ServerReport.Content()
-        var now: Instant = Instant(nanoseconds: 0)
+        var throttle = ReportThrottle()
+        var content = ServerReport.Content()
+        var now = Instant(nanoseconds: 0)
         let steps: [(UInt64, ReportThrottle.Decision)] = [(1, .send), (2, .send), (2, .skip)]
         for (expiry, expected) in steps {
             content.certificateExpiry = expiry
             now = now.advanced(by: .seconds(30))
-            let report: ServerReport = ServerReport(
+            let report = ServerReport(
                 key: EngineHarness.key, mesh: EngineHarness.mesh,
                 version: .init(incarnation: 1, counter: 1), content)
             let decision = throttle.decide(report, issuedAt: now, pace: .idle, isToSite: false)
@@ -234,7 +234,7 @@ private final class End {
         let message: CommitsMessage = try mesh.message(shop.certificate)
         let other: Certificate = mesh.identity("b", site: "dc", central: true).certificate
         let (id, _) = centre.harness.link(other, dialled: false)
-        var outcome: IngestOutcome = IngestOutcome()
+        var outcome = IngestOutcome()
         outcome.stored = 1
         centre.perform(centre.harness.ingest(id, message, outcome))
         wait(18)

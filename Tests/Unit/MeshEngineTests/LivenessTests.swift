@@ -59,8 +59,8 @@ private let tuning = EngineTuning()
     func `takes longer to doubt a slow link, and never doubts a metered one`(
         roundTripMilliseconds: Int, isMetered: Bool, expectedSecond: Int?
     ) {
-        var random: SeededGenerator = SeededGenerator(seed: 1)
-        var liveness: Liveness = Liveness(
+        var random = SeededGenerator(seed: 1)
+        var liveness = Liveness(
             estimatedRoundTrip: .milliseconds(roundTripMilliseconds), now: start)
         liveness.isMetered = isMetered
         let pinged: Instant = start.advanced(by: tuning.idlePingInterval)

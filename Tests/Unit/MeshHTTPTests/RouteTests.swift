@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test func `default to the placement that marks a response of one shard as partial`() {
-        let route: Route = Route(
+        let route = Route(
             .GET, "/a", summary: "", permission: .anybody, responses: [],
             handler: .inline { _, _ in .now(Response(status: .ok)) })
         let isPartial: Bool = if case .partial = route.placement { true } else { false }

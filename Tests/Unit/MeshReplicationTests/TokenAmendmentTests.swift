@@ -19,7 +19,7 @@ import Testing
             TokenAmendment(of: .zero, revision: 3, .expiry(20)),
             TokenAmendment(of: .zero, revision: 3, .expiry(30)),
         ]
-        let expected: AppToken = AppToken(
+        let expected = AppToken(
             name: "till", hash: .zero, expires: 30, grants: Self.grants("orders:a"))
         for start in all.indices {
             #expect(token.amended(by: Array(all[start...] + all[..<start])) == expected)
@@ -28,8 +28,7 @@ import Testing
 
     @Test(arguments: [("menu:w", true), ("*:r", true), ("menu:r:a/", false), ("orders:w", false)])
     func `withdraw a grant only if no new one includes it`(grant: String, isKept: Bool) {
-        let change: TokenAmendment = TokenAmendment(
-            of: .zero, revision: 1, .grants(Self.grants(grant)))
+        let change = TokenAmendment(of: .zero, revision: 1, .grants(Self.grants(grant)))
         #expect(token.amended(by: [change]).keepsGrants(of: token) == isKept)
     }
 }

@@ -45,7 +45,7 @@ private let orders: Scope = Scope("orders@site/s1")!
             #expect(try await store.receive(writer.run([commit], after: last?.last)).hasAdvanced)
             last = commit.header
         }
-        let revocation: Revocation = Revocation(
+        let revocation = Revocation(
             of: writer.author.node, created: 1, reason: "", cutoffs: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
@@ -57,10 +57,10 @@ private let orders: Scope = Scope("orders@site/s1")!
     /// Runs retention as if `day` days had passed, and counts the records left in the archive.
     /// Nothing may expire unless the clock is confirmed (`isTrusted`).
     private func count(at store: Store, onDay day: UInt64, isTrusted: Bool = true) throws -> Int {
-        var clock: PurgeConditions = PurgeConditions()
+        var clock = PurgeConditions()
         clock.now = store.reader.nowMs + day * 86_400_000
         clock.isClockConfirmed = isTrusted
-        var purger: Purger = Purger(store.writer)
+        var purger = Purger(store.writer)
         try purger.run(clock) {}
         return try DiscardedRecords(store.reader).all(in: "orders").count
     }

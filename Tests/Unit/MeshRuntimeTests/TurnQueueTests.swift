@@ -44,7 +44,7 @@ import Testing
             var left: [Int] = [3, 3, 3, 3]
             var holdersMax: Int = 0
             for _ in 0..<1500 where left != [0, 0, 0, 0] {
-                let server: Int = Int(random.next() % 4)
+                let server = Int(random.next() % 4)
                 let ends: Bool = site.holders.contains(server) && random.next() % 4 == 0
                 if ends { left[server] -= 1 }
                 site.step(

@@ -20,7 +20,7 @@ import Testing
     }
 
     @Test func `the ring keeps its state and the latest lines, and pages through each once`() {
-        var ring: LogRing = LogRing()
+        var ring = LogRing()
         _ = ring.set(state: entry(0))
         for number in 1...3000 { _ = ring.append(entry(number)) }
         #expect(numbers(in: ring) == Array((1...3000).suffix(LogRing.linesMax)))
@@ -28,7 +28,7 @@ import Testing
     }
 
     @Test func `a query selects by level and age, also after a step of the clock`() {
-        var ring: LogRing = LogRing()
+        var ring = LogRing()
         for line in [entry(95, .error), entry(3, .warning), entry(90), entry(500)] {
             _ = ring.append(line)
         }
@@ -37,7 +37,7 @@ import Testing
     }
 
     @Test func `a corrupt slot costs one line, which another copy restores`() {
-        var ring: LogRing = LogRing()
+        var ring = LogRing()
         var file: [UInt8] = Array(repeating: 0, count: 8 * LogRing.slotBytes)
         for (index, slot) in (1...3).flatMap({ ring.append(entry($0)) }) {
             let start: Int = index * LogRing.slotBytes
@@ -47,7 +47,7 @@ import Testing
         file[3 * LogRing.slotBytes + 19] ^= 1
         let damaged: LogRing.Slots = LogRing.slots(inFile: file)
         #expect(numbers(in: LogRing(merging: [damaged])) == [1, 3])
-        var merged: LogRing = LogRing(merging: [damaged, intact])
+        var merged = LogRing(merging: [damaged, intact])
         #expect(merged.slots(missingFrom: damaged).count == 1)
         _ = merged.append(entry(4))
         #expect(numbers(in: merged) == [1, 2, 3, 4])

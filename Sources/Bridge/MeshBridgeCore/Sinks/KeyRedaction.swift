@@ -56,7 +56,7 @@ package struct KeyRedaction: Sendable {
     }
 
     private static func spellings(of scalar: Unicode.Scalar) -> [String] {
-        let plain: String = String(scalar)
+        let plain = String(scalar)
         if scalar.isASCII, isAlphanumeric(UInt8(scalar.value)) { return [plain] }
         var all: [String] = [plain, "\\" + plain]
         if scalar == "'" || scalar == "\"" { all.append(plain + plain) }

@@ -13,7 +13,7 @@ package struct FilterMatches: Sendable {
 
     /// Counts all rows of a table, so the result is conclusive at any size.
     package static var wholeTable: FilterMatches {
-        var matches: FilterMatches = FilterMatches()
+        var matches = FilterMatches()
         matches.coversTable = true
         return matches
     }

@@ -34,7 +34,7 @@ final class SourceFence: Sendable {
 
     private func raiseNumber() async throws {
         let body: [UInt8] = try await mesh.value(key)?.body ?? []
-        let previous: UInt64 = UInt64(String(decoding: body, as: UTF8.self)) ?? 0
+        let previous = UInt64(String(decoding: body, as: UTF8.self)) ?? 0
         // The clock keeps the numbers rising if this server lacks the latest one.
         let number: UInt64 = max(previous &+ 1, WallClock.milliseconds)
         try await mesh.write([.put(key, String(number).utf8, type: "text/plain")])

@@ -55,7 +55,7 @@ struct TokenCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client: NodeClient = try connection.client()
-            let token: TokenView = TokenView(
+            let token = TokenView(
                 name: name ?? String(out.split(separator: "/").last ?? "token"), allow: allow,
                 expiresMs: days.map { TokenTerms.expiry(days: $0, from: SigningClock.now) })
             // This request comes first, so that an unreachable server leaves no file behind.
@@ -63,7 +63,7 @@ struct TokenCommand: AsyncParsableCommand {
             do { known = try await client.namespaces().namespaces.map(\.name) } catch is Problem {
                 known = nil
             }
-            let file: SecretFile = SecretFile(out)
+            let file = SecretFile(out)
             DirectoryLocks.acquire(file.folder)
             if try file.staged() != nil {
                 let listed: [TokenView] = try await client.tokens(site: site.site).tokens

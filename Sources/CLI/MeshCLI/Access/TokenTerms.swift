@@ -38,7 +38,7 @@ struct TokenTerms: Hashable {
     /// The change that gives a token these terms. An extension is due in the last third of the
     /// lifetime, which is never later than the health check's warning.
     func change(to token: TokenView, at now: UInt64) -> TokenChange {
-        var change: TokenChange = TokenChange()
+        var change = TokenChange()
         if TokenTerms(of: token).allow != allow { change.allow = allow }
         if let days {
             let expiry: UInt64 = Self.expiry(days: days, from: now)

@@ -95,13 +95,13 @@ enum Console {
 
     /// Prints lines of JSON whose only ASCII control characters are the line feeds.
     static func json(lines: [UInt8]) {
-        var text: String = String(decoding: lines, as: UTF8.self).visibleJSON
+        var text = String(decoding: lines, as: UTF8.self).visibleJSON
         text.withUTF8 { put($0) }
     }
 
     /// Prints a table of which nothing may be left out. Commands with `-o` use `Output.table`.
     static func table(_ header: [String], _ rows: [[String]], noHeaders: Bool) {
-        let table: TextTable = TextTable(header, rows, showsHeader: !noHeaders)
+        let table = TextTable(header, rows, showsHeader: !noHeaders)
         put(lines: Terminal.current.map(table.completeLines) ?? table.plainLines)
     }
 

@@ -17,7 +17,7 @@ struct NamespaceScopes {
 
     /// Lists the scopes of all shards, or fails before the command has done anything.
     static func all(of namespace: String, _ client: NodeClient) async throws -> NamespaceScopes {
-        let found: NamespaceScopes = try await NamespaceScopes(reachableOf: namespace, client)
+        let found = try await NamespaceScopes(reachableOf: namespace, client)
         if let gap = found.gap {
             throw Failure("cannot reach all records of '\(namespace)': \(gap)", code: 69)
         }
@@ -59,7 +59,7 @@ struct NamespaceScopes {
     /// conflicts as partial, but not its digests. So this requests the conflicts, which need no
     /// further permission, and looks only at that mark.
     private static func isSharded(_ namespace: String, at client: NodeClient) async throws -> Bool {
-        let mark: Mark = Mark()
+        let mark = Mark()
         var client: NodeClient = client.quiet
         client.onPartial = { _ in mark.isSet.store(true, ordering: .relaxed) }
         _ = try await client.conflicts(namespace)

@@ -41,7 +41,7 @@ struct SupportBundle: AsyncParsableCommand {
         let client: NodeClient = try connection.client()
         let own: StatusView = try await client.status()
         let site: String = site ?? own.site
-        var contents: Contents = Contents(
+        var contents = Contents(
             sites: try await client.sites(), peers: try await client.peers(site: site))
         guard !contents.peers.peers.isEmpty else {
             throw Problem(.notFound, "no site '\(site)' is known here")
@@ -62,7 +62,7 @@ struct SupportBundle: AsyncParsableCommand {
     }
 
     private func collect(_ name: String, through client: NodeClient) async -> Server {
-        var server: Server = Server(name: name)
+        var server = Server(name: name)
         do {
             server.status = try await client.ask(name, "status")
             server.discovery = try await client.ask(name, "discovery")

@@ -23,7 +23,7 @@ struct ApprovalLog {
 
     func byTicket() throws -> [Digest: [Digest]] {
         var approvals: [Digest: [Digest]] = [:]
-        let text: String = String(decoding: try folder.readOrEmpty(Self.file), as: UTF8.self)
+        let text = String(decoding: try folder.readOrEmpty(Self.file), as: UTF8.self)
         for (index, line) in text.split(separator: "\n").enumerated() {
             let hashes: [Digest] = line.split(separator: " ").compactMap { word in
                 Hex.decode(word).flatMap { Digest($0) }

@@ -34,7 +34,7 @@ struct Replace: AsyncParsableCommand {
         let client = try connection.client()
         let known: Ticket = try await showOldTicket(in: folder, client)
         // A token that may read certificates need not be allowed to read fleet changes.
-        var fleet: FleetState = FleetState()
+        var fleet = FleetState()
         do {
             fleet = try await FleetOverview.state(at: client, root: folder.root())
         } catch {

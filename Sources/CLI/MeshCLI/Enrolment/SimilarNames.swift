@@ -42,7 +42,7 @@ struct SimilarNames {
 extension SimilarNames {
     /// Compares the names of new tickets with each other, and with those issued from `folder`.
     static func warn(of orders: [TicketOrder], folder: KeyDirectory?) throws {
-        var names: SimilarNames = SimilarNames()
+        var names = SimilarNames()
         if let folder {
             let bodies: [[UInt8]: Ticket] = try TicketBodies(folder: folder).bySerial()
             for ticket in try folder.issuedTickets() {

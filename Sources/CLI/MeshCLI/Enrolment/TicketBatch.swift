@@ -46,7 +46,7 @@ struct TicketBatch: ParsableCommand {
             return try SimilarNames.warn(of: orders, folder: try? keys.unlockedFolder())
         }
         let folder: KeyDirectory = try keys.folder()
-        let out: TicketFolder = TicketFolder(path: outDir)
+        let out = TicketFolder(path: outDir)
         let issued: [String: IssuedTicket] = try folder.issuedTickets().newestByServer
         for ticket in orders.compactMap({ issued[$0.server] }) where try out.hasStaged(ticket) {
             try out.file(of: ticket.server).commit()

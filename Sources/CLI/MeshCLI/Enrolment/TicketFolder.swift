@@ -23,8 +23,7 @@ struct TicketFolder {
     func contents(of ticket: IssuedTicket) throws -> TicketFile? {
         let file: SecretFile = file(of: ticket.server)
         guard file.exists else { return nil }
-        let text: String = String(
-            decoding: try FileManager.default.readFile(file.path), as: UTF8.self)
+        let text = String(decoding: try FileManager.default.readFile(file.path), as: UTF8.self)
         let found: TicketFile? = try? TicketFile(text: text)
         return found?.ticket.serial == ticket.serial ? found : nil
     }

@@ -100,7 +100,7 @@ struct ErasureReports {
 
     /// Collects the certificates of each reachable shard, and finds the tickets without one.
     private mutating func findUnseenServers(_ issued: Issued) async throws {
-        let clients: PartitionClients = try await PartitionClients(allowingGaps: client.quiet)
+        let clients = try await PartitionClients(allowingGaps: client.quiet)
         let issuedSerials: Set<[UInt8]> = Set(issued.tickets.map(\.serial))
         var partitions: [UnseenServers.Partition] = []
         areTicketsChecked = true

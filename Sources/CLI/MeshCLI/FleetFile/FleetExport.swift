@@ -19,7 +19,7 @@ struct FleetExport: AsyncParsableCommand {
         let sections: [any FleetSection] = try await ManagedMesh(
             try keys.unlockedFolder(for: connection), at: connection
         ).observe()
-        var file: FleetFile = FleetFile()
+        var file = FleetFile()
         // The servers decide which sites exist.
         for section in sections where section is ServerSection {
             try await section.export(into: &file)

@@ -71,7 +71,7 @@ struct FleetFile {
     private func sites(selectedBy selector: String) -> [String] {
         if selector == "*" { return sites.filter { !$0.value.isCentral }.map(\.key) }
         guard selector.hasPrefix("group:") else { return [selector] }
-        let group: String = String(selector.trimmingPrefix("group:"))
+        let group = String(selector.trimmingPrefix("group:"))
         return sites.filter { $0.value.groups.contains(group) }.map(\.key)
     }
 }

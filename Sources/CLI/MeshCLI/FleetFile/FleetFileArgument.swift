@@ -18,7 +18,7 @@ struct FleetFileArgument: ParsableArguments {
             throw Failure("\(file) is larger than \(Console.size(Self.byteCountMax))")
         }
         do {
-            let wanted: FleetFile = try FleetFile(
+            let wanted = try FleetFile(
                 text: SettingsText.decode(bytes, isJSON: file.hasSuffix(".json")))
             let mesh: ManagedMesh = try await open()
             return (try await FleetPlan(from: mesh, to: wanted), mesh)

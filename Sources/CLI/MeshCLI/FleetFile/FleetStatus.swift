@@ -36,7 +36,7 @@ struct FleetStatus: AsyncParsableCommand {
     func run() async throws {
         let client: NodeClient = try connection.client()
         try await output.show {
-            let fleet: FleetOverview = try await FleetOverview(client)
+            let fleet = try await FleetOverview(client)
             let upgrades: [String: UpgradeStatus.State] = try await UpgradeStatus.servers(
                 client, members: fleet.servers)
             let rows: [Row] = fleet.servers.map {

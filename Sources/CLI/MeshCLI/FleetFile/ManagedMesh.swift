@@ -43,7 +43,7 @@ final class ManagedMesh {
         client = try await Self.centre(of: keys, at: connection)
         if let client {
             try await KeyCheck(use, of: keys, at: client).run()
-            let overview: FleetOverview = try await FleetOverview(client, root: try keys.root())
+            let overview = try await FleetOverview(client, root: try keys.root())
             guard !overview.isPartial else {
                 throw Failure(
                     "a shard is unreachable; nothing was done (run: meshctl partition list)")

@@ -136,7 +136,7 @@ struct BatchWriter: Sendable {
     /// Increments each counter by its difference from the wanted value, so that a second run
     /// changes nothing.
     private func setCounters(_ rows: Rows, at site: String?) async throws -> WriteCounts {
-        var counts: WriteCounts = WriteCounts()
+        var counts = WriteCounts()
         var writes: [UInt8] = []
         var seen: Set<[UInt8]> = []
         for row in rows.reversed() where seen.insert(row.key).inserted {

@@ -122,11 +122,11 @@ struct Import: AsyncParsableCommand {
     }
 
     private func scan(_ source: ImportSource, policy: NamespaceView?) throws -> FileScan {
-        var scan: FileScan = FileScan(
+        var scan = FileScan(
             limits: RecordLimits(mergesByField: policy?.merge == "fields"),
             isForAllSites: site.isAll,
             comparesValues: dryRun)
-        var progress: ImportProgress = ImportProgress("read", size: source.input.file.size)
+        var progress = ImportProgress("read", size: source.input.file.size)
         defer {
             progress.end()
             if dryRun { preview(source, scan, isPerSite: policy?.audience == "site") }
@@ -163,13 +163,12 @@ struct Import: AsyncParsableCommand {
         _ source: ImportSource, _ scan: FileScan, repeats: KeyCount.Repeats, client: NodeClient,
         merge: String?
     ) async throws {
-        let writer: BatchWriter = BatchWriter(
+        let writer = BatchWriter(
             client: client, namespace: namespace, name: name, isDryRun: dryRun,
             skipsUnchanged: !rewrite)
         let sender: BatchSender = try sender(for: source, writer: writer, merge: merge)
         let records: any RecordReader = try scan.cache ?? source.reopened()
-        var progress: ImportProgress = ImportProgress(
-            dryRun ? "checked" : "written", size: scan.rowCount)
+        var progress = ImportProgress(dryRun ? "checked" : "written", size: scan.rowCount)
         var badRow: Failure?
         do {
             for row in 0..<scan.rowCount where sender.failure == nil {

@@ -32,9 +32,9 @@ struct KeyCount {
 
     mutating func add(_ key: [UInt8], valueHash: Int = 0) {
         guard failure == nil else { return }
-        var hasher: Hasher = Hasher()
+        var hasher = Hasher()
         key.withUnsafeBytes { hasher.combine(bytes: $0) }
-        let entry: Entry = Entry(key: hasher.finalize(), value: valueHash, row: rowCount)
+        let entry = Entry(key: hasher.finalize(), value: valueHash, row: rowCount)
         let part: Int = entry.key & (Self.partCount - 1)
         buffers[part].append(entry)
         rowCount += 1
@@ -44,7 +44,7 @@ struct KeyCount {
 
     func repeats() throws -> Repeats {
         if let failure { throw failure }
-        var repeats: Repeats = Repeats()
+        var repeats = Repeats()
         for part in 0..<Self.partCount {
             var entries: [Entry] = try spilled(part) + buffers[part]
             entries.sort { ($0.key, $0.row) < ($1.key, $1.row) }

@@ -13,7 +13,7 @@ extension IndexDefinition {
     }
 
     func view(of namespace: String) -> IndexView {
-        var view: IndexView = IndexView(
+        var view = IndexView(
             namespace: namespace, fields: fields.map(\.description), text: texts.map(\.description),
             parts: tokenizer.rawValue)
         view.locale = locale

@@ -165,7 +165,7 @@ extension NamespaceCommand {
             do throws(QueryError) { schema = try ValueSchema(decoding: bytes) } catch {
                 throw Failure(error.description)
             }
-            let trial: SchemaTrial = try await SchemaTrial(schema, of: name, at: client) {
+            let trial = try await SchemaTrial(schema, of: name, at: client) {
                 Console.line($0)
             }
             Console.report(trial.summary)

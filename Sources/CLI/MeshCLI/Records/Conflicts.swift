@@ -50,7 +50,7 @@ struct Conflicts: AsyncParsableCommand {
     {
         switch output.output {
         case .json:
-            var view: ConflictsView = ConflictsView(conflicts: all)
+            var view = ConflictsView(conflicts: all)
             view.missing = missing
             try Console.json(view)
         case .ndjson: for conflict in all { try Console.json(conflict) }

@@ -39,7 +39,7 @@ struct NamespaceCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
-            let editor: PolicyEditor = try PolicyEditor(
+            let editor = try PolicyEditor(
                 name, at: connection, keys: keys, confirmation: confirmation)
             guard let old = try await editor.current() else {
                 return try await editor.create(try options.initialSettings())

@@ -34,8 +34,7 @@ struct NamespaceSet: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let editor: PolicyEditor = try PolicyEditor(
-            name, at: connection, keys: keys, confirmation: confirmation)
+        let editor = try PolicyEditor(name, at: connection, keys: keys, confirmation: confirmation)
         guard let old = try await editor.current() else {
             throw Failure("unknown namespace '\(name)' (run: meshctl namespace list)", code: 4)
         }

@@ -35,7 +35,7 @@ struct PolicySettings: Equatable {
 
     /// Replaces the named options. An error puts `prefix` before the name.
     func applying(_ options: [String: String], prefix: String) throws -> PolicySettings {
-        let policy: NamespacePolicy = NamespacePolicy(
+        let policy = NamespacePolicy(
             audience: try Self.parse(
                 options["audience"], "\(prefix)audience must be all, site or group:NAME",
                 with: NamespacePolicy.AudienceRule.init(name:)) ?? self.policy.audience,

@@ -35,11 +35,11 @@ struct PolicyPreview {
     }
 
     func findings(from client: NodeClient) async throws -> Findings {
-        var findings: Findings = Findings()
+        var findings = Findings()
         guard shorterPeriod != nil || strandsRecords else { return findings }
         do {
             let status: StatusView = try await client.status()
-            let scopes: NamespaceScopes = try await NamespaceScopes(reachableOf: name, client)
+            let scopes = try await NamespaceScopes(reachableOf: name, client)
             var gap: String? = scopes.gap
             if status.role != "central" {
                 gap =
@@ -47,7 +47,7 @@ struct PolicyPreview {
             }
             let total: Int = scopes.recordCount { old.policy.has($0) }
             if let period = shorterPeriod, total > 0 || gap != nil {
-                var count: ExpiryCount = ExpiryCount(of: name, policy: old.policy, period: period)
+                var count = ExpiryCount(of: name, policy: old.policy, period: period)
                 if let missing = try await count.readFleet(client.quiet).first {
                     gap = gap ?? missing.message
                 }

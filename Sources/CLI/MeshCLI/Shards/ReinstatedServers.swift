@@ -51,7 +51,7 @@ struct ReinstatedServers {
         var serials: [[UInt8]] = []
         for host in hosts {
             for text in try await client.certificates(host.id).certificates {
-                let certificate: Certificate = try Certificate(
+                let certificate = try Certificate(
                     decoding: Hex.decode(text) ?? [], root: root, waiving: .trustedKey)
                 serials.append(certificate.ticket.serial)
             }

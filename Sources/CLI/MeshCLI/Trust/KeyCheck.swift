@@ -36,7 +36,7 @@ struct KeyCheck: Sendable {
     /// Throws if the command must not run, and warns of any other difference.
     func run() async throws {
         guard let view = try await servedRoot() else { return }
-        let comparison: RootComparison = RootComparison(root, view)
+        let comparison = RootComparison(root, view)
         if let problem = comparison.problem(of: root, in: folder.path) {
             if let role = use.retiredKey(of: root, comparison) {
                 throw Failure("\(problem). Its \(role.rawValue) key was retired; nothing was done")

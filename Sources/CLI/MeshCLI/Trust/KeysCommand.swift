@@ -36,7 +36,7 @@ struct KeysCommand: AsyncParsableCommand {
         private func show() async throws {
             try Sodium.start()
             let folder = try keys.unlockedFolder(for: connection)
-            let report: KeysReport = try await KeysReport(folder, connection)
+            let report = try await KeysReport(folder, connection)
             try output.document(report, names: [report.mesh]) { report.show() }
         }
     }
@@ -214,7 +214,7 @@ extension KeysCommand {
                     "the mesh secret can be sent only over the admin socket; use --socket or --data instead of a URL"
                 )
             }
-            var history: SecretHistory = try SecretHistory(folder, root: root)
+            var history = try SecretHistory(folder, root: root)
             let own: UInt32 = history.secrets.newest.epoch
             let served: UInt32 = try await client.minimalRoot().secretEpoch
             if let afterEpoch, afterEpoch != served {

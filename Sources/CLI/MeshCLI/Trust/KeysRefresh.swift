@@ -118,7 +118,7 @@ struct KeysRefresh: AsyncParsableCommand {
     private func refreshSecrets(
         in folder: KeyDirectory, root: RootDocument, serverEpoch: UInt32
     ) throws -> [String] {
-        var history: SecretHistory = try SecretHistory(folder, root: root)
+        var history = try SecretHistory(folder, root: root)
         let old: MeshSecrets = history.secrets
         if let file = try ServerSecrets(connection) {
             do { history.merge(try file.changes(under: root)) } catch {

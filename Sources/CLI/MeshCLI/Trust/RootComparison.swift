@@ -36,7 +36,7 @@ enum RootComparison {
 
     /// Decodes and verifies the server's document. A new server may not have its allowlist yet.
     private static func verified(_ view: RootView, mesh: MeshID) -> RootDocument? {
-        var reader: WireReader = WireReader(Hex.decode(view.document) ?? [])
+        var reader = WireReader(Hex.decode(view.document) ?? [])
         guard let chain = try? reader.long("root document", limit: RootDocument.chainBytesMax),
             let list = try? reader.long("retained signatures", limit: Allowlist.countMax * 32),
             let root = try? RootDocument(

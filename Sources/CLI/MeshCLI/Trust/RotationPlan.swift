@@ -59,7 +59,7 @@ struct RotationPlan {
     mutating func collect(_ client: NodeClient, _ folder: KeyDirectory) async throws {
         switch role {
         case .enrol:
-            let shards: PartitionClients = try await PartitionClients(client)
+            let shards = try await PartitionClients(client)
             try await collectServers(shards, folder)
             try await collectPolicies(client)
             for erasure in try await ErasureDocuments(partitions: shards, root: root).all() {
@@ -198,7 +198,7 @@ struct RotationPlan {
 
     private mutating func collectSecrets(_ client: NodeClient, _ folder: KeyDirectory) async throws
     {
-        let history: SecretHistory = try SecretHistory(folder, root: root)
+        let history = try SecretHistory(folder, root: root)
         for change in history.secrets.changes where change.isTrusted(under: root) {
             keep(
                 "changes of the secret", change.body, context: .secret,

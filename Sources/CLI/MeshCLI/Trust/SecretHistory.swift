@@ -25,7 +25,7 @@ struct SecretHistory {
     }
 
     static func changes(in bytes: [UInt8], root: RootDocument) throws -> [SecretDocument] {
-        var reader: WireReader = WireReader(bytes)
+        var reader = WireReader(bytes)
         var changes: [SecretDocument] = []
         while reader.left > 0 {
             let change: [UInt8] = try reader.medium("mesh secret", limit: SecretDocument.byteCount)
@@ -70,7 +70,7 @@ struct SecretHistory {
         guard epoch < .max else {
             throw Failure("cannot rotate the mesh secret: its epoch is at the maximum")
         }
-        let change: SecretDocument = SecretDocument(
+        let change = SecretDocument(
             MeshSecret(epoch: epoch + 1, value: try KeyDirectory.randomBytes32()),
             key: try folder.enrolKey(of: root), mesh: root.meshID)
         secrets = MeshSecrets(secrets.first, changes: secrets.changes + [change])
@@ -88,7 +88,7 @@ struct SecretHistory {
     }
 
     func save() throws {
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         for change in secrets.changes { writer.medium(change.encoded) }
         try folder.writeSecret(writer.bytes, Self.file)
     }

@@ -26,7 +26,7 @@ struct SigningClock {
     /// Nil if nothing was signed yet; otherwise less than `UInt64.max`.
     func last() throws -> UInt64? {
         guard FileManager.default.fileExists(atPath: path) else { return nil }
-        let text: String = String(decoding: try folder.read(file), as: UTF8.self)
+        let text = String(decoding: try folder.read(file), as: UTF8.self)
         guard let time = UInt64(text.stripped), time < .max else {
             throw Failure(
                 "\(path) is corrupt: expected a Unix time in milliseconds; write the time of the newest \(kind.rawValue) there, or remove the file"

@@ -26,7 +26,7 @@ struct FilePairing {
     func predecessors(of file: Manifest.File) -> [Int] {
         if let index = indexByPath[file.path] { return [index] }
         let candidates: [Candidate] = removedByStem[Self.stem(of: file.path)] ?? []
-        let size: Int = Int(clamping: file.byteCount)
+        let size = Int(clamping: file.byteCount)
         let split: Int = candidates.partitionPoint { $0.size >= size }
         let nearest: Range<Int> = ((split - 2)..<(split + 2)).clamped(to: candidates.indices)
         return candidates[nearest].sorted { abs($0.size - size) < abs($1.size - size) }.map(\.index)

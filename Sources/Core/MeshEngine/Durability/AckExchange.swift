@@ -46,7 +46,7 @@ struct AckExchange {
                 isRevoked: isRevoked, isDraining: isDraining, links: links, membership: membership,
                 &out)
         case .ack(let bytes):
-            let ack: ReplicaAck = try ReplicaAck(fromPeer: bytes)
+            let ack = try ReplicaAck(fromPeer: bytes)
             if responder.isRelaying(ack.log) {
                 try responder.relay(
                     ack, from: link, isCentral: links.own.ticket.isCentral, membership: membership,
@@ -93,7 +93,7 @@ struct AckExchange {
         let isAwaitedHere: Bool =
             (link.isSameSite || isRemote) && requester.isWaiting(log, at: sequence)
         guard isAwaitedHere || !relayedFor.isEmpty else { return }
-        let resend: Resend = Resend(link: link.id, log: log, sequence: sequence)
+        let resend = Resend(link: link.id, log: log, sequence: sequence)
         if let last = resentAt[resend], now.since(last) < Self.resendInterval { return }
         resentAt[resend] = now
         replicator.stream([resend.stream], to: link, &out)

@@ -80,7 +80,7 @@ struct ClockMonitor {
         guard let wall = host.wall(now: now),
             let offset = link.isCentral ? .zero : host.offsetForPeers
         else { return }
-        let corrected: Int64 = Int64(clamping: wall) &+ offset.nanoseconds / 1_000_000
+        let corrected = Int64(clamping: wall) &+ offset.nanoseconds / 1_000_000
         out.send(.clock(UInt64(clamping: corrected)), to: link.id)
     }
 

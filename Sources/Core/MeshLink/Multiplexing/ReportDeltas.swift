@@ -20,7 +20,7 @@ struct ReportDeltas {
         guard let (slot, previous) = remember(message), previous.count == message.count else {
             return message
         }
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         writer.append([Self.tag, UInt8(slot)])
         var offset: Int = 0
         while let start = (offset..<message.count).first(where: { message[$0] != previous[$0] }) {
@@ -40,9 +40,9 @@ struct ReportDeltas {
             _ = remember(bytes)
             return bytes
         }
-        var reader: WireReader = WireReader(bytes)
+        var reader = WireReader(bytes)
         _ = try reader.u8()
-        let slot: Int = Int(try reader.u8())
+        let slot = Int(try reader.u8())
         guard slot < slots.count else { throw .invalid("report slot") }
         var message: [UInt8] = slots[slot]
         var offset: Int = 0

@@ -33,7 +33,7 @@ extension [ReportedIssue] {
     package var entryCount: Int { entries.count }
 
     var entries: [Scope] {
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         for issue in self {
             writer.short(issue.code.utf8)
             writer.short(issue.subject.utf8)
@@ -63,11 +63,11 @@ extension [ReportedIssue] {
     }
 
     private static func decode(_ bytes: [UInt8]) throws(WireError) -> [ReportedIssue] {
-        var reader: WireReader = WireReader(bytes)
+        var reader = WireReader(bytes)
         var issues: [ReportedIssue] = []
         while reader.left > 0 {
             let code: String = try reader.name("code")
-            let subject: String = String(decoding: try reader.short(), as: UTF8.self)
+            let subject = String(decoding: try reader.short(), as: UTF8.self)
             guard subject.isEmpty || Name.isValid(subject) else { throw .invalid("subject") }
             let details: [UInt8] = try reader.medium("details", limit: bytes.count)
             issues.append(ReportedIssue(code: code, subject: subject, details: details))

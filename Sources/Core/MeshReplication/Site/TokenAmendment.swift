@@ -27,7 +27,7 @@ package struct TokenAmendment: Hashable, Sendable {
     }
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
-        var reader: WireReader = WireReader(bytes)
+        var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("amendment version") }
         hash = try reader.bytes32()
         revision = try reader.u64()
@@ -47,7 +47,7 @@ package struct TokenAmendment: Hashable, Sendable {
     }
 
     package var encoded: [UInt8] {
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         writer.u8(1)
         writer.append(hash)
         writer.u64(revision)

@@ -23,7 +23,7 @@ package struct DiscardArchive {
     package private(set) var overflowCount: UInt64 = 0
 
     package init(decoding bytes: [UInt8]?) {
-        var reader: WireReader = WireReader(bytes ?? [])
+        var reader = WireReader(bytes ?? [])
         overflowCount = (try? reader.u64()) ?? 0
         while let size = try? reader.u32() { pageSizes.append(Int(size)) }
     }
@@ -51,7 +51,7 @@ package struct DiscardArchive {
                 DiscardedRecord(scope: scope, version: version, discardedAt: 0).encoded
             pages[pages.count - 1].count += 1
         }
-        var archive: Self = Self(decoding: work.metadata(metadataKey))
+        var archive = Self(decoding: work.metadata(metadataKey))
         for (bytes, count) in pages {
             let page: Int = archive.pageSizes.firstIndex(of: 0) ?? archive.pageSizes.count
             if page < pagesMax, archive.pageSizes.reduce(bytes.count, +) <= bytesMax {
@@ -66,7 +66,7 @@ package struct DiscardArchive {
     /// Does nothing if the page has changed since it was read.
     static func replace(_ page: Int, old: [UInt8]?, new: [UInt8], in work: inout Workspace) {
         guard work.metadata(metadataKey(ofPage: page)) == old else { return }
-        var archive: Self = Self(decoding: work.metadata(metadataKey))
+        var archive = Self(decoding: work.metadata(metadataKey))
         archive.set(page, to: new, in: &work)
         if archive.isEmpty { archive.overflowCount = 0 }
         archive.save(in: &work)
@@ -79,7 +79,7 @@ package struct DiscardArchive {
     }
 
     private func save(in work: inout Workspace) {
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         writer.u64(overflowCount)
         for size in pageSizes { writer.u32(UInt32(clamping: size)) }
         work.setMetadata(Self.metadataKey, to: writer.bytes)

@@ -16,7 +16,7 @@ struct DiscardScan {
     /// The data that the next call of `resume` needs; nil when the scan is finished.
     var reads: ReadSet? {
         guard let (log, range) = remaining.last else { return nil }
-        var reads: ReadSet = ReadSet()
+        var reads = ReadSet()
         reads.metadata = [DiscardArchive.metadataKey]
         reads.records[log] = [Self.window(of: range)]
         let end: UInt64 = Self.window(of: range).upperBound

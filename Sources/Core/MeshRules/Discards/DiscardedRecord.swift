@@ -12,7 +12,7 @@ package struct DiscardedRecord: Sendable {
     package var discardedAt: UInt64
 
     package var encoded: [UInt8] {
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         writer.scope(scope)
         writer.author(version.dot.author)
         writer.u64(version.dot.sequence)
@@ -26,13 +26,13 @@ package struct DiscardedRecord: Sendable {
         guard let bytes = cipher.map({ $0.decrypt(page) }) ?? page else {
             throw .invalid("ciphertext")
         }
-        var reader: WireReader = WireReader(bytes)
+        var reader = WireReader(bytes)
         var records: [Self] = []
         while reader.left > 0 {
             let scope: Scope = try reader.scope()
-            let dot: Dot = try Dot(author: reader.author(), sequence: reader.sequence())
+            let dot = try Dot(author: reader.author(), sequence: reader.sequence())
             guard let merge = MergeKind(rawValue: try reader.u8()) else { throw .invalid("merge") }
-            let record: Record = try Record(decoding: reader.long("record", limit: bytes.count))
+            let record = try Record(decoding: reader.long("record", limit: bytes.count))
             let version = RecordVersion(dot: dot, id: .zero, record: record, merge: merge)
             records.append(Self(scope: scope, version: version, discardedAt: try reader.u64()))
         }

@@ -31,7 +31,7 @@ struct ForkLosses {
         now: UInt64, in work: Workspace
     ) {
         if scope.isBuiltIn { return }
-        let log: LogName = LogName(scope: scope, author: ownVersion.dot.author)
+        let log = LogName(scope: scope, author: ownVersion.dot.author)
         if work.head(log).forkStart != nil { possiblyLost[log, default: []].append(ownVersion) }
         let writtenAt: UInt64 = successor.record.stamp.milliseconds
         let wasJustWritten: Bool =
@@ -67,7 +67,7 @@ struct ForkLosses {
     mutating func resume(_ context: RuleContext, now: UInt64, in work: inout Workspace) -> ReadSet?
     {
         if newlyForkedLogs.isEmpty, possiblyLost.isEmpty { return nil }
-        var reads: ReadSet = ReadSet()
+        var reads = ReadSet()
         switch phase {
         case .idle:
             reads.supersededOfNode = Set(
@@ -101,7 +101,7 @@ struct ForkLosses {
     private func archive(
         _ log: LogName, _ context: RuleContext, now: UInt64, in work: inout Workspace
     ) {
-        var reader: WireReader = WireReader(work.metadata(Self.metadataKey(of: log)) ?? [])
+        var reader = WireReader(work.metadata(Self.metadataKey(of: log)) ?? [])
         let forkFoundAt: UInt64 = (try? reader.varint()) ?? now
         var archived: Set<UInt64> = []
         while let sequence = try? reader.varint() { archived.insert(sequence) }
@@ -112,7 +112,7 @@ struct ForkLosses {
         let isNewFork: Bool = work.metadata(Self.metadataKey(of: log)) == nil
         guard !newlyLost.isEmpty || isNewFork else { return }
         DiscardArchive.add(newlyLost, of: log.scope, context: context, in: &work)
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         for number in [forkFoundAt] + archived.sorted() { writer.varint(number) }
         work.setMetadata(Self.metadataKey(of: log), to: writer.bytes)
     }

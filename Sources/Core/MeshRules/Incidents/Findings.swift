@@ -19,9 +19,9 @@ package struct Findings: Sendable {
     /// Loads the unexpired incidents. The stored value is never cleared, because publishing an
     /// incident again is harmless.
     package init(stored: [UInt8], now: UInt64) throws(WireError) {
-        var reader: WireReader = WireReader(stored)
+        var reader = WireReader(stored)
         while reader.left > 0 {
-            let incident: Incident = try Incident(from: &reader)
+            let incident = try Incident(from: &reader)
             if now - min(now, incident.detectedAt) < Incident.retentionMilliseconds {
                 add(incident)
             }

@@ -31,7 +31,7 @@ package enum FloorBreach {
     /// The last cell of each server that used a floor, yet subtracted more than its rights.
     package static func overdrawnCells(among live: [RecordVersion]) -> [Dot] {
         guard live.counterValue < 0 else { return [] }
-        let rights: CounterRights = CounterRights(live.cellsByNode)
+        let rights = CounterRights(live.cellsByNode)
         return Dictionary(grouping: live.map(\.dot), by: \.author.node)
             .filter { rights.of($0.key) < 0 && usesFloor($0.key, among: live) }
             .compactMap { $0.value.max() }.sorted()

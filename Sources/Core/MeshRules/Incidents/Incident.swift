@@ -130,7 +130,7 @@ package struct Incident: Hashable, Sendable {
     /// Merges reports of one incident. The result is acknowledged only if all the damage is.
     package static func merged(_ versions: [Incident]) -> Incident? {
         guard let first = versions.first else { return nil }
-        var union: Incident = Incident(first.kind, of: first.server)
+        var union = Incident(first.kind, of: first.server)
         var acknowledgedIDs: RangeSet<UInt64> = RangeSet()
         for version in versions.sorted(by: { $0.detectedAt > $1.detectedAt }) {
             union.detectedAt = max(union.detectedAt, version.detectedAt)
@@ -160,7 +160,7 @@ package struct Incident: Hashable, Sendable {
     }
 
     package var encoded: [UInt8] {
-        var writer: WireWriter = WireWriter()
+        var writer = WireWriter()
         writer.short(kind.rawValue.utf8)
         writer.append(server)
         writer.u64(detectedAt)
@@ -202,9 +202,9 @@ package struct Incident: Hashable, Sendable {
         for _ in 0..<(try reader.count("items", limit: Self.examplesMax)) {
             let scope: Scope = try reader.scope()
             let author = Author(node: server, generation: WriterGeneration(try reader.u64()))
-            let dot: Dot = Dot(author: author, sequence: try reader.u64())
+            let dot = Dot(author: author, sequence: try reader.u64())
             guard (1...Dot.sequenceMax).contains(dot.sequence) else { throw .invalid("sequence") }
-            var example: Example = Example(scope: scope, dot: dot, keyHash: try reader.u64())
+            var example = Example(scope: scope, dot: dot, keyHash: try reader.u64())
             if try reader.u8() != 0 { example.number = try SerialNumber(from: &reader) }
             examples.append(example)
         }

@@ -51,7 +51,7 @@ struct IncidentDetector {
             work.report(.fork, version.record.key, in: header.scope, at: version.dot)
         }
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
-            let dot: Dot = Dot(author: header.author, sequence: sequence)
+            let dot = Dot(author: header.author, sequence: sequence)
             work.report(.fork, record.key, in: header.scope, at: dot)
             let live: [RecordVersion] = work.liveVersions(record.key, in: header.scope)
             if dot.author.node == node, !live.contains(where: { $0.record.stamp == record.stamp }) {
@@ -68,14 +68,12 @@ struct IncidentDetector {
         // After a known loss, such as a deliberate restore, we expect peers to return our old
         // records. A peer that was offline may do so much later. Therefore only records written
         // after the database was last incomplete indicate a rollback.
-        let stored: String = String(
-            decoding: work.metadata(Self.lastIncompleteKey) ?? [], as: UTF8.self)
+        let stored = String(decoding: work.metadata(Self.lastIncompleteKey) ?? [], as: UTF8.self)
         // A time in the future comes from a clock that has been corrected since.
-        let lastIncomplete: UInt64 =
-            UInt64(stored).flatMap { $0 <= wallMilliseconds ? $0 : nil } ?? 0
+        let lastIncomplete = UInt64(stored).flatMap { $0 <= wallMilliseconds ? $0 : nil } ?? 0
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records)
         where record.stamp.milliseconds > lastIncomplete {
-            let dot: Dot = Dot(author: header.author, sequence: sequence)
+            let dot = Dot(author: header.author, sequence: sequence)
             work.report(.rollback, record.key, in: header.scope, at: dot)
             reportIfSerialRepeated(of: record, in: header.scope, at: dot, &work)
         }

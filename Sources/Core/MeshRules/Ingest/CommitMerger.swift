@@ -128,7 +128,7 @@ struct CommitMerger {
             followUps.handleSystemRecord(version.record, of: scope, root: root, in: &work)
             if version.merge == .counter {
                 // Check whether a bounded counter has fallen below zero.
-                let counter: KeyName = KeyName(scope: scope, key: version.record.key)
+                let counter = KeyName(scope: scope, key: version.record.key)
                 FloorBreach.watch(counter, before: live, at: node, in: &work)
             }
             outcome.stored += 1

@@ -34,8 +34,8 @@ package struct DigitGroups: Sendable {
     /// - Parameter bytes: two for each group.
     func format(_ bytes: [UInt8]) -> String {
         remainders.enumerated().map { (index: Int, remainder: Int) -> String in
-            let value: Int = Int(bytes[2 * index]) << 8 | Int(bytes[2 * index + 1])
-            let digits: String = String(value * Self.modulus + remainder)
+            let value = Int(bytes[2 * index]) << 8 | Int(bytes[2 * index + 1])
+            let digits = String(value * Self.modulus + remainder)
             return String(repeating: "0", count: Self.width - digits.count) + digits
         }.joined(separator: "-")
     }

@@ -29,7 +29,7 @@ extension RemoteInquiries {
         let servers: [RightsDirectory.Server] = store.rights.directory.servers(of: site)
         if servers.isEmpty { throw MeshError(.notFound, "no site '\(site)' is known here") }
         var failure: any Error = MeshError(.unanswered, "\(site) is offline")
-        let inquiry: Inquiry = try Inquiry(
+        let inquiry = try Inquiry(
             .pairing, arguments: PairingArguments(request: request, codeHash: Data(codeHash)))
         for server in servers where server.state == .alive {
             guard let target = try store.certificates.latest(of: server.node) else { continue }

@@ -184,7 +184,7 @@ struct SiteTokens {
         using writer: StoreWriter
     ) async throws -> String {
         let secret: String = Base32.encode(Sodium.random(32))
-        let token: AppToken = AppToken(
+        let token = AppToken(
             name: name, hash: Blake2b.hash(Array(secret.utf8)), expires: expires, grants: grants)
         try await add(token, to: site, using: writer)
         return secret

@@ -104,7 +104,7 @@ struct TokenRecords: Sendable {
         if max(undated.count, dated.count) >= Self.countMax {
             store.reportTruncation(of: "API tokens", at: Self.countMax)
         }
-        let unrevoked: AppTokens = try AppTokens(undated + dated) { token in
+        let unrevoked = try AppTokens(undated + dated) { token in
             if isDated(token) { datedExpiries.append(token.expires) }
             let key = KeyName(scope: scope, key: try RecordKey(revocationKey(of: token)))
             let isRevoked: Bool =

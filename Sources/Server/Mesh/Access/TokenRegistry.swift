@@ -54,7 +54,7 @@ package struct TokenRegistry: Sendable {
     package func page(after previous: String?) throws -> TokensView {
         guard store.accessScopes.hasAllTokens else { throw MeshError.catchingUp("tokens") }
         let authors: [NodeID: String] = try serverNames()
-        var page: TokensView = TokensView(tokens: [])
+        var page = TokensView(tokens: [])
         for site in try SiteTokens(store: store).sites() where site > previous ?? "" {
             page.tokens += try views(of: site, authors: authors)
             if page.tokens.count >= Self.pageSize {
@@ -76,7 +76,7 @@ package struct TokenRegistry: Sendable {
         let listed: [SiteTokens.Entry] = records.tokens
             .filter { SessionMark(of: $0.token) == nil || $0.token.isValid(at: store.nowMs) }
         return listed.map { token, author in
-            var view: TokenView = TokenView(
+            var view = TokenView(
                 name: token.name, allow: token.grants.map(\.text),
                 expiresMs: token.expires == 0 ? nil : token.expires,
                 madeAt: authors[author] ?? "\(author)")
@@ -93,7 +93,7 @@ package struct TokenRegistry: Sendable {
             throw MeshError(.badToken, "'\(wanted.name)' is not a valid token name")
         }
         let grants: [AppGrant] = try Self.grants(wanted.allow)
-        let tokens: SiteTokens = SiteTokens(store: store)
+        let tokens = SiteTokens(store: store)
         let expires: UInt64 = wanted.expiresMs ?? 0
         var created: TokenView = wanted
         created.allow = grants.map(\.text)

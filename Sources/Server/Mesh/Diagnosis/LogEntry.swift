@@ -39,7 +39,7 @@ package struct LogEntry: Equatable, Sendable {
         let object: [String: String] = [
             "time": time, "level": level.rawValue, "code": code, "message": message,
         ]
-        let encoder: JSONEncoder = JSONEncoder()
+        let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         let data: Data? = try? encoder.encode(object.merging(fields) { $1 })
         return String(decoding: data ?? Data(), as: UTF8.self).visibleJSON

@@ -51,7 +51,7 @@ final class LogFile: Sendable {
 
     /// Waits until the kernel has what was submitted, and then syncs it in the background.
     func flush(until deadline: DispatchTime) {
-        let written: DispatchSemaphore = DispatchSemaphore(value: 0)
+        let written = DispatchSemaphore(value: 0)
         queue.async {
             written.signal()
             // A slow sync must not hold up later lines, which may be the last of this process.

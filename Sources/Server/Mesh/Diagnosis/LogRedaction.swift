@@ -23,7 +23,7 @@ enum LogRedaction {
     /// everything up to the last one goes. Advice to run a command stays.
     private static func withoutQuotation(_ text: String) -> String {
         let bytes: [UInt8] = Array(text.utf8)
-        let quote: UInt8 = UInt8(ascii: "'")
+        let quote = UInt8(ascii: "'")
         let opening: Int? = bytes.indices.first { index in
             bytes[index] == quote && (index == 0 || " (=".utf8.contains(bytes[index - 1]))
                 && !bytes[index...].starts(with: "'meshctl ".utf8)
@@ -39,7 +39,7 @@ enum LogRedaction {
             let segments: [Substring] = word.split(separator: "/", maxSplits: 3)
             if segments.count == 4 { return "/\(segments[..<3].joined(separator: "/"))/\(mark)" }
         }
-        var word: String = String(word)
+        var word = String(word)
         if let start = word.firstRange(of: "://")?.upperBound,
             let end = word[start...].lastIndex(of: "@")
         {

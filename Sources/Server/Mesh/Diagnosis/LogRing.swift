@@ -24,7 +24,7 @@ struct LogRing: Sendable {
 
         /// Returns nil for a slot that is unused or corrupt.
         init?(decoding bytes: ArraySlice<UInt8>) {
-            var reader: WireReader = WireReader(Array(bytes.dropFirst(Self.checksumBytes)))
+            var reader = WireReader(Array(bytes.dropFirst(Self.checksumBytes)))
             guard let sequence = try? reader.u64(), (1..<UInt64.max / 2).contains(sequence),
                 bytes.starts(with: Self.checksum(Array(bytes.dropFirst(Self.checksumBytes)))),
                 let payload = try? reader.take(Int(reader.u16()))
@@ -36,7 +36,7 @@ struct LogRing: Sendable {
         var entry: LogEntry? { LogEntry(decoding: payload[...]) }
 
         var encoded: [UInt8] {
-            var writer: WireWriter = WireWriter()
+            var writer = WireWriter()
             writer.u64(sequence)
             writer.u16(UInt16(clamping: payload.count))
             let padding: Int = slotBytes - Self.headerBytes - payload.count

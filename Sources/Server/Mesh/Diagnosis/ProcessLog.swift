@@ -38,12 +38,12 @@ package final class ProcessLog: Sendable {
         var copies: [(file: LogFile, slots: LogRing.Slots)] = []
         for directory in [runtimeDirectory, dataDirectory].compactMap(\.self) {
             do {
-                let file: LogFile = try LogFile(in: directory)
+                let file = try LogFile(in: directory)
                 copies.append((file, try file.read()))
                 if directory == dataDirectory { file.allocate() }
             } catch { state.withLock { $0.openingFailure = "\(error)" } }
         }
-        let ring: LogRing = LogRing(merging: copies.map(\.slots))
+        let ring = LogRing(merging: copies.map(\.slots))
         for copy in copies { copy.file.submit(ring.slots(missingFrom: copy.slots)) }
         let result: [String] = runtimeDirectory.map(Self.takeServiceResult) ?? []
         let lastExit: LogEntry? = ring.state.map { exit(after: $0, serviceResult: result) }
@@ -85,7 +85,7 @@ package final class ProcessLog: Sendable {
         let current: State = state.withLock { $0 }
         let page: (lines: [String], earlier: UInt64?) = current.ring.page(
             query, nowMs: SystemClock().wallMilliseconds, bytesMax: bytesMax, isJSON: isJSON)
-        var view: LogLinesView = LogLinesView(node: node, lines: page.lines)
+        var view = LogLinesView(node: node, lines: page.lines)
         view.earlier = page.earlier
         view.notSaved = current.openingFailure ?? current.files.compactMap(\.failure).first
         return view
@@ -93,7 +93,7 @@ package final class ProcessLog: Sendable {
 
     private func exit(after previous: LogEntry, serviceResult: [String]) -> LogEntry {
         if previous.code == Phase.ended.rawValue { return previous }
-        let reason: ExitReason = ExitReason(
+        let reason = ExitReason(
             wasReady: previous.code == Phase.ready.rawValue, isSameBoot: previous.message == bootID,
             serviceResult: serviceResult.first)
         return Self.entry(

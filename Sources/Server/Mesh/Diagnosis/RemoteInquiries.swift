@@ -47,12 +47,12 @@ package final class RemoteInquiries: Sendable {
     }
 
     package func log(of server: String, _ query: LogQuery) async throws -> Reply {
-        let inquiry: Inquiry = try Inquiry(.logPage, arguments: query)
+        let inquiry = try Inquiry(.logPage, arguments: query)
         return try await ask(inquiry, of: try await certificate(of: server))
     }
 
     package func restart(_ server: String) async throws -> Reply {
-        let inquiry: Inquiry = Inquiry(number: .random(in: .min ... .max), .restart, subject: "")
+        let inquiry = Inquiry(number: .random(in: .min ... .max), .restart, subject: "")
         let target: Certificate = try await certificate(of: server)
         // A separate task withdraws an unanswered request even if the client has disconnected.
         return try await Task(executorPreference: store.readers) {

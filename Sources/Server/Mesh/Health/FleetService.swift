@@ -123,7 +123,7 @@ public struct FleetService: Sendable {
     }
 
     package func discovery() async throws -> DiscoveryView {
-        let health: HealthSnapshot = try await HealthSnapshot(sources)
+        let health = try await HealthSnapshot(sources)
         let fleet: FleetSnapshot = health.fleet
         let (log, ticket) = (fleet.engineState.discovery, store.fleetConfig.certificate.ticket)
         let issues =

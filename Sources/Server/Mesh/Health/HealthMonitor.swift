@@ -106,7 +106,7 @@ package struct HealthMonitor: Sendable {
     private var readStored: LastKnown<StoredFacts>.Read {
         { last in
             try await read { store in
-                var facts: StoredFacts = try StoredFacts(store, after: last)
+                var facts = try StoredFacts(store, after: last)
                 facts.connectors.step(in: store, servers: facts.certificates, clock: clock)
                 // A corrupt record of the last backup must not hide the other facts.
                 facts.backup =

@@ -15,7 +15,7 @@ struct IncidentScan: Sendable {
 
     /// This blocks on the disk.
     mutating func step(in store: StoreReader) throws {
-        let log: IncidentLog = IncidentLog(store)
+        let log = IncidentLog(store)
         let current: IncidentLog.Revisions = log.revisions
         var sites: [String] = current.bySite.filter { seen?.bySite[$0.key] != $0.value }.map(\.key)
         if seen?.ofAllSites != current.ofAllSites { sites = try log.sites() + issues.keys }

@@ -84,7 +84,7 @@ package struct IncidentService: Sendable {
                     keys[item] = key
                 }
             }
-            var readSet: ReadSet = ReadSet()
+            var readSet = ReadSet()
             for dot in items.map(\.dot) {
                 readSet.records[LogName(scope: scope, author: dot.author), default: []]
                     .append(dot.sequence...dot.sequence)
@@ -108,7 +108,7 @@ package struct IncidentService: Sendable {
 
     private func view(_ entry: SiteIncident) throws -> IncidentView {
         let incident: Incident = entry.incident
-        var view: IncidentView = IncidentView(
+        var view = IncidentView(
             id: incident.id, kind: incident.kind.rawValue, site: entry.site,
             server: try log.name(of: incident.server), count: incident.count,
             complete: incident.isCountComplete, noticed: incident.detectedAt,

@@ -30,7 +30,7 @@ struct IssueReporter: Sendable {
         }
         // A central server's issues are shown only by other central servers, and there may be none.
         if ticket.isCentral, siteAndCentre.count < 2 { return [] }
-        let health: HealthSnapshot = await HealthSnapshot(
+        let health = await HealthSnapshot(
             sources, stored: stored, contentState: content, certificates: siteAndCentre)
         return IssueReport.issues(of: health.assessment, uptime: sources.clock.uptime)
     }

@@ -95,7 +95,7 @@ package final class StaleSiteMonitor: Sendable {
 
     private func assess() async -> SitesByName {
         let stored: StoredFacts = await sources.monitor.refreshStored()
-        let health: HealthSnapshot = await HealthSnapshot(
+        let health = await HealthSnapshot(
             sources, stored: stored, contentState: HealthMonitor.Content(),
             certificates: stored.certificates)
         let shardNames: Set<String> = Set(shards.map.shards.map(\.site))

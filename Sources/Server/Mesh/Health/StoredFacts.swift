@@ -35,7 +35,7 @@ struct StoredFacts: Sendable {
         store.attempt("read the incidents") { try incidents.step(in: store) }
         // Report forks (conflicting commits of one author) until an operator acknowledges them.
         // Skip the sites whose acknowledgements this server cannot see, or it would warn for ever.
-        let log: IncidentLog = IncidentLog(store)
+        let log = IncidentLog(store)
         forked = try store.logs.forkedAuthors().filter {
             try !incidents.acknowledgedForks.contains($0.node)
                 && log.isWritable(log.ticket(of: $0.node)?.site ?? store.site)

@@ -137,7 +137,7 @@ package struct Acknowledger: Sendable {
     }
 
     private func logEnd(of position: LogPosition) -> LogPosition {
-        let log: LogName = LogName(scope: position.scope, author: position.dot.author)
+        let log = LogName(scope: position.scope, author: position.dot.author)
         // If the log is unreadable, the position itself can still be acknowledged or time out.
         guard let end = try? store.logs.end(of: log), end.through > position.dot.sequence else {
             return position

@@ -20,7 +20,7 @@ extension MeshError {
         var text: String = description
         if code == .preconditionFailed, let name { text = "'\(name)': \(text)" }
         // Released versions of meshctl look for this prefix.
-        var error: MeshError = MeshError(code, "write \(index): \(text)")
+        var error = MeshError(code, "write \(index): \(text)")
         (error.write, error.key) = (index, name)
         return error
     }

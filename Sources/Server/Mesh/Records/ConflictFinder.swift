@@ -26,7 +26,7 @@ package struct ConflictFinder: Sendable {
     ) throws -> Page {
         let wanted = try ChangeFilter(namespaces: namespaces, site: site, access: access).namespaces
         for name in wanted { try access.requireReading(name) }
-        let resolver: ScopeResolver = ScopeResolver(store: store)
+        let resolver = ScopeResolver(store: store)
         for name in wanted { _ = try resolver.scope(of: name, site: site) }
         if let site, wanted.isEmpty { try resolver.requireHeld(site: site) }
         let start = try after.map(Self.start)

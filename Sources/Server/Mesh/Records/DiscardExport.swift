@@ -72,15 +72,15 @@ struct DiscardExport: Sendable {
             let amount: Int64 = Self.sum(lost + live) - Self.sum(live)
             return try warn("\(name.scope) \(name.key): increment by \(amount) to restore it")
         }
-        let state: KeyState = KeyState(name.key, positioned: (lost + live).map { ($0, .beginning) })
+        let state = KeyState(name.key, positioned: (lost + live).map { ($0, .beginning) })
         if state.listed.isEmpty { try warn("\(name.scope) \(name.key): a deletion was discarded") }
         for version in state.listed {
             guard version.record.contentType != FileHead.contentType else {
                 try warn("\(name.scope) \(name.key): the content of a discarded file is not kept")
                 continue
             }
-            let record: MeshRecord = MeshRecord(version, of: state, in: name.scope, epoch: [])
-            var view: RecordView = RecordView(record)
+            let record = MeshRecord(version, of: state, in: name.scope, epoch: [])
+            var view = RecordView(record)
             view.cursor = nil
             buffer += try MeshJSON.encode(view) + [10]
         }

@@ -79,8 +79,7 @@ extension RemoteInquiries {
         }
         let target: Certificate = try await certificate(of: server)
         if target.node == store.author.node {
-            let export: DiscardExport = try DiscardExport(
-                incident, namespace: namespace, from: store)
+            let export = try DiscardExport(incident, namespace: namespace, from: store)
             return { write in
                 var rest: DiscardExport = export
                 while case let bytes = try rest.nextChunk(), !bytes.isEmpty {

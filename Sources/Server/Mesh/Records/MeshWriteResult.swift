@@ -26,7 +26,7 @@ public struct MeshWriteResult: Sendable {
 
     /// What this attempt did. The writes of an earlier attempt count as unchanged.
     package var counts: WriteCounts {
-        var counts: WriteCounts = WriteCounts()
+        var counts = WriteCounts()
         for receipt in receipts where receipt.dot != nil && !receipt.isReplayed {
             if receipt.isNew { counts.new += 1 } else { counts.changed += 1 }
         }

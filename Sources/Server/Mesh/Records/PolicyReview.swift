@@ -41,7 +41,7 @@ struct PolicyReview: Sendable {
     ///
     /// - Parameter request: the signed policy in hexadecimal.
     func objections(to request: String) async throws -> [String] {
-        let document: PolicyDocument = try PolicyDocument(
+        let document = try PolicyDocument(
             decoding: Hex.decode(request) ?? [], root: store.identity.root)
         guard let change = try change(to: document) else { return [] }
         return try await objections(to: change, of: document.namespace)

@@ -30,7 +30,7 @@ package struct SavedSettings: Codable, Equatable, Sendable {
             self = try MeshJSON.decode(Self.self, from: Data(bytes))
         } else {
             try Sodium.start()
-            let state: FleetState = FleetState(try directory.provisionedChanges())
+            let state = FleetState(try directory.provisionedChanges())
             if state.declarations.isEmpty { return }
             let own: Certificate = try directory.identity().certificate
             progress.working = state.settings(of: own)

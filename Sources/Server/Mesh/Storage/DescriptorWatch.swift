@@ -14,7 +14,7 @@ struct DescriptorWatch {
 
     /// Whether a descriptor can be allocated now. The test does not touch a disk.
     static func probe() -> Bool {
-        let type: CInt = CInt(SOCK_DGRAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
+        let type = CInt(SOCK_DGRAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
         let descriptor: CInt = socket(AF_UNIX, type, 0)
         guard descriptor >= 0 else { return errno != EMFILE && errno != ENFILE }
         close(descriptor)

@@ -60,7 +60,7 @@ extension Response {
             buffer.readableBytesView.first == UInt8(ascii: "{")
         else { return }
         let rest: ByteBufferView = buffer.readableBytesView.dropFirst()
-        var bytes: ByteBuffer = ByteBuffer(string: "{\"\(name)\":")
+        var bytes = ByteBuffer(string: "{\"\(name)\":")
         bytes.writeBytes(try MeshJSON.encode(value))
         if rest.first != UInt8(ascii: "}") { bytes.writeString(",") }
         bytes.writeBytes(rest)

@@ -87,7 +87,7 @@ struct SQLResource: Sendable {
     ) async throws -> (response: Response, namespaces: [String]) {
         guard call.accepts("text/csv") else {
             let table = try await statements.table(of: job)
-            let bytes: ByteBuffer = ByteBuffer(bytes: Self.json(table.rows, table.warnings))
+            let bytes = ByteBuffer(bytes: Self.json(table.rows, table.warnings))
             return (.json(bytes: bytes), table.namespaces)
         }
         let options = call.request.headers[.accept]?.lowercased().split { ",; ".contains($0) }

@@ -45,7 +45,7 @@ struct ScatterGather: Sendable {
     static func response(
         to call: Call, _ forwarder: ShardForwarder, merge: (ScatterGather) async throws -> Response
     ) async throws -> Response {
-        let gather: ScatterGather = ScatterGather(call: call, forwarder: forwarder)
+        let gather = ScatterGather(call: call, forwarder: forwarder)
         var response: Response = try await merge(gather)
         if let omittedSites = OmittedSites(unavailable: gather.gaps.missing.withLock { $0 }) {
             try response.markPartial(omittedSites)

@@ -38,7 +38,7 @@ struct RenewableTLS: Sendable {
         do {
             // The clock is not consulted, because it is often wrong just after a boot.
             let installed = try X509Certificate(der: tls.certificates.installed)
-            let saved: Data = try Data(contentsOf: URL(filePath: file))
+            let saved = try Data(contentsOf: URL(filePath: file))
             let renewal = try Renewal(decoding: Array(saved), of: installed)
             try tls.present(renewal.certificate.der, inPlaceOf: installed.der)
         } catch {

@@ -63,7 +63,7 @@ struct WALAudit {
     /// only a small difference (below 2^16) indicates reuse.
     private static func isRetired(_ salt: [UInt8], by walIndex: [UInt8]?) -> Bool {
         guard let walIndex else { return false }
-        let reuses: UInt32 = UInt32(walIndex.bigEndian(at: 32)) &- UInt32(salt.bigEndian(at: 0))
+        let reuses = UInt32(walIndex.bigEndian(at: 32)) &- UInt32(salt.bigEndian(at: 0))
         return reuses > 0 && reuses < 1 << 16
     }
 

@@ -40,7 +40,7 @@ package struct IncidentLog: Sendable {
     /// Loads the findings (detected problems) that the last process may not have published.
     package func loadFindings() throws {
         let bytes: [UInt8] = try store.read { try $0.metadata(Findings.metadataKey) } ?? []
-        let saved: Findings = try Findings(stored: bytes, now: store.nowMs)
+        let saved = try Findings(stored: bytes, now: store.nowMs)
         changeFindings { $0.add(saved) }
     }
 
@@ -74,7 +74,7 @@ package struct IncidentLog: Sendable {
     package func request(
         changing incident: Incident, at site: String, _ change: (Incident?) -> Incident?
     ) throws -> WriteRequest? {
-        let key: RecordKey = try RecordKey(incident.key)
+        let key = try RecordKey(incident.key)
         let state: KeyState? = try store.get(key, in: Self.scope(of: site))
         guard let new = change(state.flatMap(Self.incident)) else { return nil }
         let condition: Write.Condition = state.map { .matches([$0.etag]) } ?? .hasNoValue
@@ -85,7 +85,7 @@ package struct IncidentLog: Sendable {
 
     private static func incident(in state: KeyState) -> Incident? {
         let versions: [Incident] = state.stored.compactMap { version in
-            var reader: WireReader = WireReader(version.record.body)
+            var reader = WireReader(version.record.body)
             // A later release may add kinds.
             return try? Incident(from: &reader)
         }

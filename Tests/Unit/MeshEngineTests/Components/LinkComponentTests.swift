@@ -82,7 +82,7 @@ import Testing
 
     @Test func `announce an uplink until the store fails`() {
         _ = f.link(site: "hq")
-        let keepAlive: KeepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
+        let keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
         var gateway = GatewayRole()
         gateway.announce(f.links, keepAlive, to: &f.membership, plan: dialler().plan, now: f.now)
         #expect(f.membership.presence.wan == .linked)

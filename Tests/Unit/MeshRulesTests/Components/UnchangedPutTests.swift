@@ -23,7 +23,7 @@ import Testing
     private mutating func writes(
         _ writes: Write..., origin: String? = nil, isRetry: Bool = false
     ) throws -> [Bool] {
-        var request: WriteRequest = WriteRequest(scope: scope, writes: writes)
+        var request = WriteRequest(scope: scope, writes: writes)
         request.skipsUnchanged = true
         request.origin = origin.flatMap { WriteOrigin($0) }
         request.isRetry = isRetry
@@ -67,7 +67,7 @@ import Testing
     @Test(arguments: [false, true])
     mutating func `replaces a neighbour's equal value`(isSibling: Bool) throws {
         if isSibling { #expect(try writes(put) == [true]) }
-        let record: Record = Record(
+        let record = Record(
             kind: .put, stamp: HybridTime(1), key: put.key, context: .empty, contentType: "",
             body: put.body)
         try fixture.ingest(fixture.neighbour.message(scope, [record]))
@@ -79,13 +79,12 @@ import Testing
     {
         #expect(try writes(put) == [true])
         let live: [RecordVersion] = fixture.work.liveVersions(put.key, in: scope)
-        let later: Author = Author(
-            node: fixture.context.node, generation: RulesFixture.spareGeneration)
+        let later = Author(node: fixture.context.node, generation: RulesFixture.spareGeneration)
         let mesh: MeshID = fixture.context.mesh
-        let erasure: Erasure = try Erasure(
+        let erasure = try Erasure(
             of: [Erasure.Target(key: put.key, in: scope, mesh: mesh)], in: scope, before: 1,
             cutoffs: Context(live.map(\.dot)), key: fixture.context.key, mesh: mesh)
-        let erased: ErasureSet = ErasureSet([erasure], of: scope, mesh: mesh)
+        let erased = ErasureSet([erasure], of: scope, mesh: mesh)
         let rules: [UnchangedPuts] = [
             UnchangedPuts(author: later, origin: nil, erasures: nil, mayLackRecords: false),
             UnchangedPuts(author: later, origin: nil, erasures: nil, mayLackRecords: true),

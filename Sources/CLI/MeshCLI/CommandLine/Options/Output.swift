@@ -74,7 +74,7 @@ struct Output: ParsableArguments {
         _ header: [String], _ rows: [[String]], optional: [String] = [],
         health: [Terminal.Style] = []
     ) {
-        var table: TextTable = TextTable(header, rows, showsHeader: !noHeaders)
+        var table = TextTable(header, rows, showsHeader: !noHeaders)
         table.style("HEALTH", health)
         guard let terminal = Terminal.current else { return Console.put(lines: table.plainLines) }
         Console.put(

@@ -41,7 +41,7 @@ extension FleetFile.Namespace {
                 IndexDefinition.Field($0) != nil
             } ?? []
         let texts: [String] = try members["text"]?.list(of: "a path") { FieldPath($0) != nil } ?? []
-        let index: IndexDefinition = IndexDefinition(
+        let index = IndexDefinition(
             fields: fields.compactMap { .init($0) }, texts: texts.compactMap { FieldPath($0) },
             tokenizer: try members["trigrams"]?.flag() == true ? .trigrams : .words,
             locale: try members["locale"]?.text())

@@ -20,7 +20,7 @@ extension FleetFile {
         groups = try members["groups"]?.named(Level.init) ?? [:]
         for (name, node) in try members["namespaces"]?.entries() ?? [] {
             try node.locating { try NamespaceCommand.check(name: name) }
-            let namespace: Namespace = try Namespace(node)
+            let namespace = try Namespace(node)
             namespaces[name] = namespace
             if case .group(let group) = namespace.policy.policy.audience, groups[group] == nil {
                 groups[group] = Level(line: node.line)

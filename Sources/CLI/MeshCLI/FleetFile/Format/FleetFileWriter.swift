@@ -62,7 +62,7 @@ enum FleetFileWriter {
             .filter { $0 != ("ack", "local") && $0 != ("retain", "forever") }
             .map { ($0.name, .text($0.value)) }
         let schema: YAMLValue? = try namespace.schema.map { bytes in
-            var json: StrictJSON = try StrictJSON(bytes)
+            var json = try StrictJSON(bytes)
             return try YAMLValue(reading: &json)
         }
         return map(options + [("index", namespace.index.map(index)), ("schema", schema)])

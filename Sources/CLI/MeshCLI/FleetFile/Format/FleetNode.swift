@@ -30,7 +30,7 @@ struct FleetNode {
         if yaml.isNull { return [] }
         guard let mapping = yaml.mapping else { throw error("expected lines of KEY: VALUE") }
         return try mapping.map { key, value in
-            let node: FleetNode = FleetNode(yaml: key, path: path, line: key.line)
+            let node = FleetNode(yaml: key, path: path, line: key.line)
             let name: String = try node.text()
             guard name != "<<" || key.scalar?.style == .quoted else {
                 throw node.error("merge keys (<<) are not supported; write the members out")

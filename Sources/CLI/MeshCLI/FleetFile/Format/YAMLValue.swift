@@ -81,7 +81,7 @@ enum YAMLValue {
         default:
             let properties: Unicode.Scalar.Properties = scalar.properties
             if properties.isGraphemeBase, !properties.isWhitespace { return String(scalar) }
-            let digits: String = String(scalar.value, radix: 16)
+            let digits = String(scalar.value, radix: 16)
             return "\\U" + String(repeating: "0", count: 8 - digits.count) + digits
         }
     }

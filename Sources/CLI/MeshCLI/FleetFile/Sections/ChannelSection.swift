@@ -13,7 +13,7 @@ struct ChannelSection: FleetSection {
     /// This needs the centre, because another copy of the keys may have created a channel.
     init?(observing mesh: ManagedMesh) async throws {
         guard let client = mesh.client else { return nil }
-        let fleet: FleetDelegations = try await FleetDelegations(at: client, root: mesh.keys.root())
+        let fleet = try await FleetDelegations(at: client, root: mesh.keys.root())
         if let gap = fleet.gaps.first { throw Failure(gap) }
         let own: [PublisherDelegation] = try mesh.keys.channels().compactMap(mesh.keys.delegation)
         keys = mesh.keys
@@ -50,7 +50,7 @@ struct ChannelSection: FleetSection {
 
     private func creation(of name: String, _ channel: FleetFile.Channel) throws -> FleetStep {
         // The files are only counted, so that a plan needs no passphrase.
-        let needed: Int = Int(try keys.root().current.threshold)
+        let needed = Int(try keys.root().current.threshold)
         guard try keys.keyFiles(startingWith: "root-").count >= needed else {
             throw FleetFileError(
                 "the new channel '\(name)' needs \(Console.count(needed, "root key")); copy root-*.key to \(keys.path), and remove them afterwards",

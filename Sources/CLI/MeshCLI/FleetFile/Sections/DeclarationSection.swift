@@ -51,7 +51,7 @@ struct DeclarationSection: FleetSection {
             let old: [String: String] = mesh.state.declared(wanted.topic, for: wanted.subject)
             let isContested: Bool = mesh.state.isContested(.declaration(wanted))
             guard old != wanted.values || isContested else { continue }
-            let next: Declaration = Declaration(
+            let next = Declaration(
                 topic: wanted.topic, subject: wanted.subject,
                 values: mesh.prunes ? wanted.values : old.merging(wanted.values) { $1 })
             if let problem = next.problem { throw FleetFileError(problem, line: line) }

@@ -56,7 +56,7 @@ struct SchemaSection: FleetSection {
         }
         guard namespaces.contains(name) else { return [] }
         var example: String?
-        let trial: SchemaTrial = try await SchemaTrial(schema, of: name, at: client) {
+        let trial = try await SchemaTrial(schema, of: name, at: client) {
             example = example ?? $0
         }
         return example.map { ["\(trial.summary), such as \($0)"] } ?? []

@@ -35,7 +35,7 @@ struct ServerSection: FleetSection {
         newestTickets = issued.newestByServer
         issuedSeeds = try TicketSeeds(folder: mesh.keys).bySerial()
         if let client = mesh.client {
-            let states: IssuedTickets = try await IssuedTickets(mesh.keys, client)
+            let states = try await IssuedTickets(mesh.keys, client)
             unused = issued.filter { states.state(of: $0) == .unused }
             isSharded = try await client.status().centre != nil
         } else {
@@ -89,7 +89,7 @@ struct ServerSection: FleetSection {
             Console.notice(
                 "! the file has no 'seeds', so a new site finds the centre only on its own LAN")
         }
-        let addition: FleetStep = FleetStep(
+        let addition = FleetStep(
             .add, (staged + orders.map(\.server)).map { "server \($0)" }
         ) {
             for server in staged { try folder.file(of: server).commit() }
@@ -197,7 +197,7 @@ struct ServerSection: FleetSection {
             )
         }
         let tickets: [IssuedTicket] = unused.filter { file.sites[$0.site]?.servers[$0.node] == nil }
-        let step: FleetStep = FleetStep(
+        let step = FleetStep(
             .remove, tickets.map { "ticket \($0.name) of \($0.server)" },
             warnings: [TicketCommand.Cancel.warning]
         ) {

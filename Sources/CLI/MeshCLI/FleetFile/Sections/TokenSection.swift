@@ -55,7 +55,7 @@ struct TokenSection: FleetSection {
         var changedSites: Set<String> = []
         for (name, grants) in file.tokens.sortedByKey {
             for grant in grants {
-                let terms: TokenTerms = TokenTerms(allow: grant.allow, days: grant.days)
+                let terms = TokenTerms(allow: grant.allow, days: grant.days)
                 for site in file.sites(of: grant) {
                     guard let token = undeclared.removeValue(forKey: "\(site)/\(name)") else {
                         steps.append(creation(of: name, at: site, terms))

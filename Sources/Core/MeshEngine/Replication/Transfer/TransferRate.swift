@@ -29,7 +29,7 @@ package struct TransferRate: Sendable {
         guard let start, let latest else { return nil }
         let span: Duration = latest.at.since(start.at)
         guard span >= Self.shortestSpan, now.since(latest.at) < span else { return nil }
-        let rate: Double = Double(latest.records &- start.records) / (span / .seconds(1))
+        let rate = Double(latest.records &- start.records) / (span / .seconds(1))
         return rate < 1 ? nil : UInt64(exactly: rate.rounded())
     }
 }
