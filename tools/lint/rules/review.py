@@ -4,7 +4,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 
-from . import arithmetic, calls, imports, sizes
+from . import annotations, arithmetic, calls, imports, sizes
 from .source import Finding, Source
 
 Rule = Callable[[Source], Iterator[Finding]]
@@ -40,6 +40,7 @@ def rules(sources: Sequence[Source], layers: Mapping[str, str]) -> dict[str, Rul
         "columns": sizes.columns,
         "functions": sizes.functions,
         "labels": sizes.labels,
+        "repeated-types": annotations.repeated_types,
     }
 
 
