@@ -86,11 +86,6 @@ package enum SyncPart: Hashable, Sendable {
     package struct LeafEntry: Hashable, Sendable {
         package let leaf: UInt64
         package var bits: LeafBits
-
-        package init(leaf: UInt64, bits: LeafBits) {
-            self.leaf = leaf
-            self.bits = bits
-        }
     }
 }
 
