@@ -7,88 +7,58 @@ enum ErrorCatalog {
     typealias Entry = ErrorCode.Entry
 
     static let entries: [ErrorCode: Entry] = [
-        .badRequest: Entry(400, "Bad request", meaning: "The request is not valid HTTP/1.1."),
-        .badHost: Entry(400, "Bad request", meaning: "The `Host` header is missing or repeated."),
-        .badPath: Entry(400, "Bad request", meaning: "A path segment is malformed."),
-        .badQuery: Entry(
-            400, "Bad request", meaning: "A query parameter is not percent-encoded UTF-8."),
-        .unknownParameter: Entry(
-            400, "Bad request",
-            meaning: "A query parameter is unknown; `detail` lists the valid ones."),
-        .repeatedParameter: Entry(400, "Bad request", meaning: "A query parameter is repeated."),
-        .badLength: Entry(
-            400, "Bad request", meaning: "The declared length of the body is invalid."),
-        .badJSON: Entry(
-            400, "Bad request",
-            meaning:
-                "The body or a JSON value is malformed or has the wrong structure; `detail` gives the byte offset."
+        .badRequest: badRequest("The request is not valid HTTP/1.1."),
+        .badHost: badRequest("The `Host` header is missing or repeated."),
+        .badPath: badRequest("A path segment is malformed."),
+        .badQuery: badRequest("A query parameter is not percent-encoded UTF-8."),
+        .unknownParameter: badRequest(
+            "A query parameter is unknown; `detail` lists the valid ones."),
+        .repeatedParameter: badRequest("A query parameter is repeated."),
+        .badLength: badRequest("The declared length of the body is invalid."),
+        .badJSON: badRequest(
+            "The body or a JSON value is malformed or has the wrong structure; `detail` gives the byte offset."
         ),
-        .badKey: Entry(
-            400, "Bad request",
-            meaning: "The key is empty, too long, percent-encoded twice or not UTF-8."),
-        .badBody: Entry(
-            400, "Bad request", meaning: "A write in a batch has no value, or more than one."),
-        .badOp: Entry(400, "Bad request", meaning: "A write in a batch has an unknown `op`."),
-        .badContentType: Entry(
-            400, "Bad request", meaning: "The content type is too long or not ASCII."),
-        .badCondition: Entry(
-            400, "Bad request",
-            meaning: "Conditions are malformed or mutually exclusive, or the route supports none."),
-        .badIfMatch: Entry(
-            400, "Bad request", meaning: "`If-Match` must be `*` or a list of entity tags."),
-        .badIfNoneMatch: Entry(
-            400, "Bad request", meaning: "`If-None-Match` must be `*` or a list of entity tags."),
-        .badIdempotencyKey: Entry(
-            400, "Bad request", meaning: "`Idempotency-Key` must have 1 to 128 bytes."),
-        .idempotencyKeyNeeded: Entry(
-            400, "Bad request",
-            meaning:
-                "An increment, a `series` or `Mesh-Retry` needs an `Idempotency-Key`, so that a retry counts only once."
+        .badKey: badRequest("The key is empty, too long, percent-encoded twice or not UTF-8."),
+        .badBody: badRequest("A write in a batch has no value, or more than one."),
+        .badOp: badRequest("A write in a batch has an unknown `op`."),
+        .badContentType: badRequest("The content type is too long or not ASCII."),
+        .badCondition: badRequest(
+            "Conditions are malformed or mutually exclusive, or the route supports none."),
+        .badIfMatch: badRequest("`If-Match` must be `*` or a list of entity tags."),
+        .badIfNoneMatch: badRequest("`If-None-Match` must be `*` or a list of entity tags."),
+        .badIdempotencyKey: badRequest("`Idempotency-Key` must have 1 to 128 bytes."),
+        .idempotencyKeyNeeded: badRequest(
+            "An increment, a `series` or `Mesh-Retry` needs an `Idempotency-Key`, so that a retry counts only once."
         ),
-        .badFields: Entry(
-            400, "Bad request",
-            meaning:
-                "A value in a `fields` namespace is not a JSON object, or a field name is empty or too long."
+        .badFields: badRequest(
+            "A value in a `fields` namespace is not a JSON object, or a field name is empty or too long."
         ),
-        .badAmount: Entry(
-            400, "Bad request", meaning: "The increment is 0 or outside the range of a counter."),
-        .badAck: Entry(
-            400, "Bad request",
-            meaning:
-                "`ack` must be `local`, `central`, `site:1` to `site:16`, or `delivered` for the records of one site."
+        .badAmount: badRequest("The increment is 0 or outside the range of a counter."),
+        .badAck: badRequest(
+            "`ack` must be `local`, `central`, `site:1` to `site:16`, or `delivered` for the records of one site."
         ),
-        .badWait: Entry(
-            400, "Bad request", meaning: "`wait` must be `0ms` to `30000ms`, or `0s` to `30s`."),
-        .badPlace: Entry(
-            400, "Bad request", meaning: "The path does not identify a write of this server."),
-        .badAfter: Entry(400, "Bad request", meaning: "`after` is not a valid key."),
-        .badLimit: Entry(400, "Bad request", meaning: "`limit` must be 1 to 1000."),
-        .badSiblings: Entry(400, "Bad request", meaning: "`siblings` must be `shown` or `all`."),
-        .badFollow: Entry(400, "Bad request", meaning: "`follow` must be `true` or `false`."),
-        .badValues: Entry(400, "Bad request", meaning: "`values` must be `true` or `false`."),
-        .badCursor: Entry(
-            400, "Bad request", meaning: "`since`, `Last-Event-ID` or `progress` is malformed."),
-        .badRetry: Entry(400, "Bad request", meaning: "`Mesh-Retry` must be `true` or `false`."),
-        .badSeries: Entry(
-            400, "Bad request", meaning: "`series` is not a valid name, or the write is not a put."),
-        .badOrigin: Entry(400, "Bad request", meaning: "`Mesh-Origin` is not a valid name."),
-        .badTTL: Entry(
-            400, "Bad request", meaning: "`ttl` is invalid, or not allowed for this write."),
-        .badSince: Entry(400, "Bad request", meaning: "`since` is not a valid time."),
-        .badSite: Entry(400, "Bad request", meaning: "`site` is not a valid site name."),
-        .badScope: Entry(
-            400, "Bad request",
-            meaning: "The scope is invalid; a valid example is `orders@site/s12`."),
-        .badNamespace: Entry(400, "Bad request", meaning: "The namespace name is invalid."),
-        .badSubject: Entry(400, "Bad request", meaning: "The server name or ID is invalid."),
-        .badToken: Entry(
-            400, "Bad request", meaning: "The token's name or permissions are missing or invalid."),
-        .badManifest: Entry(400, "Bad request", meaning: "The manifest ID is invalid."),
-        .badPlaces: Entry(
-            400, "Bad request", meaning: "`places` is not a valid list of chunk indexes."),
-        .badRelease: Entry(400, "Bad request", meaning: "The release number is invalid."),
-        .badPublication: Entry(
-            400, "Bad request", meaning: "The body is not a release followed by its manifest."),
+        .badWait: badRequest("`wait` must be `0ms` to `30000ms`, or `0s` to `30s`."),
+        .badPlace: badRequest("The path does not identify a write of this server."),
+        .badAfter: badRequest("`after` is not a valid key."),
+        .badLimit: badRequest("`limit` must be 1 to 1000."),
+        .badSiblings: badRequest("`siblings` must be `shown` or `all`."),
+        .badFollow: badRequest("`follow` must be `true` or `false`."),
+        .badValues: badRequest("`values` must be `true` or `false`."),
+        .badCursor: badRequest("`since`, `Last-Event-ID` or `progress` is malformed."),
+        .badRetry: badRequest("`Mesh-Retry` must be `true` or `false`."),
+        .badSeries: badRequest("`series` is not a valid name, or the write is not a put."),
+        .badOrigin: badRequest("`Mesh-Origin` is not a valid name."),
+        .badTTL: badRequest("`ttl` is invalid, or not allowed for this write."),
+        .badSince: badRequest("`since` is not a valid time."),
+        .badSite: badRequest("`site` is not a valid site name."),
+        .badScope: badRequest("The scope is invalid; a valid example is `orders@site/s12`."),
+        .badNamespace: badRequest("The namespace name is invalid."),
+        .badSubject: badRequest("The server name or ID is invalid."),
+        .badToken: badRequest("The token's name or permissions are missing or invalid."),
+        .badManifest: badRequest("The manifest ID is invalid."),
+        .badPlaces: badRequest("`places` is not a valid list of chunk indexes."),
+        .badRelease: badRequest("The release number is invalid."),
+        .badPublication: badRequest("The body is not a release followed by its manifest."),
         .unauthorised: Entry(
             401, "Not authorised",
             meaning: "The token is missing, invalid, expired or revoked."),
@@ -243,10 +213,8 @@ enum ErrorCatalog {
         .tooManyFeeds: Entry(
             503, "Too many feeds", meaning: "Too many change feeds are open.", remains: .nothing,
             again: .same),
-        .badSelector: Entry(
-            400, "Bad request",
-            meaning: "The query is invalid; `detail` says why."),
-        .badIndex: Entry(400, "Bad request", meaning: "The index definition is invalid."),
+        .badSelector: badRequest("The query is invalid; `detail` says why."),
+        .badIndex: badRequest("The index definition is invalid."),
         .needsIndex: Entry(
             400, "Index required",
             meaning: "No index covers the query; `detail` lists the missing fields.",
@@ -254,10 +222,7 @@ enum ErrorCatalog {
         .partitionRequired: Entry(
             400, "Partition required",
             meaning: "The SQL statement needs the sites of several shards; select one."),
-        .badSchema: Entry(
-            400, "Bad request",
-            meaning: "The schema is invalid or uses an unsupported keyword."
-        ),
+        .badSchema: badRequest("The schema is invalid or uses an unsupported keyword."),
         .schemaViolated: Entry(
             422, "Schema violation", meaning: "The value does not match the namespace's schema."),
         .indexIncomplete: Entry(
@@ -297,4 +262,8 @@ enum ErrorCatalog {
             meaning: "The disk has no space for the write. Reads still work.",
             remains: .nothing, again: .operators),
     ]
+
+    private static func badRequest(_ meaning: String) -> Entry {
+        Entry(400, "Bad request", meaning: meaning)
+    }
 }
