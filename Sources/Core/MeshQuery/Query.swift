@@ -55,10 +55,6 @@ package struct Query: Hashable, Sendable {
         package let key: KeyTemplate
         /// The filter on the joined record. Records without a matching one are left out.
         package let condition: Condition
-
-        package init(namespace: String, key: KeyTemplate, condition: Condition) {
-            (self.namespace, self.key, self.condition) = (namespace, key, condition)
-        }
     }
 
     /// Permission to read the records themselves if no index covers the query.

@@ -2,7 +2,6 @@
 
 internal import Glibc
 internal import MeshCore
-internal import MeshCrypto
 internal import MeshLink
 internal import MeshTrust
 internal import NIOCore

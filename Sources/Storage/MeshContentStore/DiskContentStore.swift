@@ -4,7 +4,6 @@ internal import Glibc
 package import MeshContent
 package import MeshCore
 internal import MeshCrypto
-internal import MeshIdentity
 package import MeshStore
 
 /// Stores releases as plain files that any program can read. A tree is the directory that holds the

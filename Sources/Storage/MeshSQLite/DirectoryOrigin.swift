@@ -2,7 +2,6 @@
 
 internal import CStatx
 internal import Glibc
-internal import MeshStore
 
 /// Tells a copy of a data directory from the original, whatever its owner and permissions.
 ///

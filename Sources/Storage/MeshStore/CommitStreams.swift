@@ -105,8 +105,6 @@ struct StreamReader {
     /// Whether superseded records are read too if they carry idempotency keys.
     var includesSuperseded = false
 
-    init(snapshot: any RecordSnapshot) { self.snapshot = snapshot }
-
     mutating func tail(_ log: LogName, _ after: UInt64) throws -> StreamChunk {
         var chunk = StreamChunk()
         guard let end = try snapshot.end(of: log), end.frontier > after else { return chunk }

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
-
 package struct PostgresSettings: Sendable {
     /// A libpq connection URI.
     package let url: String

@@ -37,11 +37,6 @@ package enum ContentMessage: Hashable, Sendable {
     package struct Base: Hashable, Sendable {
         package let manifest: Digest
         package let chunks: [Range<Int>]
-
-        package init(manifest: Digest, chunks: [Range<Int>]) {
-            self.manifest = manifest
-            self.chunks = chunks
-        }
     }
 
     package enum Response: Hashable, Sendable {

@@ -203,8 +203,6 @@ private struct DNSReader {
     let bytes: [UInt8]
     private(set) var offset = 0
 
-    init(bytes: [UInt8]) { self.bytes = bytes }
-
     mutating func u16() -> UInt16? {
         guard offset + 2 <= bytes.count else { return nil }
         defer { offset += 2 }

@@ -8,11 +8,6 @@ package struct RecordLag: Hashable, Sendable {
     package let count: UInt64
     /// The age of the count; zero if it is current.
     package let age: Duration
-
-    package init(count: UInt64, age: Duration) {
-        self.count = count
-        self.age = age
-    }
 }
 
 /// This server's view of one server of the mesh. It combines the results of anti-entropy,

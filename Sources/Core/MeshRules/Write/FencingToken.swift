@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
 internal import MeshReplication
 
 /// Keeps out the delayed writes of a client that has lost an external lock.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshLink
-internal import MeshStore
 internal import MeshTransport
 
 extension MeshConfiguration {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import Mesh
 internal import MeshAPI
 internal import MeshBasics

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Mesh
-internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOCore

@@ -2,7 +2,6 @@
 
 internal import CSQLite
 internal import MeshCore
-internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
