@@ -5,12 +5,13 @@ from .lab import Lab
 from .releases import is_release_check, old_programs
 from .residue import find_bytes
 from .sandbox import BIN, SWIFT_TESTS, TOP, Sandbox, eventually, free_port
-from .server import Mesh, Response, Server, request
+from .server import ExitCode, Mesh, Response, Server, request
 
 __all__ = [
     "BIN",
     "SWIFT_TESTS",
     "TOP",
+    "ExitCode",
     "Lab",
     "Mesh",
     "Response",

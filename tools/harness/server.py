@@ -10,10 +10,22 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
+from enum import IntEnum
 from pathlib import Path
 from typing import Any
 
 from .sandbox import Sandbox, eventually, free_port
+
+
+class ExitCode(IntEnum):
+    """The exit codes of meshctl. The other programs use some of them."""
+
+    SUCCESS = 0
+    ERROR = 1
+    DEGRADED = 2
+    BLOCKED = 3
+    NOT_FOUND = 4
+    USAGE = 64
 
 
 @dataclass(frozen=True)

@@ -16,6 +16,13 @@ def centre(mesh: Mesh) -> Node:
     return node
 
 
+@pytest.fixture(scope="class")
+def shared_mesh() -> Iterator[Mesh]:
+    """Like `mesh`, but the tests of a class share it. A test outside a class has its own."""
+    with Sandbox() as sandbox:
+        yield Mesh(sandbox)
+
+
 @pytest.fixture(scope="module")
 def server() -> Iterator[Node]:
     """Like `centre`, but the tests of a module share it. Each uses keys of its own and leaves it running."""
