@@ -3,9 +3,10 @@
 
 import json
 import time
+from http import HTTPStatus
 
 import pytest
-from harness import eventually, free_port
+from harness import ExitCode, Mesh, Sandbox, eventually, free_port
 
 
 def package(sandbox, version, name="holdfast"):
@@ -25,101 +26,213 @@ def status(centre):
     return json.loads(centre.ctl("upgrade", "status", "-o", "json", check=False).stdout)
 
 
-def test_a_failed_upgrade_halts_the_fleet_and_a_good_one_opens_the_next_stage(sandbox, mesh):
-    centre, a, b = mesh.join("centre"), mesh.join("a", "york"), mesh.join("b", "york")
-    centre.start()
-    a.start(f"--mesh-seeds={centre.address}", "--content-probe=false", "--content-open=true")
-    b.start(f"--mesh-seeds={centre.address},{a.address}")
-    deb = package(sandbox, "90.1")
-    for wrong in (package(sandbox, "90.1", "other"), package(sandbox, "90.2", "holdfast-postgres"), deb, "keys/root"):
-        assert centre.ctl("upgrade", "publish", deb, wrong, check=False).returncode != 0
-    publish = ["upgrade", "publish", deb, "--stage=site:york", "--hold=0"]
-    first, repeat = centre.ctl(*publish), centre.ctl(*publish)
-    assert first.stdout == repeat.stdout == "holdfast.upgrade 1.2\n"
-    assert "already has these files\n" in repeat.stderr
-    eventually(lambda: [check_in(server, "prepared")["is_due"] for server in (a, b)] == [True, True], "the offer")
-    assert "release" not in check_in(centre, "prepared")
-    assert a.http("GET", "/content/holdfast.upgrade/holdfast_amd64.deb").status == 404
-    assert a.http("POST", "/v1/upgrade", {"release": "1.2", "phase": "failed"}).status == 403
-
-    check_in(a, "installing")
-    eventually(lambda: not check_in(b, "prepared")["is_due"], "b to wait for a")
-    check_in(a, "failed", reason="90.1 does not start")
-    eventually(lambda: status(centre)["is_halted"], "the halt")
-    assert not check_in(b, "prepared")["is_due"]
-    issue = "york/a has not installed the upgrade: 90.1 does not start"
-    eventually(lambda: issue in centre.ctl("sites", check=False).stdout, "the issue")
-
-    assert centre.ctl(*publish).stdout == "holdfast.upgrade 1.4\n"
-    for server in (a, b, centre):
-        check_in(server, "installed", "1.4")
-    eventually(lambda: centre.ctl("upgrade", "status", check=False).returncode == 0, "every stage")
-    assert len(status(centre)["servers"]) == 3
-
-    centre.ctl("upgrade", "publish", package(sandbox, "90.3"))
-    assert "no pre-signed rollback" in centre.ctl("content", "rollback", "holdfast.upgrade", check=False).stderr
-    hours = "-".join(f"{(time.localtime().tm_hour + ahead) % 24:02}:00" for ahead in (6, 7))
-    (sandbox.path / "fleet.yaml").write_text(f"{centre.ctl('fleet', 'export').stdout}upgrades: {{hours: '{hours}'}}\n")
-    centre.ctl("fleet", "apply")
-    assert not check_in(centre, "prepared", "1.6")["is_due"]
-    eventually(lambda: status(centre)["servers"][0]["detail"] == f"waiting for {hours}", "the declared hours")
-    fleet = json.loads(centre.ctl("fleet", "status", "-o", "json", check=False).stdout)
-    assert [server["upgrade"] for server in fleet["servers"]] == ["waiting"] * 3
+def is_due(server, release="1.2"):
+    return check_in(server, "prepared", release)["is_due"]
 
 
-def test_the_last_live_server_of_a_site_waits_for_its_neighbour(sandbox, mesh):
-    a, b = mesh.join("a"), mesh.join("b")
-    a.start()
-    b.start(f"--mesh-seeds={a.address}")
-    a.ctl("upgrade", "publish", package(sandbox, "90.1"))
-    check_in(b, "installed")
-    eventually(lambda: [each["state"] for each in status(a)["servers"]] == ["waiting", "installed"], "b's report")
-    eventually(lambda: check_in(a, "prepared")["is_due"], "the offer")
-    b.stop()
-    eventually(lambda: not check_in(a, "prepared")["is_due"], "a to wait")
-    a.stop()
-    a.start()
-    assert not check_in(a, "prepared")["is_due"]
-    eventually(lambda: "to come back" in status(a)["servers"][0]["detail"], "the reason")
-    b.start(f"--mesh-seeds={a.address}")
-    check_in(b, "installed")
-    eventually(lambda: check_in(a, "prepared")["is_due"], "the offer after b's return")
+class TestAStagedRollout:
+    """The shop in York is the first stage. The first attempt is release 1.2 of the channel, and the second is 1.4."""
+
+    @pytest.fixture(scope="class")
+    def centre(self, shared_mesh):
+        centre = shared_mesh.join("centre")
+        centre.start()
+        return centre
+
+    @pytest.fixture(scope="class")
+    def shop(self, shared_mesh, centre):
+        a, b = shared_mesh.join("a", "york"), shared_mesh.join("b", "york")
+        a.start(f"--mesh-seeds={centre.address}", "--content-probe=false", "--content-open=true")
+        b.start(f"--mesh-seeds={centre.address},{a.address}")
+        return a, b
+
+    @pytest.fixture(scope="class")
+    def deb(self, shared_mesh):
+        return package(shared_mesh.sandbox, "90.1")
+
+    @pytest.mark.parametrize(
+        "second_file",
+        [
+            pytest.param(lambda sandbox: package(sandbox, "90.1", "other"), id="another product"),
+            pytest.param(lambda sandbox: package(sandbox, "90.2", "holdfast-postgres"), id="another version"),
+            pytest.param(lambda _: "holdfast-90.1.deb", id="the same package"),
+            pytest.param(lambda _: "keys/root", id="no package"),
+        ],
+    )
+    def test_a_file_that_does_not_belong_is_refused(self, centre, deb, second_file):
+        result = centre.ctl("upgrade", "publish", deb, second_file(centre.sandbox), check=False)
+        assert result.returncode != ExitCode.SUCCESS
+
+    def publish(self, centre, deb):
+        return centre.ctl("upgrade", "publish", deb, "--stage=site:york", "--hold=0")
+
+    @pytest.fixture(scope="class")
+    def publication(self, centre, shop, deb):
+        return self.publish(centre, deb)
+
+    def test_publishing_again_makes_no_new_release(self, centre, deb, publication):
+        repeat = self.publish(centre, deb)
+        assert publication.stdout == repeat.stdout == "holdfast.upgrade 1.2\n"
+        assert "already has these files\n" in repeat.stderr
+
+    @pytest.fixture(scope="class")
+    def offer(self, shop, publication):
+        eventually(lambda: [is_due(server) for server in shop] == [True, True], "the offer")
+
+    def test_a_later_stage_gets_no_offer(self, centre, offer):
+        assert "release" not in check_in(centre, "prepared")
+
+    def test_the_package_is_not_served_as_content(self, shop, offer):
+        a, _ = shop
+        assert a.http("GET", "/content/holdfast.upgrade/holdfast_amd64.deb").status == HTTPStatus.NOT_FOUND
+
+    def test_an_application_cannot_check_in(self, shop, offer):
+        a, _ = shop
+        assert a.http("POST", "/v1/upgrade", {"release": "1.2", "phase": "failed"}).status == HTTPStatus.FORBIDDEN
+
+    def test_a_server_waits_while_its_neighbour_installs(self, shop, offer):
+        a, b = shop
+        check_in(a, "installing")
+        eventually(lambda: not is_due(b), "b to wait for a")
+
+    @pytest.fixture(scope="class")
+    def halt(self, centre, shop, offer):
+        a, _ = shop
+        check_in(a, "failed", reason="90.1 does not start")
+        eventually(lambda: status(centre)["is_halted"], "the halt")
+
+    def test_a_failure_withdraws_the_offer(self, shop, halt):
+        _, b = shop
+        assert not is_due(b)
+
+    def test_a_failure_is_a_health_issue(self, centre, halt):
+        issue = "york/a has not installed the upgrade: 90.1 does not start"
+        eventually(lambda: issue in centre.ctl("sites", check=False).stdout, "the issue")
+
+    @pytest.fixture(scope="class")
+    def second_attempt(self, centre, deb, halt):
+        return self.publish(centre, deb)
+
+    def test_publishing_after_a_halt_makes_a_new_release(self, second_attempt):
+        assert second_attempt.stdout == "holdfast.upgrade 1.4\n"
+
+    @pytest.fixture(scope="class")
+    def completion(self, centre, shop, second_attempt):
+        for server in (*shop, centre):
+            check_in(server, "installed", "1.4")
+        eventually(lambda: centre.ctl("upgrade", "status", check=False).returncode == ExitCode.SUCCESS, "every stage")
+
+    def test_a_good_upgrade_passes_through_every_stage(self, centre, completion):
+        assert len(status(centre)["servers"]) == 3
+
+    @pytest.fixture(scope="class")
+    def next_version(self, centre, completion):
+        centre.ctl("upgrade", "publish", package(centre.sandbox, "90.3"))
+
+    def test_an_upgrade_is_not_rolled_back_like_content(self, centre, next_version):
+        assert "no pre-signed rollback" in centre.ctl("content", "rollback", "holdfast.upgrade", check=False).stderr
+
+    def test_servers_wait_for_the_declared_hours(self, centre, next_version):
+        hours = "-".join(f"{(time.localtime().tm_hour + ahead) % 24:02}:00" for ahead in (6, 7))
+        exported = centre.ctl("fleet", "export").stdout
+        (centre.sandbox.path / "fleet.yaml").write_text(f"{exported}upgrades: {{hours: '{hours}'}}\n")
+        centre.ctl("fleet", "apply")
+        assert not is_due(centre, "1.6")
+        eventually(lambda: status(centre)["servers"][0]["detail"] == f"waiting for {hours}", "the declared hours")
+        fleet = json.loads(centre.ctl("fleet", "status", "-o", "json", check=False).stdout)
+        assert [server["upgrade"] for server in fleet["servers"]] == ["waiting"] * 3
 
 
-def test_commands_point_out_what_would_stall_a_rollout(sandbox, mesh):
-    centre, shop = mesh.join("centre"), mesh.join("a", "york")
-    centre.start()
-    shop.start(f"--mesh-seeds={centre.address}")
-    eventually(lambda: "york/a" in centre.ctl("fleet", "status", check=False).stdout, "the shop")
-    shop.stop()
-    warnings = centre.ctl("upgrade", "publish", package(sandbox, "0.0.1"), "--stage=site:hq,yrok").stderr
-    servers = eventually(lambda: status(centre)["servers"], "the release")
-    advice = centre.ctl("replace", "york/a", "--out=new.ticket").stderr
-    assert "keeps its version" in warnings and "'yrok'" in warnings and "'hq'" not in warnings
-    assert [(server["site"], server["state"]) for server in servers[1:]] == [("york", "waiting")]
-    assert "meshctl join --upgrades new.ticket" in advice
+class TestTheLastLiveServerOfASite:
+    @pytest.fixture(scope="class")
+    def site(self, shared_mesh):
+        """Server b has installed the upgrade, and a is due when b stops."""
+        a, b = shared_mesh.join("a"), shared_mesh.join("b")
+        a.start()
+        b.start(f"--mesh-seeds={a.address}")
+        a.ctl("upgrade", "publish", package(a.sandbox, "90.1"))
+        check_in(b, "installed")
+        eventually(lambda: [each["state"] for each in status(a)["servers"]] == ["waiting", "installed"], "b's report")
+        eventually(lambda: is_due(a), "the offer")
+        b.stop()
+        eventually(lambda: not is_due(a), "a to wait")
+        return a, b
+
+    def test_it_waits_for_its_neighbour_even_after_a_restart(self, site):
+        a, _ = site
+        a.stop()
+        a.start()
+        assert not is_due(a)
+        eventually(lambda: "to come back" in status(a)["servers"][0]["detail"], "the reason")
+
+    def test_it_is_due_once_its_neighbour_returns(self, site):
+        a, b = site
+        b.start(f"--mesh-seeds={a.address}")
+        check_in(b, "installed")
+        eventually(lambda: is_due(a), "the offer after b's return")
+
+
+class TestWhatWouldStallARollout:
+    @pytest.fixture(scope="class")
+    def centre(self, shared_mesh):
+        """Its only shop is offline."""
+        centre, shop = shared_mesh.join("centre"), shared_mesh.join("a", "york")
+        centre.start()
+        shop.start(f"--mesh-seeds={centre.address}")
+        eventually(lambda: "york/a" in centre.ctl("fleet", "status", check=False).stdout, "the shop")
+        shop.stop()
+        return centre
+
+    @pytest.fixture(scope="class")
+    def warnings(self, centre):
+        return centre.ctl("upgrade", "publish", package(centre.sandbox, "0.0.1"), "--stage=site:hq,yrok").stderr
+
+    def test_publish_warns_of_an_older_version(self, warnings):
+        assert "keeps its version" in warnings
+
+    def test_publish_names_only_the_unknown_site(self, warnings):
+        assert "'yrok'" in warnings
+        assert "'hq'" not in warnings
+
+    @pytest.fixture(scope="class")
+    def servers(self, centre, warnings):
+        return eventually(lambda: status(centre)["servers"], "the release")
+
+    def test_the_status_lists_an_offline_shop_as_waiting(self, servers):
+        assert [(server["site"], server["state"]) for server in servers[1:]] == [("york", "waiting")]
+
+    def test_a_replacement_is_told_to_join_with_upgrades(self, centre, servers):
+        assert "meshctl join --upgrades new.ticket" in centre.ctl("replace", "york/a", "--out=new.ticket").stderr
 
 
 def test_a_lone_server_is_due_and_asking_for_the_offer_keeps_its_report(sandbox, mesh):
     server = mesh.join("centre")
     server.start()
     server.ctl("upgrade", "publish", package(sandbox, "90.1"))
-    eventually(lambda: check_in(server, "prepared")["is_due"], "the offer")
+    eventually(lambda: is_due(server), "the offer")
     check_in(server, "blocked", reason="rejected")
     assert server.admin("POST", "/v1/upgrade", {}).json()["release"] == "1.2"
     assert status(server)["servers"][0]["detail"] == "rejected"
 
 
-@pytest.mark.parametrize("has_content_port", [False, True])
-def test_a_probe_gets_its_url_and_logs_its_error_and_its_removal_clears_the_failure(sandbox, mesh, has_content_port):
-    server = mesh.join("centre")
-    flags = [f"--content-listen=127.0.0.1:{free_port()}", "--content-open=true"] if has_content_port else []
-    server.start(*flags, '--content-probe=curl -s --noproxy "*" "$MESH_CHANNEL_URL" >&2; false')
-    (sandbox.path / "web").mkdir()
-    (sandbox.path / "web/index.html").write_text("Gazpacho")
-    server.ctl("content", "publish", "web", "web")
-    server.wait_for_log("probe_failed")
-    log = server.log.read_text()
-    server.stop()
-    server.start()
-    assert ("Gazpacho" in log, server.ctl("content", "status", check=False).returncode) == (True, 0)
+class TestAFailingProbe:
+    @pytest.fixture(scope="class", params=["on the API's port", "on a content port"])
+    def server(self, request):
+        own_port = [f"--content-listen=127.0.0.1:{free_port()}", "--content-open=true"]
+        flags = own_port if request.param == "on a content port" else []
+        with Sandbox() as sandbox:
+            server = Mesh(sandbox).join("centre")
+            server.start(*flags, '--content-probe=curl -s --noproxy "*" "$MESH_CHANNEL_URL" >&2; false')
+            (sandbox.path / "web").mkdir()
+            (sandbox.path / "web/index.html").write_text("Gazpacho")
+            server.ctl("content", "publish", "web", "web")
+            server.wait_for_log("probe_failed")
+            yield server
+
+    def test_it_gets_the_url_of_the_release_and_its_error_is_logged(self, server):
+        assert "Gazpacho" in server.log.read_text()
+
+    def test_its_removal_clears_the_failure(self, server):
+        server.stop()
+        server.start()
+        assert server.ctl("content", "status", check=False).returncode == ExitCode.SUCCESS
