@@ -8,7 +8,7 @@ PATHS = "/v1/(records|files|batch|query|sql|statements|changes|conflicts|acknowl
 RECORD = "/v1/records/{namespace}/{key}"
 FILE = "/v1/files/{namespace}/{key}"
 
-# Each call has its operation and the arguments with which it succeeds, in this order.
+# Each call has its operation and the arguments with which it succeeds.
 CALLS = {
     "put": (f"PUT {RECORD}", {"namespace": "items", "key": "a", "value": {"cents": 1}}),
     "get": (f"GET {RECORD}", {"namespace": "items", "key": "a"}),
@@ -25,6 +25,13 @@ CALLS = {
     "statement": ("GET /v1/statements/{name}", {"name": "prices"}),
     "changes": ("GET /v1/changes", {"namespace": "items"}),
     "delegate": ("POST /v1/tokens/delegated", {}),
+}
+
+# These calls read or delete what another call writes.
+PREPARED_BY = {
+    **dict.fromkeys(["get", "list", "query", "sql", "statement", "changes"], "put"),
+    **dict.fromkeys(["get_file", "delete_file"], "put_file"),
+    "delete": "patch",
 }
 
 WITHOUT_CALL = {

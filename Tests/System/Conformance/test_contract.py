@@ -4,13 +4,14 @@
 import json
 import re
 from contextlib import ExitStack
+from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import parse_qsl
 
 import pytest
 from harness import Mesh, Sandbox, eventually
 
-from .contract import CALLS, PATHS, WITHOUT_CALL, is_excused
+from .contract import CALLS, PATHS, PREPARED_BY, WITHOUT_CALL, is_excused
 from .description import complete, example, headers_of, inlined, json_schema, options_of
 from .driver import ALLOW_PAGES, BROWSERS, Driver
 from .shop import NAMESPACES, url, write
@@ -21,6 +22,7 @@ from .test_clients import NAMES
 SCANNED = 10_100
 SCAN = {"selector": {"n": {"$lt": 0}}, "scan": True}
 REFUSAL = json.dumps({"code": "bad_key", "title": "Refused", "status": 400, "detail": "by the test"}).encode()
+APPLIED, STALE = HTTPStatus.OK, HTTPStatus.PRECONDITION_FAILED
 IN_BROWSERS = [pytest.param(name, marks=[pytest.mark.release, pytest.mark.root]) for name in BROWSERS]
 
 
@@ -37,7 +39,7 @@ def server():
         grants = "--allow=*:w", "--allow=_sql:r", "--allow=_statements:r", "--allow=_delegate:w"
         server.ctl("token", "create", *grants, "--out=token")
         (sandbox.path / "photo").write_bytes(b"a photo")
-        eventually(lambda: server.http("GET", "/v1/records/items?cents=lt.0").status == 200, "the index")
+        eventually(lambda: server.http("GET", "/v1/records/items?cents=lt.0").status == HTTPStatus.OK, "the index")
         yield server
 
 
@@ -60,7 +62,7 @@ def matches(server):
     """Fill a namespace without an index, and return the keys that SCAN matches."""
     writes = [write("put", f"many/{n:05}", value={"n": n % 1005 - 1}) for n in range(SCANNED)]
     for start in range(0, SCANNED, 1000):
-        assert server.http("POST", "/v1/batch", {"writes": writes[start : start + 1000]}).status == 200
+        assert server.http("POST", "/v1/batch", {"writes": writes[start : start + 1000]}).status == APPLIED
     return [one["key"] for one in writes if one["value"]["n"] < 0]
 
 
@@ -97,7 +99,7 @@ class Client(ExitStack):
             found.update(request.headers | dict(parse_qsl(request.line.partition("?")[2])))
             if request.line.startswith("POST"):
                 found.update(json.loads(request.body))
-            return Message(400, {"content-type": "application/problem+json"}, REFUSAL)
+            return Message(HTTPStatus.BAD_REQUEST, {"content-type": "application/problem+json"}, REFUSAL)
 
         self.tap.respond = refuse
         self.attempt(call, options, **arguments)
@@ -112,8 +114,16 @@ def shared_client(request, server):
 
 @pytest.fixture
 def client(shared_client):
+    yield shared_client
     shared_client.tap.respond = shared_client.tap.forward
-    return shared_client
+
+
+def unavailable():
+    return Message(HTTPStatus.SERVICE_UNAVAILABLE, {}, b"")
+
+
+def keys_of(result):
+    return [record["key"] for record in result["records"]]
 
 
 def lost(expected, actual, path=""):
@@ -183,69 +193,104 @@ def dropped_members(client, call, operation):
     return [f"{call} {path}" for path in sorted(paths) if not is_omitted(path)]
 
 
-def test_every_member_reaches_the_caller(client, operations):
-    dropped = [one for call, (name, _) in CALLS.items() for one in dropped_members(client, call, operations[name])]
-    assert not dropped, "\n".join(dropped)
+@pytest.mark.parametrize("call", CALLS)
+def test_every_member_reaches_the_caller(client, operations, call):
+    operation, _ = CALLS[call]
+    if call in PREPARED_BY:
+        client.call(PREPARED_BY[call])
+    assert dropped_members(client, call, operations[operation]) == []
 
 
-def test_every_etag_works_in_every_condition(client):
-    # A key that a client returns must work too, whatever it needs to escape.
-    address = {"namespace": "carts", "key": "a b+%?#é/increment"}
+# A key that a client returns must work too, whatever it needs to escape.
+CART = {"namespace": "carts", "key": "a b+%?#é/increment"}
 
-    def first(record):
-        assert record["key"] == address["key"]
-        return record["etag"]
 
-    def attempt(call, etag):
+def etag_of_cart(record):
+    assert record["key"] == CART["key"]
+    return record["etag"]
+
+
+ETAG_SOURCES = {
+    "put_file": lambda _, written: written["etags"][0],
+    "get": lambda client, _: client.call("get", **CART)["etag"],
+    "get_file": lambda client, _: client.call("get_file", **CART)["etag"],
+    "list": lambda client, _: etag_of_cart(client.call("list", namespace="carts")["records"][0]),
+    "query": lambda client, _: etag_of_cart(client.call("query", {"scan": True}, namespace="carts")["records"][0]),
+    "changes": lambda client, _: etag_of_cart(client.call("changes", namespace="carts")),
+}
+
+
+@pytest.fixture(scope="module")
+def distinct_etag_sources(shared_client):
+    """One source stands for all that return the same text."""
+    written = shared_client.call("put_file", **CART)
+    return list({source(shared_client, written): name for name, source in reversed(ETAG_SOURCES.items())}.values())
+
+
+@pytest.mark.parametrize("call", ["put", "delete", "batch", "put_file", "delete_file"])
+def test_every_etag_works_in_every_condition(client, distinct_etag_sources, call):
+    def attempt(etag):
         if call == "batch":
-            return client.attempt(call, writes=[{"op": "put", **address, "value": 1, "if_match": etag}])
-        return client.attempt(call, {"if_match": etag}, **address)
+            return client.attempt(call, writes=[{"op": "put", **CART, "value": 1, "if_match": etag}])
+        return client.attempt(call, {"if_match": etag}, **CART)
 
-    sources = (
-        lambda written: written["etags"][0],
-        lambda _: client.call("get", **address)["etag"],
-        lambda _: client.call("get_file", **address)["etag"],
-        lambda _: first(client.call("list", namespace="carts")["records"][0]),
-        lambda _: first(client.call("query", {"scan": True}, namespace="carts")["records"][0]),
-        lambda _: first(client.call("changes", namespace="carts")),
-    )
-    # One source stands for all that return the same text.
-    written = client.call("put_file", **address)
-    distinct = {source(written): source for source in reversed(sources)}
-    for call in ("put", "delete", "batch", "put_file", "delete_file"):
-        for source in distinct.values():
-            etag = source(client.call("put_file", **address))
-            assert "ok" in attempt(call, etag), (call, etag)
-        assert attempt(call, etag).get("code") == "precondition_failed"
+    for source in distinct_etag_sources:
+        etag = ETAG_SOURCES[source](client, client.call("put_file", **CART))
+        assert "ok" in attempt(etag), f"{etag} from {source}"
+    assert attempt(etag).get("code") == "precondition_failed"
 
 
-def test_the_server_takes_the_etag_header_in_a_batch(server):
+@pytest.mark.parametrize(
+    ("condition", "outcomes"),
+    [
+        pytest.param("", [STALE, APPLIED], id="empty"),
+        pytest.param('"', [STALE, APPLIED], id="a lone quote"),
+        pytest.param("W/{etag}", [STALE, APPLIED], id="weak"),
+        pytest.param("{etag}", [APPLIED, STALE], id="as in the header"),
+    ],
+)
+def test_the_server_takes_the_etag_header_in_a_batch(server, condition, outcomes):
+    """A second deletion, with the header's own text, shows whether the first had an effect."""
     etag = server.http("PUT", "/v1/records/photos/quoted", {}).headers["ETag"]
-    batches = [
-        {"writes": [write("delete", "photos/quoted", if_match=one)]} for one in ("", '"', f"W/{etag}", etag, etag)
-    ]
-    assert [server.http("POST", "/v1/batch", batch).status for batch in batches] == [412, 412, 412, 200, 412]
+    deletions = [write("delete", "photos/quoted", if_match=one) for one in (condition.format(etag=etag), etag)]
+    assert [server.http("POST", "/v1/batch", {"writes": [one]}).status for one in deletions] == outcomes
 
 
-def test_cursors_keys_and_page_tokens_continue_a_read(client):
-    keys = [f"{client.name}/{n}" for n in range(3)]
-    prefix = {"prefix": f"{client.name}/"}
-    numbers = client.call("put", {"series": "till"}, namespace="orders", key=keys[0])["numbers"]
-    assert client.call("get", namespace="orders", key=keys[0])["numbers"] == numbers
-    cursor = client.call("list", prefix, namespace="orders")["cursor"]
-    for key in keys[1:]:
+def put_orders(client, prefix, count):
+    keys = [f"{prefix}{n}" for n in range(count)]
+    for key in keys:
+        client.call("put", namespace="orders", key=key)
+    return keys
+
+
+def test_a_read_has_the_receipt_numbers_of_its_write(client):
+    order = {"namespace": "orders", "key": f"{client.name}/numbered"}
+    numbers = client.call("put", {"series": "till"}, **order)["numbers"]
+    assert client.call("get", **order)["numbers"] == numbers
+
+
+def test_the_cursor_of_a_list_or_a_change_continues_the_feed(client):
+    prefix = f"{client.name}/cursor/"
+    put_orders(client, prefix, 1)
+    cursor = client.call("list", {"prefix": prefix}, namespace="orders")["cursor"]
+    for key in (f"{prefix}after-list", f"{prefix}after-change"):
         client.call("put", namespace="orders", key=key)
         change = client.call("changes", {"since": cursor}, namespace="orders")
         assert change["key"] == key
         cursor = change["cursor"]
-    assert keys_of(client.call("list", prefix | {"after": keys[0]}, namespace="orders")) == keys[1:]
+
+
+def test_a_key_continues_a_list(client):
+    prefix = f"{client.name}/after/"
+    first, *rest = put_orders(client, prefix, 3)
+    assert keys_of(client.call("list", {"prefix": prefix, "after": first}, namespace="orders")) == rest
+
+
+def test_a_page_token_continues_a_query(client):
+    put_orders(client, f"{client.name}/page/", 3)
     first = client.call("query", {"scan": True, "limit": 1}, namespace="orders")
     second = client.call("query", {"scan": True, "limit": 1, "page": first["page"]}, namespace="orders")
     assert keys_of(first) + keys_of(second) == keys_of(client.call("list", namespace="orders"))[:2]
-
-
-def keys_of(result):
-    return [record["key"] for record in result["records"]]
 
 
 def test_a_scan_runs_to_its_end_although_the_server_forgets_it(client, matches):
@@ -260,7 +305,7 @@ def test_a_scan_runs_to_its_end_although_the_server_forgets_it(client, matches):
 
     client.tap.respond = spoil_first_token
     assert keys_of(client.call("query", SCAN, namespace="many")) == matches
-    assert statuses[:2] == [200, 412]
+    assert statuses[:2] == [HTTPStatus.OK, STALE]
 
 
 def test_a_swift_list_takes_its_cursor_and_all_pages_from_one_attempt(server, matches):
@@ -268,7 +313,7 @@ def test_a_swift_list_takes_its_cursor_and_all_pages_from_one_attempt(server, ma
 
     def fail_second_page(request):
         targets.append(request.line)
-        return Message(503, {}, b"") if len(targets) == 2 else client.tap.forward(request)
+        return unavailable() if len(targets) == 2 else client.tap.forward(request)
 
     with Client("swift", server) as client:
         client.tap.respond = fail_second_page
@@ -280,7 +325,7 @@ def test_a_swift_list_takes_its_cursor_and_all_pages_from_one_attempt(server, ma
 @pytest.mark.parametrize("name", ["javascript", "python"])
 def test_a_list_from_two_servers_has_no_cursor(server, matches, name):
     with Tap(server) as spare, Client(name, server, spare.url) as client:
-        client.tap.respond = lambda one: Message(503, {}, b"") if "after=" in one.line else client.tap.forward(one)
+        client.tap.respond = lambda one: unavailable() if "after=" in one.line else client.tap.forward(one)
         result = client.call("list", {"values": False}, namespace="many")
     assert (len(result["records"]), result.get("cursor")) == (SCANNED, None)
 
