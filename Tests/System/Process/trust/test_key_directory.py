@@ -6,7 +6,8 @@ import re
 import shutil
 import unittest
 
-from harness import Mesh, Sandbox, Server, eventually
+import pytest
+from harness import ExitCode, Mesh, Sandbox, Server, eventually
 from harness.commands import describe
 
 from ..changes.test_feed import put_all
@@ -37,6 +38,78 @@ class Keys(unittest.TestCase):
         server.wait_until_caught_up()
 
 
+class TestEveryCommandNoticesANewerRootDocument:
+    REFUSED = {
+        "approve": "aaaa",
+        "erase": "menu soup --yes",
+        "fleet apply": "",
+        "fleet diff": "",
+        "fleet export": "",
+        "group add": "north s1 --force",
+        "group remove": "north s1 --force",
+        "namespace create": "new --audience=all --writers=any --merge=log",
+        "namespace drop": "menu --confirm=menu",
+        "namespace retire": "menu --delete --confirm=menu",
+        "namespace set": "menu --ack=central",
+        "partition add": "p1=127.0.0.1:1 --range=0000-7fff --out=ticket",
+        "partition split": "hq --into=p1=127.0.0.1:1 --out-dir=tickets",
+        "replace": "hq/centre --confirm=centre --out=ticket",
+        "seeds set": "127.0.0.1:1",
+        "keys merge": "",
+        "keys rotate": "secret --confirm=test",
+    }
+    WARNED = {
+        "content publish": "signs missing",
+        "content rollback": "signs 1.2",
+        "content rotate": "signs",
+        "erasures": "",
+        "keys send": "",
+        "keys status": "",
+        "revoke": "hq/centre --dry-run",
+        "site close": "s1",
+        "ticket cancel": "--older-than=9",
+        "ticket list": "",
+        "upgrade publish": "missing.deb",
+    }
+    # The 'site' commands sign only with the TLS authority, which the mesh does not know.
+    UNCHECKED = {"keys refresh", "site certificate", "site renew-certificates", "context add"}
+
+    @pytest.fixture(scope="class")
+    def centre(self, shared_mesh):
+        """Its enrol key was rotated after the keys were copied to `old`."""
+        centre = shared_mesh.join("centre")
+        centre.start()
+        shared_mesh.namespace(centre, "menu", "register")
+        put_all(centre, "menu", ["soup"])
+        shutil.copytree(shared_mesh.keys, centre.sandbox.path / "old")
+        centre.ctl("keys", "rotate", "enrol", "--confirm=test")
+        (centre.sandbox.path / "fleet.yaml").write_text("{}")
+        return centre
+
+    def run_with_old_keys(self, centre, command, arguments):
+        result = centre.ctl(*f"{command} {arguments} --keys=old".split(), check=False)
+        assert re.search("old is outdated.*meshctl keys refresh", result.stdout + result.stderr)
+        assert keys(centre, "menu", site=None) == ["soup"]
+        assert not (centre.sandbox.path / "ticket").exists()
+        return result
+
+    @pytest.mark.parametrize("command", REFUSED)
+    def test_it_refuses(self, centre, command):
+        assert "nothing was done" in self.run_with_old_keys(centre, command, self.REFUSED[command]).stderr
+
+    @pytest.mark.parametrize("command", WARNED)
+    def test_it_only_warns(self, centre, command):
+        assert "nothing was done" not in self.run_with_old_keys(centre, command, self.WARNED[command]).stderr
+
+    def test_the_tables_have_every_command_that_takes_keys_and_a_server(self, sandbox):
+        dump = json.loads(sandbox.run("meshctl", "--experimental-dump-help").stdout)
+        options = "\n".join(describe(dump["command"]))
+        keyed, connected = (
+            set(re.findall(f"option meshctl (.*) --{flag}$", options, re.M)) for flag in ("keys", "url")
+        )
+        assert keyed & connected == {*self.REFUSED, *self.WARNED, *self.UNCHECKED}
+
+
 class OutdatedCopy(Keys):
     def test_the_secret_continues_from_the_epoch_of_the_mesh(self):
         self.copy()
@@ -48,10 +121,10 @@ class OutdatedCopy(Keys):
         self.assertIn("lacks the mesh secret of epoch 2", self.rotate("enrol", "--keys=old", "--dry-run").stdout)
 
         remote = self.centre.ctl("keys", "refresh", "--url", self.url(), "--token-file=token", check=False)
-        self.assertEqual(remote.returncode, 2)
+        self.assertEqual(remote.returncode, ExitCode.DEGRADED)
         self.assertIn("secret of epoch 3 is missing", remote.stdout)
         self.assertIn("epoch 3 (was 2)", self.centre.ctl("keys", "refresh").stdout)
-        self.assertEqual(self.refresh().returncode, 0)
+        self.assertEqual(self.refresh().returncode, ExitCode.SUCCESS)
         self.assertEqual(*((self.sandbox.path / name / "secrets").read_bytes() for name in ("keys", "old")))
 
     def url(self):
@@ -67,11 +140,11 @@ class OutdatedCopy(Keys):
         before = {file: file.read_bytes() for file in self.mesh.keys.glob("*secret*")}
         for env in ({"MESH_URL": url, "MESH_TOKEN_FILE": "token"}, {"MESH_CONTEXT": "hq"}):
             with self.subTest(env):
-                self.assertEqual(run("rotate", "secret", "--dry-run").returncode, 0)
+                self.assertEqual(run("rotate", "secret", "--dry-run").returncode, ExitCode.SUCCESS)
                 self.assertIn("can be sent only over", run("rotate", "secret", "--confirm=test").stderr)
                 self.assertEqual({file: file.read_bytes() for file in self.mesh.keys.glob("*secret*")}, before)
                 sent = run("send")
-                self.assertEqual(sent.returncode, 0)
+                self.assertEqual(sent.returncode, ExitCode.SUCCESS)
                 self.assertIn("secret was not sent", sent.stderr)
 
     def test_a_gap_in_the_secrets_is_reported_and_refresh_fills_it(self):
@@ -96,71 +169,16 @@ class OutdatedCopy(Keys):
         self.refresh()
         self.assertNotIn("outdated", self.centre.ctl(*replace).stderr)
 
-    def test_every_command_notices_a_newer_root_document(self):
-        self.mesh.namespace(self.centre, "menu", "register")
-        put_all(self.centre, "menu", ["soup"])
-        self.copy()
-        self.rotate("enrol")
-        (self.sandbox.path / "fleet.yaml").write_text("{}")
-        refused = {
-            "approve": "aaaa",
-            "erase": "menu soup --yes",
-            "fleet apply": "",
-            "fleet diff": "",
-            "fleet export": "",
-            "group add": "north s1 --force",
-            "group remove": "north s1 --force",
-            "namespace create": "new --audience=all --writers=any --merge=log",
-            "namespace drop": "menu --confirm=menu",
-            "namespace retire": "menu --delete --confirm=menu",
-            "namespace set": "menu --ack=central",
-            "partition add": "p1=127.0.0.1:1 --range=0000-7fff --out=ticket",
-            "partition split": "hq --into=p1=127.0.0.1:1 --out-dir=tickets",
-            "replace": "hq/centre --confirm=centre --out=ticket",
-            "seeds set": "127.0.0.1:1",
-            "keys merge": "",
-            "keys rotate": "secret --confirm=test",
-        }
-        warned = {
-            "content publish": "signs missing",
-            "content rollback": "signs 1.2",
-            "content rotate": "signs",
-            "erasures": "",
-            "keys send": "",
-            "keys status": "",
-            "revoke": "hq/centre --dry-run",
-            "site close": "s1",
-            "ticket cancel": "--older-than=9",
-            "ticket list": "",
-            "upgrade publish": "missing.deb",
-        }
-        for command, arguments in (refused | warned).items():
-            with self.subTest(command):
-                result = self.centre.ctl(*f"{command} {arguments} --keys=old".split(), check=False)
-                self.assertRegex(result.stdout + result.stderr, "old is outdated.*meshctl keys refresh")
-                self.assertEqual("nothing was done" in result.stderr, command in refused)
-        self.assertEqual(keys(self.centre, "menu", site=None), ["soup"])
-        self.assertFalse((self.sandbox.path / "ticket").exists())
-
-        # The 'site' commands sign only with the TLS authority, which the mesh does not know.
-        dump = json.loads(self.sandbox.run("meshctl", "--experimental-dump-help").stdout)
-        options = "\n".join(describe(dump["command"]))
-        keyed, connected = (
-            set(re.findall(f"option meshctl (.*) --{flag}$", options, re.M)) for flag in ("keys", "url")
-        )
-        unchecked = {"keys refresh", "site certificate", "site renew-certificates", "context add"}
-        self.assertEqual(keyed & connected, {*refused, *warned, *unchecked})
-
     def test_refresh_takes_the_root_document_but_cannot_take_a_key(self):
         old = self.copy()
         self.link(self.mesh.join("shop", "s1"))
         eventually(lambda: len(self.centre.admin("GET", "/v1/certificates").json()["certificates"]) == 2, "the shop")
         self.rotate("enrol")
         result = self.refresh()
-        self.assertEqual(result.returncode, 2)
+        self.assertEqual(result.returncode, ExitCode.DEGRADED)
         self.assertRegex(result.stdout, r"(?s)version 2 \(was 1\).*1 added.*the enrol key was replaced")
         shutil.copy(self.mesh.keys / "enrol-2.key", old)
-        self.assertEqual(self.refresh().returncode, 0)
+        self.assertEqual(self.refresh().returncode, ExitCode.SUCCESS)
         self.centre.ctl("namespace", "create", "menu", "--keys=old", "--audience=all", "--writers=any", "--merge=log")
 
     def test_refresh_refuses_another_mesh_and_a_fork(self):
@@ -187,10 +205,10 @@ class OutdatedCopy(Keys):
             preview = self.rotate("enrol", "--keys=old", "--dry-run").stdout
             return sorted(re.findall(r"s[ab]/[ab]", preview.partition("become invalid")[2]))
 
-        self.assertEqual((self.refresh().returncode, expelled()), (2, ["sa/a", "sb/b"]))
-        self.assertEqual((self.refresh("--include=sa/a").returncode, expelled()), (2, ["sb/b"]))
+        self.assertEqual((self.refresh().returncode, expelled()), (ExitCode.DEGRADED, ["sa/a", "sb/b"]))
+        self.assertEqual((self.refresh("--include=sa/a").returncode, expelled()), (ExitCode.DEGRADED, ["sb/b"]))
         self.assertIn("not confirmed", self.refresh("--all").stderr)
-        self.assertEqual((self.refresh("--all", "--confirm=test").returncode, expelled()), (0, []))
+        self.assertEqual((self.refresh("--all", "--confirm=test").returncode, expelled()), (ExitCode.SUCCESS, []))
         self.assertEqual(self.centre.ctl(*listing).stderr, "")
 
     def test_a_policy_follows_one_that_a_fast_clock_has_signed(self):
@@ -214,7 +232,10 @@ class Outage(Keys):
         joined = self.new.ctl("join", "m.ticket").stdout
         self.new.start("--mesh-seeds", self.shop.address)
         if fingerprint := joined.partition("fingerprint: ")[2].strip():
-            eventually(lambda: self.shop.ctl("approve", fingerprint, check=False).returncode == 0, "the approval")
+            eventually(
+                lambda: self.shop.ctl("approve", fingerprint, check=False).returncode == ExitCode.SUCCESS,
+                "the approval",
+            )
         eventually(lambda: self.new.http("PUT", "/v1/records/orders/1", b"soup").status == 201, "the order")
         eventually(lambda: keys(self.shop, "orders") == ["1"], "the order at the neighbour")
         self.new.stop()
