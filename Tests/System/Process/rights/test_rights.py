@@ -349,14 +349,18 @@ class TestAShareThatIsWithADeadNeighbour:
         b.start()
         return a, b
 
-    def test_a_sale_is_refused_with_the_remedy(self, shop):
+    @pytest.fixture(scope="class")
+    def refusal(self, shop):
+        """While the sale waits, b stops looking for its neighbour. Until then it refuses a release."""
         _, b = shop
-        refusal = change(b, {"pie": -1}, "wait=5s")
+        return change(b, {"pie": -1}, "wait=5s")
+
+    def test_a_sale_is_refused_with_the_remedy(self, refusal):
         assert refusal.status == OUT_OF_REACH
         assert b"meshctl rights release" in refusal.body
 
     @pytest.fixture(scope="class")
-    def sale_after_release(self, shop):
+    def sale_after_release(self, shop, refusal):
         _, b = shop
         eventually(lambda: standing(b)["a"]["stranded"] == 3, "stranded rights")
         release(b, "a")
