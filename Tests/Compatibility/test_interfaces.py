@@ -6,7 +6,7 @@ import shutil
 import pytest
 from harness import BIN, TOP
 
-from .compat import clients, interface, symbols
+from .compat import clients, documents, interface, symbols
 from .compat.released import COMMITS, RELEASES
 
 
@@ -30,6 +30,15 @@ def test_a_renamed_swift_type_needs_an_alias_and_all_its_members():
     assert set(interface.broken(released, renamed | {"swift M typealias Old = New"})) == {"swift M.Old let size: Int"}
 
 
+def test_a_fleet_file_may_gain_only_optional_members():
+    def lines(required, **properties):
+        return set(documents.members({"properties": properties, "required": required}, "fleet file", {}))
+
+    released = lines([], merge={"enum": ["log", "counter"]}, days={"type": "integer"})
+    current = lines(["site"], merge={"enum": ["log", "fields"]}, days={"type": ["integer", "string"]}, site={}, more={})
+    assert set(interface.broken(released, current)) == {"fleet file/merge = counter", "required fleet file site"}
+
+
 def test_the_comparison_reports_breaking_edits_of_the_clients_and_allows_additions(sandbox):
     copy = shutil.copytree(TOP / "Sources/Client", sandbox.path / "Sources/Client")
     shutil.copy(TOP / "package.json", sandbox.path)
@@ -44,7 +53,7 @@ def test_the_comparison_reports_breaking_edits_of_the_clients_and_allows_additio
         ("JavaScript/types/index.d.ts", "Caveats {\n  etag: string", "Caveats {\n  etag?: string"),
     ]:
         (copy / name).write_text((copy / name).read_text().replace(old, new))
-    released = interface.read("*/interface.txt") & clients.collect(sandbox, TOP)
+    released = interface.read("b789e0fb/interface.txt") & clients.collect(sandbox, TOP)
     assert set(interface.broken(released, clients.collect(sandbox, sandbox.path))) == {
         "python Write",
         "python OutcomeUnknown.idempotency_key",

@@ -9,8 +9,19 @@ from harness.brokers import Bridge, NatsServer, Postgres
 from harness.brokers.nats import Client
 from harness.brokers.servers import USER
 
-from .archives import assert_contains, each_release, values
-from .compat.released import LARGE, Webhook, dead_letters, letter_connectors, load_dump, sinks
+from .archives import assert_contains, assert_responds, each_release, values
+from .compat.released import (
+    LARGE,
+    Webhook,
+    dead_letters,
+    letter_connectors,
+    load_dump,
+    logical_database,
+    mirrored_tables,
+    replication_names,
+    sinks,
+    sql,
+)
 
 # Written after the release's bridge had stopped.
 BACKLOG = [
@@ -110,3 +121,23 @@ def test_dead_letters_are_listed_discarded_and_replayed_in_order(sandbox, expect
     assert values(centre, "prices") == {"soup": 2, "large": LARGE, "tea": 200, "unread": 300}
     [kept] = dead_letters(centre, "in")
     assert (kept["subject"], kept["reason"].split(":")[0]) == ("prices.tea", "superseded")
+
+
+# A checkpoint holds the IDs of one cluster, whose files only one major version of PostgreSQL opens. So this test
+# restores a dump, and test_released_source.py takes a slot over from the running release.
+@each_release("slot", since="a2088b0d")
+def test_sources_read_their_checkpoints_and_keep_their_shared_slot_and_publications(sandbox, expected):
+    centre = Server(sandbox, "centre")
+    centre.start()
+    assert_responds(centre, expected["centre"])
+    with logical_database(sandbox) as database:
+        load_dump(database, "postgres")
+        sql(database, "DELETE FROM dishes WHERE id = 1")
+        bridge = start_bridge(centre, {}, mirrored_tables(database))
+        eventually(lambda: bridge.logs[0].read_text().count("is complete") == 2, "the snapshots")
+        # A source that could not read its checkpoint would give another reason.
+        assert bridge.logs[0].read_text().count("the database was restored or replaced") == 2
+        sql(database, "INSERT INTO drinks VALUES (3, 300)")
+        keys = {"dishes/2", "drinks/1", "drinks/2", "drinks/3"}
+        eventually(lambda: values(centre, "rows").keys() == keys, "the deletion and the new row")
+        assert replication_names(database) == expected["names"]

@@ -1,26 +1,31 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The PostgreSQL sources of 0.3.0, which had a slot each, move to one slot without a gap or a snapshot."""
+"""Today's bridge takes over a release's PostgreSQL sources without a gap or a snapshot."""
 
 import json
 import signal
 
 import pytest
 from harness import eventually, old_programs
-from harness.brokers import Bridge, Postgres
+from harness.brokers import Bridge
+
+from .compat.released import logical_database, sql
 
 pytestmark = pytest.mark.release
 
 # These take every slot and WAL sender that PostgreSQL has by default.
 TABLES = [f"t{n}" for n in range(10)]
+# The sources of 0.3.0 had a slot each.
+SLOTS = {"b789e0fb": len(TABLES), "a2088b0d": 1}
 
 
 class Mirror:
-    """A database, a centre of 0.3.0, and that version's bridge beside today's."""
+    """A database, a centre of a release, and that version's bridge beside today's."""
 
-    def __init__(self, mesh, database):
+    def __init__(self, mesh, database, commit):
         self.database = database
+        self.commit = commit
         self.centre = mesh.join("centre")
-        self.centre.programs = old_programs("b789e0fb")
+        self.centre.programs = old_programs(commit)
         self.centre.start()
         mesh.namespace(self.centre, "meshbridge", "register", "site")
         mesh.namespace(self.centre, "rows", "register")
@@ -38,7 +43,7 @@ class Mirror:
         self.sql("CREATE PUBLICATION own FOR TABLE t2")
 
     def sql(self, statement):
-        return self.database.tool("psql", "-XAtqc", statement, "postgres").splitlines()
+        return sql(self.database, statement)
 
     def slots(self, condition="true"):
         return self.sql(f"SELECT slot_name FROM pg_replication_slots WHERE {condition}")
@@ -74,24 +79,19 @@ def await_state(bridge, state):
         bridge.wait_for(state, table)
 
 
-@pytest.fixture
-def mirror(sandbox, mesh):
-    database = Postgres(sandbox)
-    database.settings = {"wal_level": "logical", "fsync": "off"}
-    database.start()
-    try:
-        mirror = Mirror(mesh, database)
+@pytest.fixture(params=SLOTS)
+def mirror(request, sandbox, mesh):
+    with logical_database(sandbox) as database:
+        mirror = Mirror(mesh, database, request.param)
         mirror.write()
         mirror.old.start()
         eventually(lambda: mirror.old.logs[0].read_text().count("is complete") >= len(TABLES), "the snapshots")
         mirror.write()
         mirror.assert_mirrored()
-        assert len(mirror.slots("active")) == len(TABLES)
+        assert len(mirror.slots("active")) == SLOTS[mirror.commit]
         yield mirror
         # pytest shows this only after a failure.
         print(*(log.read_text()[-4000:] for log in mirror.old.logs + mirror.new.logs), sep="\n")
-    finally:
-        database.stop()
 
 
 def test_an_upgrade_continues_each_table_from_its_own_position(mirror):
@@ -123,10 +123,11 @@ def test_each_version_stands_by_for_the_other_and_takes_over(mirror):
     await_state(mirror.old, "standby")
     mirror.assert_moved()
 
-    # The old version needs all ten slots again.
     [shared] = mirror.slots()
     mirror.new.stop(signal.SIGKILL)
     mirror.write()
-    eventually(lambda: shared in mirror.slots("NOT active"), "the release of the slot")
-    mirror.sql(f"SELECT pg_drop_replication_slot('{shared}')")
+    if SLOTS[mirror.commit] == len(TABLES):
+        # The old version needs all ten slots again.
+        eventually(lambda: shared in mirror.slots("NOT active"), "the release of the slot")
+        mirror.sql(f"SELECT pg_drop_replication_slot('{shared}')")
     mirror.assert_mirrored()

@@ -12,8 +12,12 @@ from .features import (
     backup,
     bridge,
     data,
+    delegation,
     expiry,
     files,
+    fleet,
+    incidents,
+    installer,
     letters,
     partitions,
     postgres,
@@ -21,6 +25,9 @@ from .features import (
     removals,
     sales,
     sessions,
+    settings,
+    slot,
+    tickets,
 )
 from .features.recording import Recording
 from .released import RELEASES
@@ -38,6 +45,13 @@ KINDS: dict[str, Callable[[Recording], None]] = {
     "bridge": bridge.record,
     "letters": letters.record,
     "queues": queues.record,
+    "fleet": fleet.record,
+    "settings": settings.record,
+    "tickets": tickets.record,
+    "installer": installer.record,
+    "incidents": incidents.record,
+    "delegation": delegation.record,
+    "slot": slot.record,
 }
 
 

@@ -13,7 +13,7 @@ READS: tuple[str, ...] = tuple(
     """status peers sites servers discovery why/edge why/menu digest namespaces tokens content conflicts root
     certificates enrolments revocations revocations/edge indexes statements export/menu records/menu
     whoami rights pairings erasures scopes/menu records/menu?limit=1 records/menu/soup?siblings=all
-    changes?namespace=menu&follow=false""".split()
+    incidents fleet-changes tls-certificates changes?namespace=menu&follow=false""".split()
 )
 WITH_BODY: tuple[tuple[str, str, object], ...] = (
     ("PUT", "records/menu/tea", {"cents": 200}),
@@ -21,6 +21,8 @@ WITH_BODY: tuple[tuple[str, str, object], ...] = (
     ("POST", "batch", {"namespace": "menu", "writes": [{"op": "put", "key": "cake", "value": 1}]}),
     ("POST", "query/menu", {}),
     ("POST", "sql", {"sql": "SELECT cents FROM menu"}),
+    # During an upgrade, the installer of another version sends this.
+    ("POST", "upgrade", {}),
 )
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from harness import TOP, Sandbox, commands
 
-from . import api, clients, connectors, symbols
+from . import api, clients, connectors, documents, symbols
 from .released import RELEASES
 
 
@@ -37,7 +37,7 @@ def broken(released: set[str], current: set[str]) -> Iterator[str]:
 
 def _declared(sandbox: Sandbox, source: Path) -> set[str]:
     programs = commands.collect(sandbox) | connectors.collect(sandbox.programs)
-    return programs | symbols.collect(sandbox.programs) | clients.collect(sandbox, source)
+    return programs | symbols.collect(sandbox.programs) | clients.collect(sandbox, source) | documents.collect(source)
 
 
 def settled(sandbox: Sandbox, source: Path) -> set[str]:

@@ -2,18 +2,23 @@
 """What the generators of released data share with its tests."""
 
 import json
+import re
 import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, Self
 
-from harness import TOP, Response, Server, free_port
+from harness import TOP, Response, Sandbox, Server, free_port
 from harness.brokers import NatsServer, Postgres
 from harness.brokers.bridge import Connectors
 from harness.brokers.servers import USER
 
 RELEASES: Path = TOP / "Tests/Compatibility/Releases"
-COMMITS: list[str] = [line.split()[0] for line in (RELEASES / "list").read_text().splitlines()]
+# The schema of each release, oldest first.
+SCHEMAS: dict[str, str] = dict(re.findall(r"(?m)^(\w+) .*schema (\d+)", (RELEASES / "list").read_text()))
+COMMITS: list[str] = list(SCHEMAS)
 # The dead letter of this value has several parts.
 LARGE: str = "".join(letter * 10_000 for letter in "abcdef")
 WEBHOOK_SECRET: str = "whsec_" + "A" * 32
@@ -36,6 +41,47 @@ def rights(server: Server) -> dict[str, int]:
     """How much soup each server may sell. The result is empty until the counter has arrived."""
     holders = server.admin("GET", "/v1/rights/stock/soup").json().get("holders", [])
     return {holder["server"]: holder["rights"] for holder in holders}
+
+
+def take_receipt(server: Server, secret: str) -> Any:
+    """Always the same request, so a second call by the same identity is a retry."""
+    headers = bearer(secret) | {"Idempotency-Key": "receipt"}
+    return server.http("PUT", "/v1/records/orders/receipt?series=till", 1, headers).json()["numbers"]
+
+
+def incidents(server: Server) -> dict[str, Any]:
+    """The incident of each kind with its records, and without its text, which may change."""
+    listed = server.admin("GET", "/v1/incidents").json()["incidents"]
+    views = (server.admin("GET", f"/v1/incidents/{one['id']}").json() for one in listed)
+    return {view["kind"]: {name: view[name] for name in view if name != "message"} for view in views}
+
+
+@contextmanager
+def logical_database(sandbox: Sandbox) -> Iterator[Postgres]:
+    database = Postgres(sandbox)
+    database.settings = {"wal_level": "logical", "fsync": "off"}
+    database.start()
+    try:
+        yield database
+    finally:
+        database.stop()
+
+
+def sql(database: Postgres, statement: str) -> list[str]:
+    return database.tool("psql", "-XAtqc", statement, "postgres").splitlines()
+
+
+def mirrored_tables(database: Postgres) -> Connectors:
+    """The sources that own the recorded checkpoints."""
+    common = {"type": "postgres", "url": database.socket_url, "namespace": "rows"}
+    return {table: {**common, "table": table, "key": table + "/{json.id}"} for table in ("dishes", "drinks")}
+
+
+def replication_names(database: Postgres) -> dict[str, list[str]]:
+    return {
+        "slots": sql(database, "SELECT slot_name FROM pg_replication_slots WHERE NOT temporary"),
+        "publications": sql(database, "SELECT pubname FROM pg_publication ORDER BY 1"),
+    }
 
 
 def load_dump(server: Postgres, database: str) -> None:

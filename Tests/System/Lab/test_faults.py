@@ -37,7 +37,7 @@ def test_a_shared_address_moves_to_the_surviving_server(command):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("commit", ["2662e05", "b074268e", "b789e0fb"])
+@pytest.mark.parametrize("commit", ["2662e05", "b074268e", "b789e0fb", "a2088b0d"])
 def test_a_rolling_upgrade_loses_no_sale(command, commit):
     command(*CHAOS, "--upgrade-from", old_programs(commit))
 

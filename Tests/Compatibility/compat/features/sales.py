@@ -28,6 +28,6 @@ def record(mesh: Recording) -> None:
     stop(centre, released)
     eventually(lambda: heir.ctl("rights", "release", "s1/b", "--confirm=b", check=False).returncode == 0, "the release")
     served = responses(heir, ["/v1/records/receipts", "/v1/records/stock"])
-    expected = {"a": served, "numbers": numbers, "rights": rights(heir)}
+    expected = {"a": served, "numbers": numbers, "rights": rights(heir), "detects_copies": True}
     stop(heir)
     mesh.save(expected, "a", "b")

@@ -154,7 +154,7 @@ class Delivery(Case):
 
     @pytest.mark.release
     def test_shops_of_earlier_releases_confirm(self):
-        for commit in ("2662e05", "b074268e", "b789e0fb"):
+        for commit in ("2662e05", "b074268e", "b789e0fb", "a2088b0d"):
             self.start_mesh(old_programs(commit))
             self.deliver_from(self.centres)
             eventually(lambda: not warning(self.centres[0].http("GET", "/v1/records/orders?site=bistro")), commit)
