@@ -2,6 +2,7 @@
 
 internal import CStatx
 internal import Glibc
+internal import MeshStore
 
 /// Tells a copy of a data directory from the original, whatever its owner and permissions.
 ///

@@ -4,6 +4,7 @@ internal import Logging
 internal import MeshContent
 internal import MeshContentStore
 internal import MeshCore
+internal import MeshStore
 
 /// Tracks the repair of each release with corrupt files: when to retry, and why it has stalled.
 struct ContentRepairs {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshLink
+internal import MeshStore
 internal import MeshTransport
 
 extension MeshConfiguration {

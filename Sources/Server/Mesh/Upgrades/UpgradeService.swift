@@ -2,6 +2,7 @@
 
 package import MeshAPI
 internal import MeshContent
+internal import MeshCore
 internal import MeshEngine
 internal import MeshIdentity
 internal import MeshMembership

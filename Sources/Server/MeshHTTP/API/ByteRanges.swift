@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import FoundationEssentials
 internal import MeshBasics
 internal import MeshHTTPServer
 internal import NIOHTTP1

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import FoundationEssentials
 internal import Mesh
 internal import MeshAPI
 internal import MeshBasics

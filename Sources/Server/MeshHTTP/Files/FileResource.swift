@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Mesh
+internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOCore

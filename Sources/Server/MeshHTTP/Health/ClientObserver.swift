@@ -6,6 +6,7 @@ internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOCore
+internal import NIOHTTP1
 
 /// Reports applications' requests to the `ClientMonitor`, which detects failing or slow clients.
 struct ClientObserver: Sendable {

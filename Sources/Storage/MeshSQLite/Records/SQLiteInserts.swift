@@ -2,6 +2,7 @@
 
 internal import CSQLite
 internal import MeshCore
+internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
