@@ -8,6 +8,11 @@ extension Revocation {
         package let scope: Scope
         package let generation: WriterGeneration
 
+        package init(scope: Scope, generation: WriterGeneration) {
+            self.scope = scope
+            self.generation = generation
+        }
+
         package static func < (lhs: Log, rhs: Log) -> Bool {
             (lhs.scope, lhs.generation) < (rhs.scope, rhs.generation)
         }
