@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
-import MeshContent
+@testable import MeshContent
 import MeshCore
 import MeshCrypto
 import MeshDiscovery
