@@ -96,12 +96,12 @@ extension RemoteInquiries {
         }
         let key: AgreementKey = DiscardTransfer.ephemeralKey()
         let first: [UInt8] = try await fetch(0, of: selection, from: target, key: key)
-        return { [self] write in
+        return { write in
             var bytes: [UInt8] = first
             for index in 1... {
                 if bytes.isEmpty { return }
                 try await write(bytes)
-                bytes = try await fetch(index, of: selection, from: target, key: key)
+                bytes = try await self.fetch(index, of: selection, from: target, key: key)
             }
         }
     }
