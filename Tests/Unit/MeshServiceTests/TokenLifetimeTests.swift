@@ -4,6 +4,7 @@ import Mesh
 import MeshAPI
 @testable import MeshHTTP
 import MeshReplication
+import MeshRules
 import MeshTesting
 import Testing
 
