@@ -290,6 +290,19 @@ targets += [
         exclude: ["Vectors"]),
 ]
 
+// `tools/build testable` compiles once for all tests. It does not optimise the unit tests and their
+// helpers, or the command line, because that takes longer than it saves.
+if Context.environment["HOLDFAST_TESTABLE"] != nil {
+    for target in targets where target.swiftSettings != nil {
+        let path: String = target.path ?? ""
+        let isCold: Bool =
+            [unit.folder, support.folder, "tools"].contains { path.starts(with: $0) }
+            || ["MeshCLI", "MeshDaemon"].contains(target.name)
+        target.swiftSettings?.append(
+            .unsafeFlags(["-enable-testing"] + (isCold ? ["-Onone"] : [])))
+    }
+}
+
 let package = Package(
     name: "holdfast",
     // For MeshClient, which needs the Synchronization module. The server runs on Linux only.

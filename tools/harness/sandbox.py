@@ -17,7 +17,9 @@ from typing import Self, TypeVar
 
 TOP: Path = Path(__file__).resolve().parents[2]
 BIN: Path = Path(os.environ.get("HOLDFAST_BIN", TOP / ".build/debug")).resolve()
-SWIFT_TESTS: Path = TOP / ".build/debug/holdfastPackageTests.xctest"
+_RUNNER: str = "holdfastPackageTests.xctest"
+# The build that is packaged has no tests.
+SWIFT_TESTS: Path = (BIN if (BIN / _RUNNER).exists() else TOP / ".build/debug") / _RUNNER
 
 T = TypeVar("T")
 
