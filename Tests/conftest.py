@@ -7,6 +7,7 @@ import signal
 import subprocess
 import unittest
 from contextlib import nullcontext, suppress
+from pathlib import Path
 
 import pytest
 from harness import BIN, TOP, Mesh, Sandbox, needs
@@ -19,6 +20,8 @@ TERMINAL = pytest.StashKey[int]()
 
 def pytest_addoption(parser):
     parser.addoption("--release", action="store_true", help="add the release tests and long variants; fail on a skip")
+    parser.addoption("--list-modules", metavar="FILE", type=Path, help="write the modules that have selected tests")
+    parser.addoption("--module", type=Path, help="run one module of that list; its needs are already installed")
 
 
 def pytest_configure(config):
@@ -31,14 +34,14 @@ def pytest_configure(config):
 @pytest.hookimpl(tryfirst=True)
 def pytest_sessionstart(session):
     config = session.config
-    if hasattr(config, "workerinput"):
+    if hasattr(config, "workerinput") or config.option.module:
         return
     if not config.option.collectonly and not (BIN / "meshd").exists():
         raise pytest.UsageError(f"{BIN} has no meshd: run tools/build, or set HOLDFAST_BIN")
     if config.option.markexpr != "smoke":
         paths = [(config.invocation_params.dir / name.partition("::")[0]).resolve() for name in config.args]
         try:
-            needs.install(paths, release=config.option.release and not config.option.collectonly)
+            needs.install(paths, release=config.option.release)
         except subprocess.CalledProcessError as error:
             raise pytest.UsageError(f"cannot install what the tests need: {error}") from error
 
@@ -49,11 +52,16 @@ def pytest_report_header():
 
 def pytest_ignore_collect(collection_path, config):
     """The smoke level imports only its own modules, because it does not install what the others import."""
+    if config.option.module:
+        return not (TOP / config.option.module).is_relative_to(collection_path) or None
     if config.option.markexpr == "smoke" and collection_path.match("test_*.py"):
         return "mark.smoke" not in collection_path.read_text() or None
 
 
 def pytest_collection_modifyitems(config, items):
+    # pytest never ignores a file that the command line names.
+    if config.option.module:
+        items[:] = [item for item in items if item.path == TOP / config.option.module]
     if not config.option.release:
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("release")])
         items[:] = [item for item in items if not item.get_closest_marker("release")]
@@ -61,6 +69,12 @@ def pytest_collection_modifyitems(config, items):
     for item in items:
         if item.get_closest_marker("root") and not can_isolate():
             item.add_marker(pytest.mark.skip(reason="needs root, with the right to create namespaces"))
+
+
+def pytest_collection_finish(session):
+    if file := session.config.option.list_modules:
+        modules = dict.fromkeys(item.path.relative_to(TOP) for item in session.items)
+        file.write_text("".join(f"{module}\n" for module in modules))
 
 
 @pytest.hookimpl(wrapper=True)
