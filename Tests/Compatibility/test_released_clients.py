@@ -28,13 +28,18 @@ RELEASES = {
     ),
 }
 # The release's own test of the Python package downloads, so this runs its program from the source instead.
-DETAILS = f"""
-import sys
-from harness import TOP, Sandbox
+# Only an installed package has a licence file.
+DETAILS = """
+import os, unittest
+from harness import Sandbox
 from %sshop import Shop, url
 with Sandbox() as sandbox:
     shop = Shop(sandbox)
-    sandbox.run(sys.executable, TOP / "{SUITE}/python_details.py", env=dict(SERVERS=url(shop.a), TOKEN=shop.token))
+    os.environ.update(SERVERS=url(shop.a), TOKEN=shop.token)
+    os.chdir(sandbox.path)
+    import python_details
+    python_details.Details.test_the_package_has_its_licence = None
+    unittest.main(python_details)
 """
 
 
