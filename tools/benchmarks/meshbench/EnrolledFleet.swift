@@ -26,7 +26,7 @@ struct EnrolledFleet {
     private var mesh: MeshID { storeIdentity.root.meshID }
 
     init(data: String, keys: String) throws {
-        let directory: DataDirectory = DataDirectory(data)
+        let directory = DataDirectory(data)
         guard let seed = Bytes32(try Data(contentsOf: URL(fileURLWithPath: "\(keys)/enrol.key")))
         else { throw CocoaError(.fileReadCorruptFile) }
         enrolKey = SigningKey(seed: seed)
@@ -39,7 +39,7 @@ struct EnrolledFleet {
 
     func fill(sites count: Int) async throws {
         defer { store.close() }
-        var tickets: Data = try Data(contentsOf: ticketLog)
+        var tickets = try Data(contentsOf: ticketLog)
         for start in stride(from: 0, to: count, by: Self.sitesPerBatch) {
             let sites: [String] = (start..<min(start + Self.sitesPerBatch, count)).map { "s\($0)" }
             tickets += Data(try addServers(to: sites).joined().utf8)
@@ -50,7 +50,7 @@ struct EnrolledFleet {
 
     /// - Returns: the lines for the key directory's list of tickets.
     private func addServers(to sites: [String]) throws -> [String] {
-        var content: ServerReport.Content = ServerReport.Content()
+        var content = ServerReport.Content()
         content.softwareVersion = meshVersion
         var reports: [(NodeID, [UInt8], Duration)] = []
         var lines: [String] = []
