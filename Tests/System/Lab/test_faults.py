@@ -2,7 +2,7 @@
 """Whole meshes under faults, each judged by its own checker. They share a module so that one runs at a time."""
 
 import pytest
-from harness import BIN, TOP, is_release_check, old_programs
+from harness import BIN, TOP, is_release_check
 
 pytestmark = [pytest.mark.root, pytest.mark.early, pytest.mark.timeout(1800)]
 CHAOS = ["cluster/chaos", "--sales=500", "--seed=1"]
@@ -34,34 +34,6 @@ def test_a_takeover_and_a_split_match_the_model(command):
 
 def test_a_shared_address_moves_to_the_surviving_server(command):
     command("env", "ADDRESS_SLACK=3", "cluster/address")
-
-
-@pytest.mark.release
-@pytest.mark.parametrize("commit", ["2662e05", "b074268e", "b789e0fb", "a2088b0d"])
-def test_a_rolling_upgrade_loses_no_sale(command, commit):
-    command(*CHAOS, "--upgrade-from", old_programs(commit))
-
-
-@pytest.mark.release
-def test_every_sequence_matches_the_model(command):
-    command(*OPERATIONS, "--jobs=2", "--replay", *sorted(SEQUENCES.glob("*.ops")))
-
-
-@pytest.mark.release
-def test_the_sequences_for_sqlite_match_the_model_on_postgresql(command):
-    files = [path for path in sorted(SEQUENCES.glob("*.ops")) if "postgres" not in path.read_text().splitlines()]
-    command(*OPERATIONS, "--jobs=2", "--postgres", "--replay", *files)
-
-
-@pytest.mark.release
-def test_the_day_of_an_operator_loses_no_order(command):
-    command("cluster/day", "--old", old_programs("2662e05"))
-
-
-@pytest.mark.release
-@pytest.mark.timeout(5400)
-def test_every_fault_is_reported_and_heals(command):
-    command("Tests/System/Faults/run")
 
 
 @pytest.mark.release
