@@ -2,11 +2,14 @@
 """The harness keeps parallel tests apart, and leaves nothing behind."""
 
 import os
+import signal
+import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from harness import TOP, free_port
+from harness import TOP, eventually, free_port
+from harness.jobs import may_start
 from harness.namespaces import isolated
 
 
@@ -22,6 +25,54 @@ def test_the_reaper_kills_a_daemon_and_keeps_the_exit_status(sandbox):
     result = sandbox.run(sys.executable, TOP / "tools/harness/reaper.py", "/bin/sh", "-c", script, check=False)
     assert result.returncode == 3
     assert not Path(f"/proc/{int(result.stdout)}").exists()
+
+
+def start_jobs(sandbox, **scripts):
+    lines = "".join(f"{name}\tsh -c '{script}'\n" for name, script in scripts.items())
+    (sandbox.path / "jobs").write_text(lines)
+    with (sandbox.path / "jobs").open() as jobs:
+        command = [sys.executable, "-I", TOP / "tools/harness/jobs.py", sandbox.path]
+        return subprocess.Popen(command, cwd=sandbox.path, stdin=jobs, stdout=subprocess.PIPE, text=True)
+
+
+@pytest.mark.parametrize(
+    ("running", "spare_cores", "starts"),
+    [
+        pytest.param(1, 0, True, id="a core has no job"),
+        pytest.param(2, 0.1, False, id="the jobs compute"),
+        pytest.param(9, 0.5, True, id="the jobs wait"),
+        pytest.param(10, 2, False, id="the limit is reached"),
+    ],
+)
+def test_a_job_starts_only_while_there_is_room(running, spare_cores, starts):
+    assert may_start(running, spare_cores, cores=2) == starts
+
+
+def test_a_failed_job_shows_its_output_and_only_it_is_repeated(sandbox):
+    scripts = {"good": "echo >> good.runs", "bad": "echo the cause; test -e mended"}
+    first = start_jobs(sandbox, **scripts)
+    assert "the cause" in first.communicate()[0]
+    assert first.returncode == 1
+    assert (sandbox.path / "failures").read_text() == "bad\n"
+
+    (sandbox.path / "mended").touch()
+    assert start_jobs(sandbox, **scripts).wait() == 0
+    assert (sandbox.path / "good.runs").read_text() == "\n"
+
+
+def test_an_interrupted_job_ends_and_has_not_passed(sandbox):
+    runner = start_jobs(sandbox, slow="touch started; sleep 600")
+    eventually((sandbox.path / "started").exists, "the job")
+    runner.send_signal(signal.SIGTERM)
+    assert runner.wait(60) == 1
+    assert not (sandbox.path / "slow.passed").exists()
+
+
+def test_the_cpu_time_of_a_job_includes_its_daemons(sandbox):
+    (sandbox.path / "daemon.py").write_text("import time\nwhile time.process_time() < 1: pass\nopen('spent', 'w')")
+    script = f"(setsid {sys.executable} daemon.py &); until test -e spent; do sleep 0.2; done"
+    report = start_jobs(sandbox, parent=script).communicate()[0]
+    assert float(report.partition(" s CPU")[0].split()[-1]) >= 1
 
 
 @pytest.mark.root
