@@ -9,7 +9,7 @@ from typing import Any
 from harness import Sandbox, Server
 
 UNITS: str = "usr/lib/systemd/system"
-# Each command sees the host's folders in a mount namespace of its own, and starts in / as a service does.
+# Each command sees the host's folders in a mount namespace of its own.
 ENTER: str = f"""
 mount --bind "$1/lib" /var/lib
 mount --bind "$2" /var/lib/mesh
@@ -18,7 +18,6 @@ mount -t tmpfs tmpfs /var/cache
 mount -t tmpfs tmpfs /var/log
 mount --bind "$1/sbin" /usr/sbin
 shift 2
-cd /
 exec env PATH=/usr/sbin:/usr/bin "$@"
 """
 SYSTEMCTL: str = """#!/bin/sh

@@ -63,7 +63,8 @@ struct DebianPackage: Equatable {
                     && FileManager.default.fileExists(atPath: path, isDirectory: &isFolder)
                     && !isFolder
             }
-        try HostCommand.run(["cp", "--archive", "--parents", "--target-directory", tree] + paths)
+        // The cp of Debian 12 looks for the parents' attributes in the working directory.
+        try HostCommand.run(["env", "-C", "/", "cp", "--archive", "--parents"] + paths + [tree])
         for member in try query("--control-list").split(separator: "\n") where member != "conffiles"
         {
             try DataDirectory.write(
