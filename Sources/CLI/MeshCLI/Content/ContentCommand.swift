@@ -92,7 +92,6 @@ struct Publish: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try Sodium.start()
         let client = try connection.client()
         let keyDirectory = try keys.folder(for: connection)
         let root = try keyDirectory.root()
@@ -298,7 +297,6 @@ struct Rollback: AsyncParsableCommand {
     }
 
     private func signRollback(_ client: NodeClient, _ schedule: ChannelSchedule) async throws {
-        try Sodium.start()
         let folder = try keys.folder(for: connection)
         let root = try folder.root()
         guard let latest = try await Publication.latest(client, channel, root: root) else {
@@ -379,7 +377,6 @@ struct Rotate: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try Sodium.start()
         let folder = try keys.folder(for: connection)
         let fleet = try await FleetDelegations(
             of: [channel], at: connection.client(), root: folder.root())

@@ -4,7 +4,6 @@ import ArgumentParser
 import FoundationEssentials
 import MeshClient
 import MeshCore
-import MeshCrypto
 import MeshTrust
 
 struct Approve: AsyncParsableCommand {
@@ -45,7 +44,6 @@ struct Approve: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try Sodium.start()
         if fingerprint != nil { return try await run(with: keys.folder(for: connection)) }
         try await output.repeating { try await run(with: keys.unlockedFolder(for: connection)) }
     }

@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import MeshClient
-import MeshCrypto
 import MeshSetup
 import MeshTrust
 
@@ -29,7 +28,6 @@ struct Replace: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     func run() async throws {
-        try Sodium.start()
         let folder = try keys.folder(for: connection)
         let client = try connection.client()
         let known: Ticket = try await showOldTicket(in: folder, client)

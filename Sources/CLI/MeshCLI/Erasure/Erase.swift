@@ -61,7 +61,6 @@ struct Erase: AsyncParsableCommand {
         guard yes || consent.isGiven || Console.isInteractive else {
             throw Failure("no terminal to confirm on; give --yes. Nothing was erased", code: 64)
         }
-        try Sodium.start()
         let folder = try keys.folder(for: connection)
         let root = try folder.root()
         let key = try folder.enrolKey(of: root)

@@ -22,7 +22,6 @@ struct ExportAuthority: AsyncParsableCommand {
     var passphraseFile: String?
 
     func run() async throws {
-        try Sodium.start()
         let (source, copy): (KeyDirectory, KeyDirectory) = (
             try keys.folder(), KeyDirectory(directory)
         )

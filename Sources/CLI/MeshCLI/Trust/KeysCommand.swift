@@ -34,7 +34,6 @@ struct KeysCommand: AsyncParsableCommand {
         func run() async throws { try await output.repeating(show) }
 
         private func show() async throws {
-            try Sodium.start()
             let folder = try keys.unlockedFolder(for: connection)
             let report = try await KeysReport(folder, connection)
             try output.document(report, names: [report.mesh]) { report.show() }
@@ -57,7 +56,6 @@ struct KeysCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            try Sodium.start()
             let (folder, client) = (try keys.folder(for: connection), try connection.client())
             let root = try folder.root()
             try await client.install(root, within: connection.timeout)
@@ -143,7 +141,6 @@ extension KeysCommand {
         }
 
         func run() async throws {
-            try Sodium.start()
             let folder = try keys.folder(for: connection)
             let root = try folder.root()
             let client = try connection.client()

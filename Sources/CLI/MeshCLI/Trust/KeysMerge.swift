@@ -24,7 +24,6 @@ struct KeysMerge: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     func run() async throws {
-        try Sodium.start()
         let folder: KeyDirectory = try keys.folder(for: connection)
         let client: NodeClient = try connection.client()
         let own: RootDocument = try folder.root()

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
+import MeshCrypto
 import MeshIdentity
 import MeshSetup
 
@@ -23,6 +24,7 @@ struct KeysOption: ParsableArguments {
 
     /// Finds the directory for a command that neither signs nor writes there.
     func unlockedFolder(for connection: Connection? = nil) throws -> KeyDirectory {
+        try Sodium.start()
         let environment: [String: String] = ProcessInfo.processInfo.environment
         if let keys { return KeyDirectory(keys) }
         if let path = environment["MESH_KEYS"], !path.isEmpty { return KeyDirectory(path) }

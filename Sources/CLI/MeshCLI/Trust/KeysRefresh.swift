@@ -38,7 +38,6 @@ struct KeysRefresh: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     func run() async throws {
-        try Sodium.start()
         let (folder, client) = (try keys.folder(for: connection), try connection.client())
         let view: RootView = try await client.root()
         let root: RootDocument = try refreshRoot(in: folder, from: view)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-import MeshCrypto
 import MeshIdentity
 import MeshX509
 
@@ -25,7 +24,6 @@ struct ReissueAuthority: ParsableCommand {
     @OptionGroup var keys: KeysOption
 
     func run() throws {
-        try Sodium.start()
         let folder: KeyDirectory = try keys.folder()
         let pem: [UInt8] = try TLSAuthority.reissue(
             in: folder, adding: try NameSet(checking: permit))

@@ -70,7 +70,6 @@ struct Revoke: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try Sodium.start()
         let client = try connection.client()
         let folder = try keys.folder(for: connection)
         let signer = RevocationSigner(

@@ -62,7 +62,6 @@ struct SiteCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
-            try Sodium.start()
             let folder = try keys.folder()
             let authority = try TLSAuthority(folder)
             let names = try NameSet(
