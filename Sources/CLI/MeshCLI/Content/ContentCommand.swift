@@ -25,7 +25,7 @@ struct ContentCommand: AsyncParsableCommand {
         ])
 }
 
-struct Publish: AsyncParsableCommand {
+struct Publish: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "publish", abstract: "Publish a directory as a new release of a channel.",
         discussion: """
@@ -71,6 +71,8 @@ struct Publish: AsyncParsableCommand {
     var publishers = 1
     @Option(help: ArgumentHelp("", visibility: .hidden)) var threshold: Int?
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { .verification }
 
     func validate() throws {
         guard Name.isValid(channel) else {
@@ -260,7 +262,7 @@ struct Publish: AsyncParsableCommand {
     }
 }
 
-struct Rollback: AsyncParsableCommand {
+struct Rollback: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "rollback",
         abstract: "Publish the files of an earlier release again, under a new number.",
@@ -284,6 +286,7 @@ struct Rollback: AsyncParsableCommand {
     @Option(repeating: "the release that --keys alone selects") var consent: Consent
     @OptionGroup var connection: Connection
 
+    var keyUse: KeyUse? { needsKeys ? .verification : nil }
     var needsKeys: Bool { keys.keys != nil || release != nil || scheduled.keepScheduled }
 
     func run() async throws {
@@ -355,7 +358,7 @@ extension Failure {
     }
 }
 
-struct Rotate: AsyncParsableCommand {
+struct Rotate: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "rotate", abstract: "Create new publish keys for a channel.",
         discussion: """
@@ -371,6 +374,8 @@ struct Rotate: AsyncParsableCommand {
     @Option(help: "The number of publish keys.") var publishers = 1
     @Option(help: "How many of them must sign a release. Default: all.") var threshold: Int?
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { .signature(by: .root) }
 
     func validate() throws {
         try Publication.check(publishers: publishers, threshold: threshold ?? publishers)

@@ -6,7 +6,7 @@ import MeshClient
 import MeshCore
 import MeshTrust
 
-struct Approve: AsyncParsableCommand {
+struct Approve: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "approve",
         abstract: "Approve a server by its fingerprint, or list pending servers.",
@@ -26,6 +26,8 @@ struct Approve: AsyncParsableCommand {
     var fingerprint: String?
     @OptionGroup var keys: KeysOption
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { fingerprint == nil ? .verification : .signature(by: .enrol) }
 
     struct JSONRow: Encodable {
         let site: String

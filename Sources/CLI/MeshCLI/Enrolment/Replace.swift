@@ -5,7 +5,7 @@ import MeshClient
 import MeshSetup
 import MeshTrust
 
-struct Replace: AsyncParsableCommand {
+struct Replace: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace", abstract: "Create a ticket for a host that replaces a server.",
         discussion: """
@@ -26,6 +26,8 @@ struct Replace: AsyncParsableCommand {
 
     @Option(repeating: "the server's name") var consent: Consent
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { .tickets }
 
     func run() async throws {
         let folder = try keys.folder(for: connection)

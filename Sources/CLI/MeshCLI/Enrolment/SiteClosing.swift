@@ -7,7 +7,7 @@ import MeshCrypto
 import MeshTrust
 
 extension SiteCommand {
-    struct Close: AsyncParsableCommand {
+    struct Close: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "close", abstract: "Permanently remove all servers of a site.",
             discussion: """
@@ -26,6 +26,8 @@ extension SiteCommand {
         var erase = false
         @Option(repeating: "the site's name") var consent: Consent
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .signature(by: .revoke) }
 
         /// A server to revoke, with the cutoffs up to which its logs remain valid.
         private struct PlannedRevocation {

@@ -61,7 +61,7 @@ struct TicketCommand: AsyncParsableCommand {
         }
     }
 
-    struct ListAll: AsyncParsableCommand {
+    struct ListAll: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
             abstract: "List issued tickets and their state.",
@@ -78,6 +78,8 @@ struct TicketCommand: AsyncParsableCommand {
         @OptionGroup var keys: KeysOption
         @Flag(help: "Show only unused tickets.") var unused = false
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .verification }
 
         func run() async throws { try await output.repeating(show) }
 
@@ -98,7 +100,7 @@ struct TicketCommand: AsyncParsableCommand {
         }
     }
 
-    struct Cancel: AsyncParsableCommand {
+    struct Cancel: KeyedCommand {
         static let warning: String =
             "any server that joined with one of these tickets but has not yet connected will be removed"
         static let configuration = CommandConfiguration(
@@ -125,6 +127,8 @@ struct TicketCommand: AsyncParsableCommand {
         @Option(repeating: "the word 'cancel'") var consent: Consent
         @Flag(help: "Like --confirm, without the name.") var yes: Bool = false
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .signature(by: .revoke) }
 
         func validate() throws {
             guard tickets.isEmpty != (olderThan == nil) else {

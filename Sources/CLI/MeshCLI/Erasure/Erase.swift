@@ -10,7 +10,7 @@ import MeshReplication
 import MeshTrust
 
 /// Submits erasures: signed orders to remove every version of some keys from all servers.
-struct Erase: AsyncParsableCommand {
+struct Erase: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "erase",
         abstract: "Remove every version of some keys from the files of all servers.",
@@ -35,6 +35,8 @@ struct Erase: AsyncParsableCommand {
     @Flag(help: "Like --confirm, without the name.") var yes: Bool = false
     @OptionGroup var waiting: ErasureWait
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { dryRun ? nil : .signature(by: .enrol) }
 
     /// One erasure to sign.
     private struct Draft {

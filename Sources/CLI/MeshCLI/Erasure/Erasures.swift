@@ -5,7 +5,7 @@ import FoundationEssentials
 import MeshAPI
 import MeshClient
 
-struct Erasures: AsyncParsableCommand {
+struct Erasures: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "erasures",
         abstract: "Show which servers and connectors have carried out erasures.",
@@ -24,6 +24,8 @@ struct Erasures: AsyncParsableCommand {
     @OptionGroup var waiting: ErasureWait
     @OptionGroup var output: Output
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { waiting.knownOnly ? nil : .verification }
 
     func run() async throws {
         var reports = try await ErasureReports(

@@ -49,7 +49,7 @@ struct GroupCommand: AsyncParsableCommand {
         }
     }
 
-    struct Add: AsyncParsableCommand {
+    struct Add: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Add sites to a group.",
             discussion: """
@@ -64,6 +64,10 @@ struct GroupCommand: AsyncParsableCommand {
         @Flag(help: "Accept an unknown group or site, and old servers that would fall behind.")
         var force = false
         @OptionGroup var selection: Selection
+
+        var connection: Connection { selection.connection }
+        var keys: KeysOption { selection.keys }
+        var keyUse: KeyUse? { .signature(by: .enrol) }
 
         func run() async throws {
             let client = try selection.connection.client()
@@ -100,7 +104,7 @@ struct GroupCommand: AsyncParsableCommand {
         }
     }
 
-    struct Remove: AsyncParsableCommand {
+    struct Remove: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Remove sites from a group.",
             discussion: """
@@ -115,6 +119,10 @@ struct GroupCommand: AsyncParsableCommand {
 
         @Flag(help: "Accept a site that is not known to be in the group.") var force = false
         @OptionGroup var selection: Selection
+
+        var connection: Connection { selection.connection }
+        var keys: KeysOption { selection.keys }
+        var keyUse: KeyUse? { .signature(by: .enrol) }
 
         func run() async throws {
             let client = try selection.connection.client()

@@ -24,7 +24,7 @@ struct SeedsCommand: AsyncParsableCommand {
         return Set(addresses).sorted()
     }
 
-    struct SetAll: AsyncParsableCommand {
+    struct SetAll: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Replace the seeds of every server.",
             discussion: """
@@ -40,6 +40,8 @@ struct SeedsCommand: AsyncParsableCommand {
         @Argument(help: "The HOST:PORT of each central server.") var seeds: [String]
         @OptionGroup var keys: KeysOption
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .signature(by: .enrol) }
 
         func validate() throws { _ = try SeedsCommand.addresses(seeds) }
 

@@ -14,7 +14,7 @@ struct NamespaceCommand: AsyncParsableCommand {
         ],
         defaultSubcommand: ListAll.self)
 
-    struct Create: AsyncParsableCommand {
+    struct Create: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "create", abstract: "Create a namespace.",
             discussion: """
@@ -32,6 +32,8 @@ struct NamespaceCommand: AsyncParsableCommand {
         @Flag(help: "Change the namespace if it exists.") var change = false
         @OptionGroup var confirmation: PolicyConfirmation
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { confirmation.dryRun ? nil : .policy(namespace: name) }
 
         func validate() throws {
             try NamespaceCommand.check(name: name)

@@ -4,7 +4,7 @@ import ArgumentParser
 import MeshClient
 import MeshReplication
 
-struct NamespaceDrop: AsyncParsableCommand {
+struct NamespaceDrop: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "drop", abstract: "Remove all records of a namespace from every server.",
         discussion: """
@@ -20,6 +20,8 @@ struct NamespaceDrop: AsyncParsableCommand {
     @OptionGroup var keys: KeysOption
     @Option(repeating: "the namespace's name") var consent: Consent
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { .policy(namespace: name) }
 
     func run() async throws {
         let client = try connection.client()

@@ -8,7 +8,7 @@ import MeshReplication
 import MeshTrust
 
 extension NamespaceCommand {
-    struct Retire: AsyncParsableCommand {
+    struct Retire: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "retire",
             abstract: "Make a namespace read-only, and optionally delete its records.",
@@ -28,6 +28,8 @@ extension NamespaceCommand {
         @Flag(help: "Delete all its records first.") var delete = false
         @Option(repeating: "the namespace's name") var consent: Consent
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .policy(namespace: name) }
 
         func run() async throws {
             let client = try connection.client()

@@ -2,7 +2,7 @@
 
 import ArgumentParser
 
-struct NamespaceSet: AsyncParsableCommand {
+struct NamespaceSet: KeyedCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "set", abstract: "Change some options of a namespace.",
         discussion: """
@@ -25,6 +25,8 @@ struct NamespaceSet: AsyncParsableCommand {
     @OptionGroup var keys: KeysOption
     @OptionGroup var confirmation: PolicyConfirmation
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { confirmation.dryRun ? nil : .policy(namespace: name) }
 
     func validate() throws {
         guard !options.isEmpty else {

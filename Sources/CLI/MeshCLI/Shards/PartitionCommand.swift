@@ -69,7 +69,7 @@ struct PartitionCommand: AsyncParsableCommand {
         }
     }
 
-    struct Split: AsyncParsableCommand {
+    struct Split: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "split",
             abstract: "Issue the tickets of the shards that replace a shard.",
@@ -94,6 +94,8 @@ struct PartitionCommand: AsyncParsableCommand {
         var seed: [String] = []
         @Option(help: "The directory to write the tickets to.") var outDir: String
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .tickets }
 
         func validate() throws {
             guard !into.isEmpty else { throw ValidationError("give --into for each new shard") }
@@ -132,7 +134,7 @@ struct PartitionCommand: AsyncParsableCommand {
         }
     }
 
-    struct AddServer: AsyncParsableCommand {
+    struct AddServer: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "add",
             abstract:
@@ -152,6 +154,8 @@ struct PartitionCommand: AsyncParsableCommand {
         var seed: [String] = []
         @Option(help: "The file to write.") var out: String
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .tickets }
 
         func run() async throws {
             let planner = try await PartitionPlanner(connection.client(), seeds: seed)

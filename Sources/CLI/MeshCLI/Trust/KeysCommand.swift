@@ -40,7 +40,7 @@ struct KeysCommand: AsyncParsableCommand {
         }
     }
 
-    struct Send: AsyncParsableCommand {
+    struct Send: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "send", abstract: "Send the root document and mesh secret to a server.",
             discussion: """
@@ -54,6 +54,8 @@ struct KeysCommand: AsyncParsableCommand {
 
         @OptionGroup var keys: KeysOption
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .verification }
 
         func run() async throws {
             let (folder, client) = (try keys.folder(for: connection), try connection.client())
@@ -69,7 +71,7 @@ struct KeysCommand: AsyncParsableCommand {
 }
 
 extension KeysCommand {
-    struct Rotate: AsyncParsableCommand {
+    struct Rotate: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "rotate", abstract: "Replace one of the mesh's keys.",
             discussion: """
@@ -133,6 +135,8 @@ extension KeysCommand {
         @Flag(help: "Show what would remain valid, and change nothing.") var dryRun = false
         @Option(repeating: "the mesh's name") var consent: Consent
         @OptionGroup var connection: Connection
+
+        var keyUse: KeyUse? { .rotation }
 
         func validate() throws {
             guard afterEpoch == nil || role == .secret else {

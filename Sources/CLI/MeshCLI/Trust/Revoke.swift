@@ -9,7 +9,7 @@ import MeshReplication
 import MeshSetup
 import MeshTrust
 
-struct Revoke: AsyncParsableCommand {
+struct Revoke: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke", abstract: "Shut out a stolen server. This can destroy its writes.",
         discussion: """
@@ -53,6 +53,8 @@ struct Revoke: AsyncParsableCommand {
     @Flag(help: "Proceed even if all of the server's writes would be discarded.") var erase = false
     @Option(repeating: "the server's name") var consent: Consent
     @OptionGroup var connection: Connection
+
+    var keyUse: KeyUse? { dryRun ? .verification : .signature(by: .revoke) }
 
     func validate() throws {
         guard reason.utf8.count <= Revocation.reasonBytesMax else {
