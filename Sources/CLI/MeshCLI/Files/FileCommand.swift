@@ -20,16 +20,13 @@ struct FileCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "put", abstract: "Store a file under a key and print its ETag.",
             discussion: """
-                \(Durability.discussion)
+                \(WriteTarget.discussion)
 
                 Example:
                   meshctl file put receipts 1042 receipt.pdf
                 """)
 
-        @OptionGroup var place: SiteOption
-        @OptionGroup var durability: Durability
-        @Argument(help: "The namespace.") var namespace: String
-        @Argument(help: "The key.") var key: String
+        @OptionGroup var target: WriteTarget
         @Argument(help: "The file to read, or - for standard input.") var path: String
         @Option(help: "The media type. Default: by the file's extension.") var type: String?
         @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
@@ -38,12 +35,12 @@ struct FileCommand: ParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            var options: NodeClient.WriteOptions = durability.options(place)
+            var options: NodeClient.WriteOptions = target.options
             (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
             options.ttl = ttl
             let written: WriteView = try await send(options)
             Console.line(written.etags.first ?? "")
-            try Durability.check(written)
+            try WriteTarget.check(written)
         }
 
         /// Uploads the file. A pipe is read into memory first, because the request may be retried.
@@ -55,14 +52,15 @@ struct FileCommand: ParsableCommand {
                 : try OpenFile(open(path, O_RDONLY), name: path)
             if path != "-", DraftFile.canReplace(path) {
                 return try await connection.client().files.put(
-                    namespace, key, from: path, contentType: mediaType, options: options)
+                    target.namespace, target.key, from: path, contentType: mediaType,
+                    options: options)
             }
             let bytes: [UInt8] = try input.read(FileHead.sizeMax + 1)
             guard bytes.count <= FileHead.sizeMax else {
                 throw Failure("\(input.name) is larger than 64 MiB, the limit for a file")
             }
             return try await connection.client().files.put(
-                namespace, key, body: bytes, contentType: mediaType, options: options)
+                target.namespace, target.key, body: bytes, contentType: mediaType, options: options)
         }
     }
 

@@ -7,21 +7,18 @@ struct Delete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete a key.",
         discussion: """
-            \(Durability.discussion)
+            \(WriteTarget.discussion)
 
             Example:
               meshctl delete menu soup
             """)
 
-    @OptionGroup var place: SiteOption
-    @OptionGroup var durability: Durability
-    @Argument(help: "The namespace.") var namespace: String
-    @Argument(help: "The key.") var key: String
+    @OptionGroup var target: WriteTarget
     @OptionGroup var connection: Connection
 
     func run() async throws {
-        try Durability.check(
-            try await connection.client().delete(namespace, key, options: durability.options(place))
-        )
+        let response = try await connection.client().delete(
+            target.namespace, target.key, options: target.options)
+        try WriteTarget.check(response)
     }
 }

@@ -16,25 +16,22 @@ struct IncrementCommand: AsyncParsableCommand {
             more from the other holders. If their shares are out of reach, the error \
             is outcome_unknown, and the call should be repeated.
 
-            \(Durability.discussion)
+            \(WriteTarget.discussion)
 
             Examples:
               meshctl increment stock soup 20
               meshctl increment stock soup -1 --floor --idempotency-key sale-1042
             """)
 
-    @OptionGroup var place: SiteOption
-    @OptionGroup var durability: Durability
-    @Argument(help: "The namespace.") var namespace: String
-    @Argument(help: "The key.") var key: String
+    @OptionGroup var target: WriteTarget
     @Argument(help: "The amount to add: a positive or negative integer.") var amount: Int64
     @Flag(help: "Reject a decrement that would take the counter below zero.") var floor = false
     @OptionGroup var connection: Connection
 
     func run() async throws {
         let response = try await connection.client().increment(
-            namespace, key, by: amount, hasFloor: floor, options: durability.options(place))
+            target.namespace, target.key, by: amount, hasFloor: floor, options: target.options)
         if let value = response.values?.first ?? nil { Console.line("\(value)") }
-        try Durability.check(response)
+        try WriteTarget.check(response)
     }
 }

@@ -11,16 +11,13 @@ struct PatchCommand: AsyncParsableCommand {
             The namespace must use the fields merge kind. The patch is a JSON merge patch (RFC \
             7396): null removes a field, and fields that it omits are unchanged.
 
-            \(Durability.discussion)
+            \(WriteTarget.discussion)
 
             Example:
               meshctl patch customers c17 '{"phone":"555-0100","fax":null}'
             """)
 
-    @OptionGroup var place: SiteOption
-    @OptionGroup var durability: Durability
-    @Argument(help: "The namespace.") var namespace: String
-    @Argument(help: "The key.") var key: String
+    @OptionGroup var target: WriteTarget
     @Argument(help: "The patch. Omit it or use - to read standard input.") var patch: String?
     @Option(
         help: .duration("Delete the key after this time, such as 90s. Default: keep its expiry."))
@@ -28,11 +25,11 @@ struct PatchCommand: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     func run() async throws {
-        var options = durability.options(place)
+        var options = target.options
         options.ttl = ttl
         let response = try await connection.client().patch(
-            namespace, key, patch: Input.bytes(patch), options: options)
+            target.namespace, target.key, patch: Input.bytes(patch), options: options)
         Console.line(response.etags.first ?? "")
-        try Durability.check(response)
+        try WriteTarget.check(response)
     }
 }

@@ -7,17 +7,14 @@ struct Put: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "put", abstract: "Write the value of a key and print its ETag.",
         discussion: """
-            \(Durability.discussion)
+            \(WriteTarget.discussion)
 
             Examples:
               meshctl put menu soup '{"name":"soup","cents":450}'
               meshctl put orders 1042 '{"cents":450}' --idempotency-key order-1042
             """)
 
-    @OptionGroup var place: SiteOption
-    @OptionGroup var durability: Durability
-    @Argument(help: "The namespace.") var namespace: String
-    @Argument(help: "The key.") var key: String
+    @OptionGroup var target: WriteTarget
     @Argument(help: "The value. Omit it or use - to read standard input.") var value: String?
     @Option(
         help: """
@@ -39,18 +36,18 @@ struct Put: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     func run() async throws {
-        var options = durability.options(place)
+        var options = target.options
         (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
         options.ttl = ttl
         options.series = series
         let bytes = try Input.bytes(value)
         let response = try await connection.client().put(
-            namespace, key, body: bytes, contentType: type ?? Input.mediaType(of: bytes),
-            options: options)
+            target.namespace, target.key, body: bytes,
+            contentType: type ?? Input.mediaType(of: bytes), options: options)
         Console.line(response.etags.first ?? "")
         if let receipt = response.numbers?.first ?? nil {
             Console.line("\(receipt.series) \(receipt.number)")
         }
-        try Durability.check(response)
+        try WriteTarget.check(response)
     }
 }

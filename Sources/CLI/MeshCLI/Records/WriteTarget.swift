@@ -3,8 +3,8 @@
 import ArgumentParser
 import MeshClient
 
-/// The acknowledgement and retry options of a write.
-struct Durability: ParsableArguments {
+/// The key that a command writes, with the acknowledgement and retry options of that write.
+struct WriteTarget: ParsableArguments {
     static let discussion = """
         By default, a write returns at the acknowledgement level of its namespace. With --ack \
         site:2 it waits until two servers of this site have it on disk, with --ack central until \
@@ -13,6 +13,7 @@ struct Durability: ParsableArguments {
         have it, and the exit code is 2.
         """
 
+    @OptionGroup var place: SiteOption
     @Option(help: "The acknowledgement level: local, site:K, central or delivered.") var ack:
         String?
     @Option(help: .duration("How long to wait for the acknowledgement. Default: 500ms."))
@@ -26,10 +27,12 @@ struct Durability: ParsableArguments {
             "An earlier call with this idempotency key got no response. A refusal then rules out that call too."
     )
     var retry = false
+    @Argument(help: "The namespace.") var namespace: String
+    @Argument(help: "The key.") var key: String
 
-    func options(_ siteOption: SiteOption) -> NodeClient.WriteOptions {
+    var options: NodeClient.WriteOptions {
         var options = NodeClient.WriteOptions()
-        options.site = siteOption.site
+        options.site = place.site
         options.ack = ack
         // The server takes only `s` and `ms`, and reports a malformed value.
         let seconds: Int? = try? TimeUnit.seconds.count(wait ?? "", in: 0...Int.max)
