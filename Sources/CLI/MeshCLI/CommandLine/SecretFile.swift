@@ -25,6 +25,13 @@ struct SecretFile {
 
     var exists: Bool { FileManager.default.fileExists(atPath: path) }
 
+    /// Fails if other users have access to the file.
+    func read() throws -> [UInt8] {
+        do { return try DataDirectory.readSecret(path, isUserSupplied: true) } catch {
+            throw Failure("\(error)")
+        }
+    }
+
     /// The secret that an interrupted command has left.
     func staged() throws -> String? {
         guard FileManager.default.fileExists(atPath: stagedPath) else { return nil }

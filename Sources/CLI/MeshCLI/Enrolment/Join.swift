@@ -42,17 +42,8 @@ struct Join: ParsableCommand {
         try Sodium.start()
         let directory = Target.dataPath(data)
         if upgrades { try InstallerDirectory.requirePackagedHost(data: directory) }
-        let bytes: [UInt8]
-        if ticket == "-" {
-            bytes = try SystemFile.standardInput.read()
-        } else {
-            do { bytes = try DataDirectory.readSecret(ticket, isUserSupplied: true) } catch let
-                error
-                as DirectoryError
-            {
-                throw Failure("\(error)")
-            }
-        }
+        let bytes: [UInt8] =
+            try ticket == "-" ? SystemFile.standardInput.read() : SecretFile(ticket).read()
         let file: TicketFile
         do { file = try TicketFile(text: String(decoding: bytes, as: UTF8.self)) } catch {
             throw Failure("\(ticket): \(error)")

@@ -96,11 +96,7 @@ struct KeyDirectory {
     /// Reads a key or a secret, and obtains the passphrase if the file is encrypted.
     func readSecret(_ name: String) throws -> [UInt8] {
         let file = "\(path)/\(name)"
-        let bytes: [UInt8]
-        do { bytes = try DataDirectory.readSecret(file, isUserSupplied: true) } catch {
-            throw Failure("\(error)")
-        }
-        return try Passphrase.decrypt(bytes, file)
+        return try Passphrase.decrypt(SecretFile(file).read(), file)
     }
 
     /// Writes a key or a secret, encrypted if a passphrase was chosen or used earlier in this run.

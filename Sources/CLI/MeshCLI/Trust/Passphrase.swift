@@ -4,7 +4,6 @@ import FoundationEssentials
 import Glibc
 import MeshCore
 import MeshCrypto
-import MeshIdentity
 import MeshProcess
 internal import Synchronization
 
@@ -79,10 +78,7 @@ enum Passphrase {
 
     /// Reads the first line of a file that only its owner may read.
     static func read(from path: String) throws -> [UInt8] {
-        let bytes: [UInt8]
-        do { bytes = try DataDirectory.readSecret(path, isUserSupplied: true) } catch {
-            throw Failure("\(error)")
-        }
+        let bytes: [UInt8] = try SecretFile(path).read()
         let line = Array(bytes.prefix { $0 != 10 && $0 != 13 })
         guard line.count >= PassphraseBox.passphraseBytesMin else {
             throw Failure(
