@@ -48,16 +48,11 @@ struct Conflicts: AsyncParsableCommand {
     private func show(_ all: [ConflictView], missing: [MissingRange]?, _ client: NodeClient)
         async throws
     {
-        switch output.output {
-        case .json:
-            var view = ConflictsView(conflicts: all)
-            view.missing = missing
-            try Console.json(view)
-        case .ndjson: for conflict in all { try Console.json(conflict) }
-        case .name: for conflict in all { Console.line("\(conflict.scope) \(conflict.key)") }
-        case .table, .wide:
-            // If the token may not list peers, authors are shown by ID instead of by name.
-            let peers = try? await client.quiet.peers().peers
+        var view = ConflictsView(conflicts: all)
+        view.missing = missing
+        // If the token may not list peers, authors are shown by ID instead of by name.
+        let peers: [PeerView]? = output.isTable ? try? await client.quiet.peers().peers : nil
+        try output.list(all, json: view, name: { "\($0.scope) \($0.key)" }) {
             var names: [String: String] = [:]
             for peer in peers ?? [] { names[peer.id] = "\(peer.site)/\(peer.node)" }
             let width = output.output == .wide ? 1000 : 60

@@ -109,14 +109,10 @@ struct NamespaceCommand: AsyncParsableCommand {
         func retain(_ policy: NamespaceView) -> String {
             policy.dropped == true ? "dropped" : policy.retain ?? "forever"
         }
-        switch output.output {
-        case .json: try Console.json(view)
-        case .ndjson: for namespace in view.namespaces { try Console.json(namespace) }
-        case .name: for namespace in current { Console.line(namespace.name) }
-        case .table:
-            let rows = current.map { row($0) + [retain($0)] }
-            output.table(header + ["RETAIN"], rows)
-        case .wide:
+        try output.list(view.namespaces, json: view, names: current.map(\.name)) {
+            guard output.output == .wide else {
+                return output.table(header + ["RETAIN"], current.map { row($0) + [retain($0)] })
+            }
             let rows = view.namespaces.map {
                 row($0) + [$0.current == false ? "replaced" : "current", retain($0)]
             }
