@@ -81,9 +81,9 @@ struct NamespaceRestore {
         }
         let others = backedUp.filter { !scopes.contains($0) }
         if !others.isEmpty {
-            let more = others.count > 1 ? " and \(others.count - 1) more" : ""
+            let names: String = Console.abbreviated(others.map(\.description), to: 1)
             let advice = wanted.siteName == nil ? "" : "; select sites with --site"
-            Console.report("leaving out \(others[0])\(more)\(advice)")
+            Console.report("leaving out \(names)\(advice)")
         }
         guard !scopes.isEmpty else {
             throw Failure("the backup has no records of \(wanted)", code: 4)

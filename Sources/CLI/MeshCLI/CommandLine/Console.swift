@@ -133,6 +133,14 @@ enum Console {
         "\(number) \(noun)\(number == 1 ? "" : "s")"
     }
 
+    /// Joins the first `limit` names, and says how many of `total` it leaves out.
+    static func abbreviated(_ names: [String], to limit: Int = 10, of total: Int? = nil) -> String {
+        let shown: ArraySlice<String> = names.prefix(limit)
+        let count: Int = total ?? names.count
+        return shown.joined(separator: ", ")
+            + (count > shown.count ? " and \(count - shown.count) more" : "")
+    }
+
     /// Formats a duration, such as `90s` or `3h`.
     static func age(_ seconds: Double?) -> String {
         guard let reported = seconds, reported.isFinite else { return "-" }

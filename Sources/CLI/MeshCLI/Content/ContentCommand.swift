@@ -191,11 +191,8 @@ struct Publish: KeyedCommand {
     ) async throws {
         let excluded = source.snapshot.excluded.sorted()
         if !excluded.isEmpty {
-            let rest = excluded.dropFirst(10).count
-            let names = excluded.prefix(10).joined(separator: ", ").replacing("\r", with: "")
-            Console.report(
-                "left out \(names)\(rest > 0 ? " and \(rest) more" : ""); --include-all publishes them"
-            )
+            let names: String = Console.abbreviated(excluded).replacing("\r", with: "")
+            Console.report("left out \(names); --include-all publishes them")
         }
         func hasFallback(_ manifest: Manifest) -> Bool {
             manifest.files.contains { $0.path == FallbackPage.path }

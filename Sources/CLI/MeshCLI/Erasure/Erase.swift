@@ -193,28 +193,21 @@ struct Erase: KeyedCommand {
         }
     }
 
-    private func abbreviated(_ names: [String], of count: Int) -> String {
-        let shown = names.prefix(10)
-        return shown.joined(separator: ", ")
-            + (count > shown.count ? " and \(count - shown.count) more" : "")
-    }
-
     private func show(_ scopes: [ErasurePreview.Matches], unmatched: [String]) {
         Console.table(
             ["SCOPE", "SERVERS", "KEYS", "MATCHES"],
             scopes.map {
-                [$0.scope, "\($0.holders)", "\($0.keys)", abbreviated($0.examples, of: $0.keys)]
+                let examples: String = Console.abbreviated($0.examples, of: $0.keys)
+                return [$0.scope, "\($0.holders)", "\($0.keys)", examples]
             },
             noHeaders: false)
         if !unmatched.isEmpty {
-            Console.report(
-                "no match on this server: \(abbreviated(unmatched, of: unmatched.count))")
+            Console.report("no match on this server: \(Console.abbreviated(unmatched))")
         }
         let tooOld = Set(scopes.flatMap(\.tooOld)).sorted()
         if !tooOld.isEmpty {
             Console.report(
-                "these servers erase only after an upgrade: \(abbreviated(tooOld, of: tooOld.count))"
-            )
+                "these servers erase only after an upgrade: \(Console.abbreviated(tooOld))")
         }
     }
 

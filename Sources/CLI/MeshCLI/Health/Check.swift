@@ -79,8 +79,7 @@ struct Check: AsyncParsableCommand {
         if unhealthy.isEmpty {
             return (.ok, "\(Console.healthy(sites: sites.count)) | \(perfData)")
         }
-        let named = unhealthy.prefix(5).map(\.summary).joined(separator: ", ")
-        let more = unhealthy.count > 5 ? " and \(unhealthy.count - 5) more" : ""
-        return (offlineCount > 0 ? .critical : .warning, "\(named)\(more) | \(perfData)")
+        let named = Console.abbreviated(unhealthy.map(\.summary), to: 5)
+        return (offlineCount > 0 ? .critical : .warning, "\(named) | \(perfData)")
     }
 }
