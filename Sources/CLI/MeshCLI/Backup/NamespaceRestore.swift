@@ -107,8 +107,7 @@ struct NamespaceRestore {
                 }
             }
             for (count, cause) in [(erased, "erased"), (expired, "expired")] where count > 0 {
-                let keys = count == 1 ? "key" : "keys"
-                Console.report("leaving out \(count) \(cause) \(keys) of \(scope)")
+                Console.report("leaving out \(Console.count(count, "\(cause) key")) of \(scope)")
             }
             all.append((scope, counts))
         }
@@ -123,8 +122,7 @@ struct NamespaceRestore {
         guard let policy = try backup.reader.policies.current(of: namespace) else {
             throw Failure("the backup has no namespace '\(namespace)'", code: 4)
         }
-        let views = try await client.namespaces().namespaces.filter { $0.name == namespace }
-        guard let live = views.first(where: { $0.current == true }) ?? views.first else {
+        guard let live = try await client.policyView(of: namespace) else {
             throw Failure("the server has no namespace '\(namespace)'; create it first", code: 4)
         }
         if live.dropped == true {

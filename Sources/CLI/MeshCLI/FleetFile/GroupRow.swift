@@ -30,7 +30,7 @@ struct GroupRow: Encodable {
             sites[group, default: []].insert(site)
         }
         let edges = Dictionary(grouping: fleet.servers.filter { !$0.isCentral }, by: \.site)
-        return sites.sorted { $0.key < $1.key }.flatMap { group, names in
+        return sites.sortedByKey.flatMap { group, names in
             names.sorted().map { GroupRow(group, site: $0, edges: edges[$0] ?? [], fleet.state) }
         }
     }

@@ -255,10 +255,8 @@ struct RotationPlan {
             let sorted: [Line] = lines.sorted { ($0.text, $0.name) < ($1.text, $1.name) }
             for line in sorted { Console.line("  \(line.name)  \(line.text)") }
         }
-        for (kind, lines) in kept.sorted(by: { $0.key < $1.key }) {
-            list("\(kind) that stay valid", lines)
-        }
-        for (kind, lines) in dropped.sorted(by: { $0.key < $1.key }) {
+        for (kind, lines) in kept.sortedByKey { list("\(kind) that stay valid", lines) }
+        for (kind, lines) in dropped.sortedByKey {
             let what = kind == "servers" ? ", with everything they wrote" : ""
             list("! \(kind) that become invalid\(what)", lines)
         }
