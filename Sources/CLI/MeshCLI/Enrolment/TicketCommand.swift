@@ -269,21 +269,20 @@ extension KeyDirectory {
     }
 
     func cancelUnused(_ tickets: [IssuedTicket], at client: NodeClient) async throws {
-        for revocation in try cancel(tickets, reason: "unused tickets cancelled") {
-            _ = try await client.revoke(revocation.encoded)
-        }
+        try await cancel(tickets, reason: "unused tickets cancelled", at: client)
     }
 
-    /// Signs revocations of the tickets, with up to `Revocation.serialsMax` in each document.
-    func cancel(_ tickets: [IssuedTicket], reason: String) throws -> [Revocation] {
+    /// Signs and sends revocations of the tickets, with up to `Revocation.serialsMax` in each.
+    func cancel(_ tickets: [IssuedTicket], reason: String, at client: NodeClient) async throws {
         let (key, mesh) = try revokeKey()
         let now = SigningClock.now
         let batchSize = Revocation.serialsMax
-        return stride(from: 0, to: tickets.count, by: batchSize).map { start in
+        for start in stride(from: 0, to: tickets.count, by: batchSize) {
             let batch = tickets[start..<min(start + batchSize, tickets.count)]
-            return Revocation(
+            let revocation = Revocation(
                 of: .zero, created: now, reason: reason, cutoffs: [],
                 serials: batch.map(\.serial), key: key, mesh: mesh)
+            _ = try await client.revoke(revocation.encoded)
         }
     }
 }

@@ -139,9 +139,7 @@ struct Revoke: KeyedCommand {
         )
         if dryRun { return }
         try consent.require(ticket.node, to: "revoke it")
-        for revocation in try folder.cancel([ticket], reason: reason) {
-            _ = try await client.revoke(revocation.encoded)
-        }
+        try await folder.cancel([ticket], reason: reason, at: client)
         Console.report("the ticket of \(ticket.node) is cancelled")
         warn(
             "! if the server was stolen, repeat this command when \(ticket.site) has reconnected, and replace that site's TLS certificate"
