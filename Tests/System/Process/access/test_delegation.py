@@ -9,7 +9,6 @@ from contextlib import closing, suppress
 
 import pytest
 from harness import Mesh, Sandbox, eventually
-from harness.clock import start_shifted
 from partitions.fleet import Fleet
 
 ISSUE = "/v1/tokens/delegated"
@@ -84,21 +83,19 @@ def test_a_guest_orders_at_either_server_and_sees_no_other(site):
     assert [text in feed for text in ("soup", ann["name"], bob["name"])] == [True, True, False]
 
 
-@pytest.mark.parametrize("end", ["expiry", "revocation"])
-def test_its_end_reaches_open_connections_and_feeds(site, end):
-    parent = create(site, end, "_delegate:w", "menu:r")
-    child = delegate(site[0], parent, ttl="5s" if end == "expiry" else "1h")
+def test_a_revocation_reaches_open_connections_and_feeds(site):
+    parent = create(site, "revoked", "_delegate:w", "menu:r")
+    child = delegate(site[0], parent, ttl="1h")
     with connect(site[1]) as connection, connect(site[1]) as follower:
         assert [exchange(connection, child)[0] for _ in range(3)] == [200] * 3
         follower.request("GET", "/v1/changes?namespace=menu&since=now", headers=bearer(child))
         feed = follower.getresponse()
         assert feed.status == 200
-        if end == "revocation":
-            site[0].ctl("token", "revoke", end)
-            create(site, end, "_delegate:w", "menu:r")
+        site[0].ctl("token", "revoke", "revoked")
+        create(site, "revoked", "_delegate:w", "menu:r")
         eventually(lambda: exchange(connection, child)[0] == 401, "the token to end")
-        assert (b"has expired" in exchange(connection, child)[1]) == (end == "expiry")
-        site[1].ctl("put", "menu", f"later-{end}", "1")
+        assert b"has expired" not in exchange(connection, child)[1]
+        site[1].ctl("put", "menu", "later-1", "1")
         with suppress(http.client.IncompleteRead):
             for line in feed:
                 assert b"later-" not in line
@@ -180,20 +177,6 @@ def test_guests_leave_nothing_behind(site, count):
     assert stored() == before
     for server in site:
         assert min(names) not in server.admin("GET", "/metrics").body.decode() + server.log.read_text()
-
-
-def test_a_clock_that_was_a_year_ahead_gives_no_long_life(mesh):
-    server = mesh.join("centre")
-    server.start()
-    parent = create([server], "door", *INVITATION)
-    timely = delegate(server, parent)
-    server.stop()
-    start_shifted(server, 365 * 24)
-    early = delegate(server, parent)
-    server.stop()
-    server.start()
-    assert [send(server, token).status for token in (timely, early)] == [200, 401]
-    assert "clocks" in send(server, early).json()["detail"]
 
 
 def test_a_guest_cannot_invent_a_site(mesh):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A server reports what its clients experience. ClientHealthTests has the thresholds."""
+"""A server reports what its clients experience. ClientHealthTests has the thresholds, HealthTimingTests the rest."""
 
 import http.client
 import json
@@ -7,7 +7,6 @@ import time
 from contextlib import closing
 
 from harness import eventually
-from harness.clock import start_shifted
 
 from ..tooling.node import Node
 
@@ -40,7 +39,7 @@ def get_from(host, node, headers):
         return client.getresponse().status
 
 
-def test_faults_of_clients_and_settings_are_reported_until_they_end(sandbox, mesh):
+def test_faults_of_clients_and_settings_are_reported(sandbox, mesh):
     settings = sandbox.path / "mesh.yaml"
     settings.write_text("content.keep: 3\n")
     node = Node(mesh, "centre", f"--config={settings}")
@@ -74,27 +73,7 @@ def test_faults_of_clients_and_settings_are_reported_until_they_end(sandbox, mes
     assert node.get("/readyz").status == 200
     assert b'mesh_trouble{code="requests_refused"} 1' in node.get("/metrics").body
     settings.write_text("content.keep: 4\n")
-    wait_for(node, traffic=harmless)
-
-
-def test_a_revoked_token_of_all_tills_is_reported(centre):
-    till = centre.token("till", "menu:w")
-    centre.token("unused", "menu:w")
-    centre.ctl("token", "revoke", "till")
-    hosts = "127.0.0.2", "127.0.0.3"
-    wait_for(centre, ("requests_refused", "token_revoked"), traffic=lambda: [get_from(h, centre, till) for h in hosts])
-
-
-def test_a_token_in_use_is_reported_before_it_expires(centre):
-    till = expiring_token(centre, "till", 365)
-    expiring_token(centre, "unused", 360)
-    centre.stop()
-    start_shifted(centre, 345 * 24)
-    (issue,) = wait_for(centre, ("token_expiring", None), traffic=lambda: centre.get("menu", till)).values()
-    assert issue["message"] == "the token till, which clients of hq/centre use, expires in 20 days"
-    assert issue["advice"] == "run: meshctl token extend till --site hq --days 365"
-    centre.ctl("token", "revoke", "till")
-    wait_for(centre)
+    eventually(lambda: invalid not in issues(node), "the corrected settings to be noticed")
 
 
 def test_the_third_crash_is_reported_and_an_orderly_stop_clears_it(centre):
@@ -115,19 +94,6 @@ def advertising(mesh, name, url, *flags):
     node = mesh.join(name)
     node.start(f"--http-urls={url.format(node.http_port)}", *flags)
     return node
-
-
-def test_a_url_that_cannot_work_is_reported(mesh, closed_address):
-    urls = "http://127.0.0.1:{0},http://shop.test:{0},https://proxy.test:443"
-    working = advertising(mesh, "working", urls, "--http-hosts=shop.test")
-    failing = {
-        "not_listening": advertising(mesh, "a", f"http://{closed_address}"),
-        "host_refused": advertising(mesh, "b", "http://shop.test:{}"),
-        "scheme": advertising(mesh, "c", "https://127.0.0.1:{}"),
-    }
-    for cause, node in failing.items():
-        wait_for(node, ("url_failing", cause))
-    assert not issues(working)
 
 
 def test_a_tls_certificate_without_the_advertised_name_is_reported(sandbox, mesh):

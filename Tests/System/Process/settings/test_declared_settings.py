@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Settings from a fleet file on real servers. SettingsRolloutTests and TurnQueueTests have the rules."""
+"""Settings from a fleet file on real servers. SettingsRolloutTests, TurnQueueTests and SettingsTimingTests
+have the rules."""
 
 import json
 import socket
@@ -120,13 +121,6 @@ def test_a_ticket_brings_settings_and_neither_a_power_cut_nor_a_lost_port_stops_
         a.start()
         assert "Address already in use" in wait_for(centre, "failed")[0]["reason"]
         assert effective(centre, a)["http.urls"] == {"source": "default", "declared": url}
-
-
-@pytest.mark.release
-def test_a_server_that_clients_cannot_use_goes_back(centre, shop):
-    apply(centre, {"http.urls": [f"http://127.0.0.1:{free_port()}"]})
-    assert wait_for(centre, "failed", "held")[0]["reason"] == "clients could not use its URLs"
-    assert sorted(map(starts, shop)) == [1, 3]
 
 
 @pytest.mark.release
