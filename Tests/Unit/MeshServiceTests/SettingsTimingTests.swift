@@ -84,8 +84,8 @@ extension TestNode {
             try await server.declare("content.keep", "5")
             try await server.advance(by: .seconds(2))
             try await server.waitForSettings("failed")
-            #expect(!server.node.needsRestart)
-            try await server.advance(by: .minutes(2))
+            // Each step lasts one heartbeat, and fails if the server has already asked to restart.
+            for _ in 1...8 { try await server.advance(by: .seconds(15)) }
             let launch = try await server.restartWhenAsked()
             #expect(launch.values == ["content.keep": "5"])
         }
