@@ -6,8 +6,7 @@ import sys
 import pytest
 from harness import BIN
 
-# The testable build exceeds the size limit of the package, so this needs the build that is shipped.
-pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.online, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.root, pytest.mark.online, pytest.mark.timeout(1800)]
 
 
 def test_the_example_of_the_manual_works_with_meshd_as_pid_1(command):
