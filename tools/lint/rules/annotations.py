@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from .source import Finding, Source
 
 _REPEATED = re.compile(r"\b(?:let|var) \w+: ([A-Z][^=\n]*) =\s+(?:try )?(?:await )?\1(?:\(| \{)")
-_TYPE_HEADER = re.compile(r"\b(?:struct|class|enum|actor|extension) [A-Z`][^=]*\Z")
+_TYPE_HEADER = re.compile(r"\b(?:struct|class|enum|actor|extension) [A-Z`](?:[^=]|==)*\Z")
 
 
 def _is_local(preceding: str) -> bool:

@@ -79,6 +79,7 @@ _EXAMPLES: tuple[tuple[str, str, str], ...] = (
         "struct A {\n    init() {\n        var dot: Dot =\n            try Dot(bytes)\n    }\n}",
     ),
     ("", "Mesh", "struct A {\n    func step() {}\n    let dot: Dot = Dot(author, 1)\n}"),
+    ("", "Mesh", "extension Array where Element == Dot {\n    static let dot: Dot = Dot(author, 1)\n}"),
     ("", "Mesh", "func step() {\n    var dot: Dot? = Dot(author, 1)\n}"),
     ("types", "Mesh", f"struct Big {{\n{_HALF_A_TYPE}extension Big {{\n{_HALF_A_TYPE}"),
     ("", "Mesh", f"struct One {{\n{_HALF_A_TYPE}struct Other {{\n{_HALF_A_TYPE}"),
