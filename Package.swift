@@ -239,7 +239,7 @@ targets += [
     simulation.library("MeshOracle"),
     simulation.library("MeshSimulator", list(node, ["MeshOracle"], sqlite)),
     simulation.program("meshsim", list(["MeshSimulator", "MeshOracle", "MeshCrypto"], arguments)),
-    support.library("MeshTesting", list(store, ["MeshSQLite"], sqlite)),
+    support.library("MeshTesting", list(store, ["MeshContent", "MeshSQLite"], sqlite)),
     support.program("tls-tests", ["MeshX509"]),
     support.program("conformance-driver", ["MeshClient"]),
     support.program("evilpeer", list(store, protocols, ["MeshTransport"], nio("Core", "Posix"))),

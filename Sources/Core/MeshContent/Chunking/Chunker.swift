@@ -42,17 +42,4 @@ package enum Chunker {
             return end
         }
     }
-
-    package static func lengths(_ bytes: [UInt8]) -> [Int] {
-        bytes.withUnsafeBytes { buffer in
-            var lengths: [Int] = []
-            var start = 0
-            while start < buffer.count {
-                let length = firstChunkLength(UnsafeRawBufferPointer(rebasing: buffer[start...]))
-                lengths.append(length)
-                start += length
-            }
-            return lengths
-        }
-    }
 }
