@@ -13,7 +13,7 @@ package import Logging
 /// store's results to the protocol engine, a deterministic state machine, and performs its effects.
 /// Work that can block on the disk runs on other threads.
 ///
-/// A node locks its data directory and runs only once. New keys or settings need a new node.
+/// A node locks its directory until its only run ends. New keys or settings need a new node.
 public final class MeshNode: Sendable {
     /// Reads and writes records.
     public let records: RecordService

@@ -11,6 +11,8 @@ extension DataDirectory {
         fileprivate init(_ descriptor: CInt) { self.descriptor = descriptor }
 
         deinit { close(descriptor) }
+
+        package func release() { _ = flock(descriptor, LOCK_UN) }
     }
 
     /// Locks the directory, or names the process that has it. A read-only disk can be locked too.

@@ -131,4 +131,10 @@ package final class Store: Sendable {
         reader.localState.close()
         watermarkStore?.unlock()
     }
+
+    /// Closes the store and unlocks its directory, even if parts of the store stay in memory.
+    package func release() {
+        close()
+        reader.lock?.release()
+    }
 }

@@ -36,8 +36,8 @@ package final class StoreReader: Sendable {
     let permanentSet: Mutex<PermanentSet> = Mutex(PermanentSet())
     let rightsDirectory: Mutex<RightsDirectory>
 
-    /// The data directory stays locked as long as any part of the store is in use.
-    private let lock: DataDirectory.Lock?
+    /// The data directory stays locked until `Store.release`, or while any part is in use.
+    let lock: DataDirectory.Lock?
     private let queue: WriterQueue
     private let lockedObservers: Mutex<StoreObservers> = Mutex(StoreObservers())
     private let feedEnd: Mutex<FeedTail>

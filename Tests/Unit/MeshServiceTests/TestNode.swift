@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
 import Logging
 @testable import Mesh
 import MeshAPI
@@ -64,12 +63,8 @@ final class TestNode {
         try await eventually("the server asks for a restart") { node.needsRestart }
         let launch = try #require(node.nextLaunch)
         try await stop()
-        // The old node locks its directory for as long as it is in memory.
-        let directory = node.configuration.dataDirectory
-        try FileManager.default.copyItem(atPath: directory, toPath: directory + "+")
-        try #require(chmod(directory + "+", 0o700) == 0)
         clock = ManualClock(wallMilliseconds: clock.wallMilliseconds)
-        node = try Self.open(directory + "+", on: clock)
+        node = try Self.open(node.configuration.dataDirectory, on: clock)
         try await start(launch) { nil }
         return launch
     }
