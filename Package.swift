@@ -291,15 +291,18 @@ targets += [
 ]
 
 // `tools/build testable` compiles once for all tests. It does not optimise the unit tests and their
-// helpers, or the command line, because that takes longer than it saves.
+// helpers, or the command line, because that takes longer than it saves. The store keeps its
+// assertion that no event loop waits for the database.
 if Context.environment["HOLDFAST_TESTABLE"] != nil {
     for target in targets where target.swiftSettings != nil {
         let path: String = target.path ?? ""
         let isCold: Bool =
             [unit.folder, support.folder, "tools"].contains { path.starts(with: $0) }
             || ["MeshCLI", "MeshDaemon"].contains(target.name)
-        target.swiftSettings?.append(
-            .unsafeFlags(["-enable-testing"] + (isCold ? ["-Onone"] : [])))
+        var flags = ["-enable-testing"]
+        if isCold { flags.append("-Onone") }
+        if target.name == "MeshStore" { flags += ["-assert-config", "Debug"] }
+        target.swiftSettings?.append(.unsafeFlags(flags))
     }
 }
 
