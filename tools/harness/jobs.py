@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 REAPER: Path = Path(__file__).with_name("reaper.py")
+ENDS_WITH_PARENT: list[str] = ["setpriv", "--pdeathsig", "TERM"]
 CORES: int = len(os.sched_getaffinity(0))
 JOBS_PER_CORE_MAX: int = 5
 SPARE_CORES_MIN: float = 0.25
@@ -52,7 +53,7 @@ class RunningJob:
         self._started: float = time.monotonic()
         log.parent.mkdir(parents=True, exist_ok=True)
         with log.open("wb") as output:
-            command = [sys.executable, "-I", str(REAPER), "/bin/bash", "-c", f"exec {job.command}"]
+            command = [*ENDS_WITH_PARENT, sys.executable, "-I", str(REAPER), "/bin/bash", "-c", f"exec {job.command}"]
             self._process: subprocess.Popen[bytes] = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
             )

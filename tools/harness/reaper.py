@@ -26,8 +26,10 @@ def main(command: list[str]) -> int:
     child = os.posix_spawn(command[0], command, os.environ, setsigdef=[signal.SIGINT])
     # A terminal sends Ctrl-C to the command as well, and a second one would interrupt its clean-up.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    # In a session of its own, the whole group gets the signal, because a shell or another reaper would not pass it on.
+    target = -os.getpid() if os.getsid(0) == os.getpid() else child
     for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda *_: os.kill(child, signal.SIGINT))
+        signal.signal(number, lambda *_: os.kill(target, signal.SIGINT))
     while (ended := os.wait())[0] != child:
         pass
     for number in (signal.SIGTERM, signal.SIGHUP):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Whole meshes under faults, each judged by its own checker. They share a module so that one runs at a time."""
+"""Whole meshes under faults, each judged by its own checker."""
 
 import pytest
 from harness import BIN, TOP, is_release_check

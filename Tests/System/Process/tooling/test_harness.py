@@ -68,6 +68,14 @@ def test_an_interrupted_job_ends_and_has_not_passed(sandbox):
     assert not (sandbox.path / "slow.passed").exists()
 
 
+def test_a_job_ends_when_the_runner_is_killed(sandbox):
+    runner = start_jobs(sandbox, slow="echo $$ > started; mv started pid; sleep 600")
+    job = Path("/proc", eventually((sandbox.path / "pid").read_text, "the job").strip())
+    runner.kill()
+    runner.wait()
+    eventually(lambda: not job.exists(), "the end of the job")
+
+
 def test_the_cpu_time_of_a_job_includes_its_daemons(sandbox):
     (sandbox.path / "daemon.py").write_text("import time\nwhile time.process_time() < 1: pass\nopen('spent', 'w')")
     script = f"(setsid {sys.executable} daemon.py &); until test -e spent; do sleep 0.2; done"
