@@ -53,6 +53,7 @@ class Issue:
     kind: str = "fault"
     check: str = ""
     health_code: str = ""
+    metric: bool = False
     swift_name: str = ""
     staff: Sequence[str] = ()
     subject: str = ""
@@ -101,6 +102,7 @@ def _cases(issues: Sequence[Issue], field: str) -> str:
 def _codes(issues: Sequence[Issue]) -> str:
     cases = "\n".join(f'        case {issue.name} = "{issue.code}"' for issue in issues)
     numbered = "\n".join(f"        case .{issue.health_code}: .{issue.name}" for issue in issues if issue.health_code)
+    metrics = " ".join(f".{issue.name}," for issue in issues if issue.metric)
     return f"""\
 {_HEADER}
 // swift-format-ignore-file
@@ -115,6 +117,11 @@ extension HealthIssue {{
 }}
 
 extension HealthIssue.Code {{
+    /// The metrics report these besides those that have a health code.
+    package static let furtherMetrics: [Self] = [
+{textwrap.indent(textwrap.fill(metrics, 92), " " * 8)}
+    ]
+
     var kind: Kind {{
         switch self {{
 {_cases(issues, "kind")}

@@ -89,6 +89,12 @@ extension HealthIssue {
 }
 
 extension HealthIssue.Code {
+    /// The metrics report these besides those that have a health code.
+    package static let furtherMetrics: [Self] = [
+        .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid,
+        .settingsNotApplied, .contentBehind, .contentFailed, .revoked,
+    ]
+
     var kind: Kind {
         switch self {
         case .unsent, .behind, .centreUnreachable, .noPeers, .contentBehind: .stall

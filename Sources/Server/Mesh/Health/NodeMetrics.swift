@@ -62,10 +62,7 @@ private struct NodeMetrics {
 
     private func checks(_ localHealth: ServerHealth) -> [Metric] {
         let codes: [HealthIssue.Code] =
-            ServerReport.HealthCode.all.compactMap(\.code) + [
-                .revoked, .contentBehind, .contentFailed, .urlFailing, .requestsRefused,
-                .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid, .settingsNotApplied,
-            ]
+            ServerReport.HealthCode.all.compactMap(\.code) + HealthIssue.Code.furtherMetrics
         let activeCodes = Set(localHealth.issues.map(\.code))
         let states = HealthCheck.allCases.compactMap { check in
             localHealth[check].map { Metric.Sample($0 == .ok ? 1 : 0, ("check", check.rawValue)) }
