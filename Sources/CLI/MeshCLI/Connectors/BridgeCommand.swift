@@ -80,5 +80,242 @@ struct BridgeCommand: AsyncParsableCommand {
         }
     }
 
+    struct Pause: ConnectorRequestCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "pause", abstract: "Stop a connector from delivering until it is resumed.",
+            discussion: """
+                The pause survives restarts. The backlog stays in the mesh or the broker.
+
+                Example:
+                  meshctl bridge pause centre/orders
+                """)
+
+        @OptionGroup var name: ConnectorName
+        @OptionGroup var sender: RequestSender
+
+        func run(on status: ConnectorStatus) async throws {
+            try await sender.send(.pause, to: status, done: "is paused")
+        }
+    }
+
+    struct Resume: ConnectorRequestCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "resume", abstract: "Let a paused connector continue.",
+            discussion: """
+                This also ends a pause that the connector began after a run of refusals.
+
+                Example:
+                  meshctl bridge resume centre/orders
+                """)
+
+        @OptionGroup var name: ConnectorName
+        @OptionGroup var sender: RequestSender
+
+        func run(on status: ConnectorStatus) async throws {
+            try await sender.send(.resume, to: status, done: "has resumed")
+        }
+    }
+
+    struct Skip: ConnectorRequestCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "skip",
+            abstract: "Turn the event that blocks a connector into a dead letter.",
+            discussion: """
+                The request applies only to the event in the connector's last report.
+
+                Example:
+                  meshctl bridge skip centre/orders
+                """)
+
+        @OptionGroup var name: ConnectorName
+        @Argument(help: "Skip only if the blocking event has this id.") var id: String?
+        @OptionGroup var sender: RequestSender
+
+        func run(on status: ConnectorStatus) async throws {
+            guard let blocking = status.blocking, id == nil || id == blocking.id else {
+                throw Failure("\(status.name) is not blocked by \(id ?? "an event")", code: 4)
+            }
+            try await sender.send(
+                .skip, to: status, target: blocking.id, done: "is skipping \(blocking.label)")
+        }
+    }
+
+    struct Acknowledge: ConnectorRequestCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "acknowledge", abstract: "Clear a gap from a connector's status.",
+            discussion: """
+                This repairs nothing. A gap after the connector's last report stays.
+
+                Example:
+                  meshctl bridge acknowledge centre/orders
+                """)
+
+        @OptionGroup var name: ConnectorName
+        @OptionGroup var sender: RequestSender
+
+        func run(on status: ConnectorStatus) async throws {
+            guard let gap = status.gap else {
+                return Console.line("\(status.name) has reported no gap")
+            }
+            try await sender.send(
+                .acknowledge, to: status, target: gap.id, done: "has cleared: \(gap.summary)")
+        }
+    }
+
+    struct Reload: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "reload",
+            abstract: "Make a bridge read its configuration file and token again.",
+            discussion: """
+                Unchanged connectors keep running. After an error, the old settings stay.
+
+                Example:
+                  meshctl bridge reload centre
+                """)
+
+        @Argument(help: "The name of the bridge, without a connector.") var bridge: String
+        @OptionGroup var sender: RequestSender
+
+        func run() async throws {
+            let all = try await sender.location.statuses().filter { $0.bridge == bridge }
+            guard let latest = all.max(by: { $0.updatedMs < $1.updatedMs }) else {
+                throw Failure(
+                    "there is no bridge '\(bridge)'; see 'meshctl bridge status'", code: 4)
+            }
+            try await sender.send(.reload, to: latest, done: "has reloaded")
+        }
+    }
+
+    struct DeadLetters: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "dead-letters", abstract: "List a connector's dead letters, or print one.",
+            discussion: """
+                Example:
+                  meshctl bridge dead-letters centre/prices
+                """)
+
+        @OptionGroup var output: Output
+        @OptionGroup var name: ConnectorName
+        @Argument(help: "Print the event or message of this dead letter as JSON.") var id: String?
+        @OptionGroup var location: Location
+
+        func run() async throws {
+            let keys = try await name.keys(at: location)
+            if let id { return try await printPayload(id, keys: keys) }
+            try await output.show {
+                let letters = try await location.deadLetters(keys)
+                try output.list(letters, json: ["dead_letters": letters], name: \.id) {
+                    output.table(
+                        ["ID", "FAILED", "SUBJECT", "REASON"],
+                        letters.map { [$0.id, Console.date($0.failedMs), $0.subject, $0.reason] })
+                }
+                return .success
+            }
+        }
+
+        private func printPayload(_ id: String, keys: ConnectorKeys) async throws {
+            let letters = try await location.records(keys.deadLetters + id, as: DeadLetter.self)
+            guard let letter = letters.first(where: { $0.id == id }) else {
+                throw Failure("there is no dead letter '\(id)'", code: 4)
+            }
+            let client = try location.client()
+            var json: [UInt8] = []
+            for part in 0..<max(0, letter.parts) {
+                let key = keys.payload(id, part: part)
+                json += try await client.value(location.namespace, key, site: location.site).body
+            }
+            Console.write(json + [10])
+        }
+    }
+
+    struct Selection: ParsableArguments {
+        @OptionGroup var name: ConnectorName
+        @Argument(help: "The ids of dead letters.") var ids: [String] = []
+        @Flag(help: "Select all of the connector's dead letters.") var all = false
+        @OptionGroup var location: Location
+
+        func validate() throws {
+            guard all == ids.isEmpty else { throw ValidationError("give either ids or --all") }
+        }
+
+        func request(_ action: DeadLetter.Request) async throws {
+            let keys = try await name.keys(at: location)
+            let known = try await location.deadLetters(keys).map(\.id)
+            if let unknown = Set(ids).subtracting(known).first {
+                throw Failure("there is no dead letter '\(unknown)'", code: 4)
+            }
+            // The connector starts with the first batch, so the batches must be in arrival order.
+            let writes = (all ? known : known.filter(Set(ids).contains)).map {
+                BatchWrite(op: "put", key: keys.requests + $0, text: action.rawValue)
+            }
+            let client = try location.client()
+            for start in stride(from: 0, to: writes.count, by: 500) {
+                _ = try await client.batch(
+                    BatchRequest(
+                        namespace: location.namespace, site: location.site,
+                        writes: Array(writes[start...].prefix(500))))
+            }
+            Console.line("asked \(name.connector) to \(action) \(writes.count) of its dead letters")
+            let statuses = try await location.records(keys.status, as: ConnectorStatus.self)
+            let states = statuses.filter { $0.name == name.connector }.map(\.state)
+            if states.allSatisfy({ $0 == .stopped || ($0 == .standby && action == .replay) }) {
+                Console.report("\(name.connector) is not active; the request waits until it is")
+            }
+        }
+    }
+
+    struct Replay: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "replay", abstract: "Ask a connector to deliver dead letters again.",
+            discussion: """
+                The connector does so once it is running, in the order of arrival. A letter that \
+                is refused again stays, with the new reason. So does a message whose record has \
+                changed since.
+
+                Example:
+                  meshctl bridge replay centre/prices --all
+                """)
+
+        @OptionGroup var selection: Selection
+
+        func run() async throws { try await selection.request(.replay) }
+    }
+
+    struct Discard: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "discard", abstract: "Ask a connector to delete dead letters.",
+            discussion: """
+                Example:
+                  meshctl bridge discard centre/prices --all
+                """)
+
+        @OptionGroup var selection: Selection
+
+        func run() async throws { try await selection.request(.discard) }
+    }
+
     static var nowMs: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
+}
+
+extension BridgeCommand.Location {
+    fileprivate func deadLetters(_ keys: ConnectorKeys) async throws -> [DeadLetter] {
+        try await records(keys.deadLetters, as: DeadLetter.self).sorted { $0.arrived(before: $1) }
+    }
+}
+
+/// A command that sends a request to one connector.
+protocol ConnectorRequestCommand: AsyncParsableCommand {
+    var sender: BridgeCommand.RequestSender { get }
+    var name: BridgeCommand.ConnectorName { get }
+
+    /// - Parameter status: the last report of a connector that accepts requests.
+    func run(on status: ConnectorStatus) async throws
+}
+
+extension ConnectorRequestCommand {
+    func run() async throws {
+        let status: ConnectorStatus = try await name.status(at: sender.location)
+        try status.requireRequestSupport()
+        try await run(on: status)
+    }
 }

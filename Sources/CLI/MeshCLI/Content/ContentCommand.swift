@@ -25,237 +25,84 @@ struct ContentCommand: AsyncParsableCommand {
         ])
 }
 
-struct Publish: KeyedCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "publish", abstract: "Publish a directory as a new release of a channel.",
-        discussion: """
-            Uploads only the data that the server lacks, and prints the release number. The first \
-            release of a channel needs the mesh's root keys and creates the channel's publish \
-            keys. Later releases need only the publish keys. Publishing the same files with the \
-            same options again changes nothing, unless their rollout was halted.
-
-            Version control data and system files, such as .git and .DS_Store, are left out and \
-            listed on standard error. Nothing is published if a file is still being written, or \
-            if the directory changes meanwhile.
-
-            With --stage, sites get the release in turn. A stage opens when the previous one has \
-            been healthy for the --hold time, and a failed probe halts the rollout. Sites that are \
-            in no stage come last.
-
-            A new release cancels those that are scheduled for the same or a later time. At a \
-            terminal you must choose --keep-scheduled or --cancel-scheduled; a script gets a warning.
-
-            Examples:
-              meshctl content publish signage ./signage --message "autumn menu"
-              meshctl content publish signage ./christmas --activate-at 2026-12-24T06:00
-              meshctl content publish signage ./signage --stage site:s1 --stage 10% --hold 5m
-            """)
-
-    @Argument(help: "The channel.") var channel: String
-    @Argument(help: "The directory to publish.") var folder: String
-    @OptionGroup var keys: KeysOption
-    @Option(help: "The audience: all, site:NAME or group:NAME.") var to = "all"
-    @Option(help: "A description of the release.") var message = ""
-    @Option(help: "When to activate it, in each site's local time, such as 2026-12-24T06:00.")
-    var activateAt = ""
-    @OptionGroup var scheduled: ScheduleOptions
-    @Option(help: "A rollout stage: site:NAME[,NAME], group:NAME, 10% or all. Repeatable.")
-    var stage: [String] = []
-    @Option(duration: .seconds, help: "How long a stage must be healthy before the next opens.")
-    var hold: UInt32 = 600
-    @OptionGroup var files: FolderOptions
-    @Flag(help: "Publish a release without content, without a prompt or a warning.")
-    var allowEmpty = false
-    @Flag(help: "Show what would be published without publishing it.") var dryRun = false
-    @Option(help: "For a new channel: the number of publish keys. All must sign each release.")
-    var publishers = 1
-    @Option(help: ArgumentHelp("", visibility: .hidden)) var threshold: Int?
+/// The arguments that `content list` and `content status` share.
+struct ChannelOptions: ParsableArguments {
+    @OptionGroup var output: Output
+    @Argument(help: "Show only this channel.") var channel: String?
     @OptionGroup var connection: Connection
 
-    var keyUse: KeyUse? { .verification }
-
-    func validate() throws {
-        guard Name.isValid(channel) else {
-            throw ValidationError(
-                "'\(channel)' is not a valid channel name; use letters, digits, '.', '_' and '-'")
+    /// Fetches and prints the channels. Exits with 4 if the selected channel is unknown.
+    func show(table: (ContentView) -> Void, exitCode: (ContentView) -> ExitCode) async throws {
+        let client = try connection.client()
+        try await output.show {
+            var view = try await client.content()
+            if let channel { view.channels.removeAll { $0.channel != channel } }
+            try output.document(view, names: view.channels.map(\.channel)) {
+                table(view)
+            }
+            return channel != nil && view.channels.isEmpty ? ExitCode(4) : exitCode(view)
         }
-        guard message.utf8.count <= ContentSpecification.messageBytesMax else {
-            throw ValidationError(
-                "--message may have at most \(ContentSpecification.messageBytesMax) bytes")
-        }
-        guard Release.isTime(activateAt),
-            activateAt.isEmpty || ChannelSchedule.isValid(time: activateAt)
-        else {
-            throw ValidationError(
-                "--activate-at '\(activateAt)' is not a valid local time, such as 2026-12-24T06:00")
-        }
-        _ = try stages()
-        try Publication.check(publishers: publishers, threshold: threshold ?? publishers)
     }
+}
+
+struct ContentList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List channels and their releases.",
+        discussion: """
+            STATE is active (served here), scheduled, replaced (cancelled before its time), held \
+            (this site's stage has not opened) or halted (a probe failed in an earlier stage). \
+            STORED tells whether the files are on this server. STAGE counts the opened stages.
+
+            Example:
+              meshctl content list signage
+            """)
+
+    private static let header = [
+        "CHANNEL", "RELEASE", "STATE", "STORED", "FILES", "SIZE", "AUDIENCE", "CREATED",
+        "ACTIVATES", "STAGE", "MESSAGE",
+    ]
+
+    @OptionGroup var options: ChannelOptions
 
     func run() async throws {
-        let client = try connection.client()
-        let keyDirectory = try keys.folder(for: connection)
-        let root = try keyDirectory.root()
-        let latest = try await Publication.latest(client, channel, root: root)
-        let bar = ProgressBar("reading")
-        let source = try ContentFolder(folder, channel: channel, options: files) {
-            bar.show($0)
-        }
-        bar.end()
-        try await source.snapshot.waitUntilQuiet()
-        try source.snapshot.check()
-        try confirmIfEmpty(source.manifest)
-        try await warn(about: source, after: latest, client)
-        let bytes = source.manifest.encoded
-        let manifest = Manifest.id(ofManifest: bytes)
-        let audience = try Publication.audience(to)
-        let schedule = ChannelSchedule(channel, in: try await client.acceptingPartial.content())
-        let displaced: [ReleaseView] = schedule.displaced(byTime: activateAt, for: audience)
-        if let view = schedule.release(atTime: activateAt, for: audience),
-            !view.isHalted, view.manifest == "\(manifest)",
-            !scheduled.cancelScheduled || displaced.allSatisfy({ $0.release == view.release })
-        {
-            let current: SignedRelease = try await Publication.signedRelease(
-                view.release, of: channel, client, root: root)
-            if try repeats(current.release, manifest: manifest),
-                try current.delegation.epoch == self.delegation(keyDirectory, latest).epoch
-            {
-                keyDirectory.unlock()
-                return try await keep(current, source: source, at: client)
+        try await options.show { view in
+            var rows: [[String]] = []
+            for channel in view.channels {
+                let schedule = ChannelSchedule(channel.channel, in: view)
+                rows += channel.releases.reversed().map { Self.row($0, of: channel, schedule) }
             }
+            options.output.table(
+                Self.header, rows, optional: ["FILES", "AUDIENCE", "STORED", "SIZE", "CREATED"])
+        } exitCode: { _ in
+            .success
         }
-        let plan = try scheduled.plan(for: displaced) {
-            $0.time == activateAt || ($0.audience == "\(audience)" && $0.manifest == "\(manifest)")
-        }
-        let delegation = try delegation(keyDirectory, latest)
-        let number = try keyDirectory.nextRelease(
-            of: channel, delegation, after: latest?.release.number, persists: !dryRun)
-        let release = Release(
-            channel: channel, number: number, audience: audience, manifest: manifest,
-            manifestBytes: UInt32(bytes.count), totalBytes: source.manifest.byteCount,
-            files: UInt32(source.manifest.files.count), created: SigningClock.now,
-            message: message, activateAt: activateAt, stages: try stages(), holdSeconds: hold)
-        if dryRun {
-            try await printDryRun(client, source, latest: latest, release: release)
-            for note in plan.notes { Console.report("dry run: \(note)") }
-            return
-        }
-        let signer = ReleaseSigner(
-            client: client, keys: keyDirectory, root: root, delegation: delegation,
-            schedule: schedule)
-        let signed = try signer.sign(release, after: try await signer.predecessor(of: release))
-        let reissues = try await signer.reissue(plan.kept, after: release)
-        keyDirectory.unlock()
-        try await Publication.send(client, signed, manifest: bytes, source: source)
-        Console.line("\(channel) \(release.number)")
-        for note in plan.notes { Console.report(note) }
-        try await signer.publish(reissues)
     }
 
-    private func repeats(_ release: Release, manifest: Digest) throws -> Bool {
-        try release.manifest == manifest && release.audience == Publication.audience(to)
-            && release.activateAt == activateAt && release.stages == stages()
-            && (release.stages.isEmpty || release.holdSeconds == hold)
-            && (message.isEmpty || release.message == message)
+    private static func row(
+        _ release: ReleaseView, of channel: ChannelView, _ schedule: ChannelSchedule
+    ) -> [String] {
+        var stage = "-"
+        if let stages = release.stages {
+            stage = "\(stages.count(where: \.isOpened))/\(stages.count)"
+        }
+        let stored: String = release.isHere ? "yes" : "no"
+        let activates: String = release.activateAt ?? "-"
+        return [
+            channel.channel, release.release, state(release, of: channel, schedule), stored,
+            "\(release.files)", Console.size(release.bytes), release.audience,
+            Console.date(release.createdMs), activates, stage, release.message,
+        ]
     }
 
-    /// Reports an existing release as the result, and uploads any chunks that the server has lost.
-    private func keep(
-        _ signed: SignedRelease, source: ContentFolder, at client: NodeClient
-    ) async throws {
-        let name: String = "\(channel) \(signed.release.number)"
-        if dryRun { return Console.line("would publish nothing: \(name) has these files") }
-        try await Publication.send(
-            client, signed, manifest: source.manifest.encoded, source: source)
-        Console.line(name)
-        let advice: String =
-            channel == UpgradeGate.channel ? "" : "; a new --message publishes them again"
-        Console.report("unchanged: \(name) already has these files\(advice)")
-    }
-
-    /// Prompts before publishing an empty release. Scripts get only a warning, for compatibility.
-    private func confirmIfEmpty(_ manifest: Manifest) throws {
-        guard manifest.byteCount == 0, !allowEmpty else { return }
-        let state = manifest.files.isEmpty ? "has no files" : "has only empty files"
-        Console.report(
-            "warning: \(folder) \(state), so '\(channel)' will serve no content; pass --allow-empty if that is intended"
-        )
-        guard !dryRun, Console.isInteractive else { return }
-        try Consent.prompt.require(channel, to: "publish an empty release")
-    }
-
-    /// Warns of excluded files, and of a fallback page that only the previous release has.
-    private func warn(
-        about source: ContentFolder, after latest: SignedRelease?, _ client: NodeClient
-    ) async throws {
-        let excluded = source.snapshot.excluded.sorted()
-        if !excluded.isEmpty {
-            let names: String = Console.abbreviated(excluded).replacing("\r", with: "")
-            Console.report("left out \(names); --include-all publishes them")
+    private static func state(
+        _ release: ReleaseView, of channel: ChannelView, _ schedule: ChannelSchedule
+    ) -> String {
+        if release.release == channel.own.active { return "active" }
+        if release.isHalted { return "halted" }
+        if schedule.isFuture(release) {
+            return schedule.replacement(of: release) == nil ? "scheduled" : "replaced"
         }
-        func hasFallback(_ manifest: Manifest) -> Bool {
-            manifest.files.contains { $0.path == FallbackPage.path }
-        }
-        guard !hasFallback(source.manifest), let release = latest?.release,
-            let previous = try await client.manifest("\(release.manifest)"),
-            hasFallback(try Manifest(decoding: previous))
-        else { return }
-        Console.report(
-            "release \(release.number) has a fallback page and this one has none; see --fallback")
-    }
-
-    /// Returns the newest root-signed list of the channel's publish keys, or creates the first.
-    private func delegation(_ folder: KeyDirectory, _ latest: SignedRelease?) throws
-        -> PublisherDelegation
-    {
-        let own = try folder.delegation(channel)
-        if let own, own.epoch >= latest?.delegation.epoch ?? 0 { return own }
-        if let latest { return latest.delegation }
-        guard !dryRun else {
-            return PublisherDelegation(
-                channel: channel, epoch: 1, threshold: 1, keys: [.zero], root: try folder.root(),
-                signers: [])
-        }
-        return try folder.makeDelegation(
-            channel, epoch: 1, publishers: publishers, threshold: threshold ?? publishers)
-    }
-
-    private func stages() throws -> [Stage] {
-        var stages = try stage.map { text -> Stage in
-            guard let stage = Stage(text) else {
-                throw ValidationError(
-                    "--stage '\(text)' is not site:NAME[,NAME], group:NAME, a percentage from 1% to 100%, or all"
-                )
-            }
-            if case .sites(let names) = stage, names.count > ContentSpecification.stageSitesMax {
-                throw ValidationError(
-                    "a stage may name at most \(ContentSpecification.stageSitesMax) sites; use a group"
-                )
-            }
-            return stage
-        }
-        if let last = stages.last, last != .all { stages.append(.all) }
-        guard stages.count <= ContentSpecification.stagesMax else {
-            throw ValidationError(
-                "a rollout may have at most \(ContentSpecification.stagesMax) stages, including the final 'all'"
-            )
-        }
-        return stages
-    }
-
-    private func printDryRun(
-        _ client: NodeClient, _ source: ContentFolder, latest: SignedRelease?, release: Release
-    ) async throws {
-        var known: Set<Digest> = []
-        if let latest, let old = try await client.manifest("\(latest.release.manifest)") {
-            known = Set(try Manifest(decoding: old).files.flatMap(\.chunks).map(\.id))
-        }
-        let new = source.layout.chunks.filter { !known.contains($0.id) }
-        let bytes = new.reduce(0) { $0 + UInt64($1.byteCount) }
-        Console.line(
-            "would publish \(channel) \(release.number): \(release.files) files, \(Console.size(release.totalBytes)); \(Console.size(bytes)) new"
-        )
+        return !release.isOpen && schedule.replacement(of: release) == nil ? "held" : "-"
     }
 }
 
@@ -343,15 +190,79 @@ struct Rollback: KeyedCommand {
     }
 }
 
-extension Failure {
-    static func unknownChannel(_ channel: String) -> Failure {
-        Failure("there is no channel '\(channel)'; see 'meshctl content list'", code: 4)
-    }
+struct Verify: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "verify",
+        abstract: "Check every file of a channel's active release against its hash.",
+        discussion: """
+            The server downloads corrupt files again. Exits with 2 if it found any.
 
-    static func filesGone(_ release: String) -> Failure {
-        Failure(
-            "the files of release '\(release)' are not on this server; 'meshctl content list' shows which are stored",
-            code: 4)
+            Example:
+              meshctl content verify signage
+            """)
+
+    @Argument(help: "The channel.") var channel: String
+    @OptionGroup var connection: Connection
+
+    func run() async throws {
+        let view = try await connection.client().verifyContent(channel)
+        Console.line("\(view.chunks) chunks read, \(view.damaged) damaged")
+        if view.damaged > 0 {
+            Console.report(
+                "the server is downloading the corrupt chunks again, and answers 503 for their files until then"
+            )
+            throw ExitCode(2)
+        }
+    }
+}
+
+struct Diff: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "diff", abstract: "Show which files differ between two releases of a channel.",
+        discussion: """
+            Marks added files with +, removed files with - and changed files with ~.
+
+            Example:
+              meshctl content diff signage 1.2 1.4
+            """)
+
+    @Argument(help: "The channel.") var channel: String
+    @Argument(help: "The older release. Default: the one before the newer.") var from: String?
+    @Argument(help: "The newer release. Default: the newest.") var to: String?
+    @OptionGroup var connection: Connection
+
+    func run() async throws {
+        let client = try connection.client()
+        guard
+            let view = try await client.acceptingPartial.content().channels.first(where: {
+                $0.channel == channel
+            })
+        else { throw Failure.unknownChannel(channel) }
+        let newer = to ?? view.releases.last?.release
+        let index = view.releases.firstIndex { $0.release == newer } ?? 0
+        let older = from ?? (index > 0 ? view.releases[index - 1].release : nil)
+        func files(of name: String?) async throws -> [Manifest.File] {
+            guard let name else { return [] }
+            guard let release = view.releases.first(where: { $0.release == name }),
+                let bytes = try await client.manifest(release.manifest)
+            else { throw Failure.filesGone(name) }
+            return try Manifest(decoding: bytes).files
+        }
+        let (before, after) = (try await files(of: older), try await files(of: newer))
+        for difference in FileDifference.all(from: before, to: after) {
+            let path: String = difference.path
+            switch difference {
+            case .added(let new): Console.line("+ \(path)  \(Console.size(new.byteCount))")
+            case .removed: Console.line("- \(path)")
+            case .changed(let old, let new):
+                let known = Set(old.chunks.map(\.id))
+                let fresh = new.chunks.filter { !known.contains($0.id) }
+                    .reduce(0) { $0 + UInt64($1.byteCount) }
+                Console.line(
+                    "~ \(path)  \(Console.size(fresh)) of \(Console.size(new.byteCount)) in new chunks"
+                )
+            }
+        }
     }
 }
 
@@ -394,5 +305,17 @@ struct Rotate: KeyedCommand {
         if let gap = fleet.gaps.first {
             throw Failure("\(gap). Rotate again if a later epoch is in use there", code: 2)
         }
+    }
+}
+
+extension Failure {
+    static func unknownChannel(_ channel: String) -> Failure {
+        Failure("there is no channel '\(channel)'; see 'meshctl content list'", code: 4)
+    }
+
+    static func filesGone(_ release: String) -> Failure {
+        Failure(
+            "the files of release '\(release)' are not on this server; 'meshctl content list' shows which are stored",
+            code: 4)
     }
 }

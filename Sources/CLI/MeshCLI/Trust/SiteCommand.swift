@@ -87,6 +87,27 @@ struct SiteCommand: AsyncParsableCommand {
             return peers.filter(\.state.isMember).map { ServiceResponder.host(ofID: $0.id) }
         }
     }
+
+    struct Rename: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rename", abstract: "Explain how to move a site to a new name.",
+            shouldDisplay: false)
+
+        @Argument(help: "The site.") var site: String
+        @Argument(help: "The new name.") var name: String
+
+        func run() throws {
+            throw Failure(
+                """
+                a site cannot be renamed, because its name is part of its signed certificates and \
+                records. To move to '\(name)':
+                  1. run 'meshctl ticket create --site \(name) …' for each server
+                  2. on one server at a time, run 'meshctl leave', then join with the new ticket
+                  3. copy the data you need: 'meshctl export NAMESPACE' at \(site), 'meshctl import' at \(name)
+                  4. run 'meshctl site close \(site)' if any of its servers remain
+                """)
+        }
+    }
 }
 
 /// A validated host name or IP address at which clients reach a server.

@@ -13,7 +13,7 @@ import MeshCrypto
 /// The file holds `"MESHREL1"`, the signed release and the manifest (each after a 32-bit length),
 /// and then the chunks in index order. The signature and hashes cover everything, so the courier
 /// need not be trusted.
-private enum ReleaseArchive {
+enum ReleaseArchive {
     static let magic = Array("MESHREL1".utf8)
     static let chunksPerRequest = 64
 }
@@ -71,65 +71,5 @@ struct ContentExport: AsyncParsableCommand {
         try file.synchronize()
         bar.end()
         Console.line("\(channel) \(release.release)")
-    }
-}
-
-struct ContentImport: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "import",
-        abstract: "Load an exported release into a server, which shares it with its site.",
-        discussion: """
-            Example:
-              meshctl content import signage.release
-            """)
-
-    @Argument(help: "A file written by 'meshctl content export'.") var file: String
-    @OptionGroup var connection: Connection
-
-    func run() async throws {
-        try Sodium.start()
-        let handle: SystemFile
-        do { handle = try SystemFile(file) } catch {
-            throw Failure("cannot open \(file); check that it exists and is readable")
-        }
-        guard try readExactly(handle, 8) == ReleaseArchive.magic else {
-            throw Failure("\(file) was not written by 'meshctl content export', or is corrupt")
-        }
-        let signed = try readLengthPrefixed(handle, SignedRelease.byteCountMax)
-        let manifest = try readLengthPrefixed(handle, ContentSpecification.manifestBytesMax)
-        let layout = Layout(try Manifest(decoding: manifest))
-        let name = "\(Manifest.id(ofManifest: manifest))"
-        let client = try connection.client()
-        let missing = try await Publication.begin(client, signed: signed, manifest: manifest)
-        let wanted = Set(try Publication.chunkIndices(missing, of: layout.chunks.count))
-        let bar = ProgressBar("reading")
-        var read: UInt64 = 0
-        for (index, chunk) in layout.chunks.enumerated() {
-            let bytes = try readExactly(handle, Int(chunk.byteCount))
-            if wanted.contains(index) {
-                try await client.sendChunks(name, [index..<(index + 1)], bytes: bytes)
-            }
-            read += UInt64(bytes.count)
-            bar.show(read)
-        }
-        bar.end()
-        Console.line("release \(try await client.commitPublication(signed).release)")
-    }
-
-    private func readExactly(_ handle: SystemFile, _ count: Int) throws -> [UInt8] {
-        let bytes = try handle.read(upTo: count)
-        guard bytes.count == count else {
-            throw Failure("\(file) is truncated; copy or export it again")
-        }
-        return bytes
-    }
-
-    private func readLengthPrefixed(_ handle: SystemFile, _ limit: Int) throws -> [UInt8] {
-        var reader = WireReader(try readExactly(handle, 4))
-        let count = Int(try reader.u32())
-        guard count <= limit else {
-            throw Failure("\(file) was not written by 'meshctl content export', or is corrupt")
-        }
-        return try readExactly(handle, count)
     }
 }

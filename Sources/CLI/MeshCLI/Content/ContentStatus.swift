@@ -6,67 +6,6 @@ import MeshBasics
 import MeshClient
 import MeshContent
 
-struct ContentList: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List channels and their releases.",
-        discussion: """
-            STATE is active (served here), scheduled, replaced (cancelled before its time), held \
-            (this site's stage has not opened) or halted (a probe failed in an earlier stage). \
-            STORED tells whether the files are on this server. STAGE counts the opened stages.
-
-            Example:
-              meshctl content list signage
-            """)
-
-    private static let header = [
-        "CHANNEL", "RELEASE", "STATE", "STORED", "FILES", "SIZE", "AUDIENCE", "CREATED",
-        "ACTIVATES", "STAGE", "MESSAGE",
-    ]
-
-    @OptionGroup var options: ChannelOptions
-
-    func run() async throws {
-        try await options.show { view in
-            var rows: [[String]] = []
-            for channel in view.channels {
-                let schedule = ChannelSchedule(channel.channel, in: view)
-                rows += channel.releases.reversed().map { Self.row($0, of: channel, schedule) }
-            }
-            options.output.table(
-                Self.header, rows, optional: ["FILES", "AUDIENCE", "STORED", "SIZE", "CREATED"])
-        } exitCode: { _ in
-            .success
-        }
-    }
-
-    private static func row(
-        _ release: ReleaseView, of channel: ChannelView, _ schedule: ChannelSchedule
-    ) -> [String] {
-        var stage = "-"
-        if let stages = release.stages {
-            stage = "\(stages.count(where: \.isOpened))/\(stages.count)"
-        }
-        let stored: String = release.isHere ? "yes" : "no"
-        let activates: String = release.activateAt ?? "-"
-        return [
-            channel.channel, release.release, state(release, of: channel, schedule), stored,
-            "\(release.files)", Console.size(release.bytes), release.audience,
-            Console.date(release.createdMs), activates, stage, release.message,
-        ]
-    }
-
-    private static func state(
-        _ release: ReleaseView, of channel: ChannelView, _ schedule: ChannelSchedule
-    ) -> String {
-        if release.release == channel.own.active { return "active" }
-        if release.isHalted { return "halted" }
-        if schedule.isFuture(release) {
-            return schedule.replacement(of: release) == nil ? "scheduled" : "replaced"
-        }
-        return !release.isOpen && schedule.replacement(of: release) == nil ? "held" : "-"
-    }
-}
-
 struct ContentStatus: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status", abstract: "Show each server's progress with each channel.",
