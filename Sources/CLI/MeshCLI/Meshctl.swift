@@ -69,7 +69,7 @@ struct Meshctl: AsyncParsableCommand {
                 ]),
             CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
             CommandGroup(
-                name: "Fleet",
+                name: "Rollout",
                 subcommands: [GroupCommand.self, SeedsCommand.self, UpgradeCommand.self]),
             CommandGroup(name: "Scaling", subcommands: [PartitionCommand.self]),
             CommandGroup(

@@ -18,17 +18,17 @@ import Testing
     init() throws { try Sodium.start() }
 
     @Test func `keeps only the parts of the current ranges`() throws {
-        #expect(try FleetCursor("a-b-1", ranges: [.all]).text == "a-b-1")
-        #expect(try FleetCursor("a-b-1", ranges: halves).text == "")
+        #expect(try MergedCursor("a-b-1", ranges: [.all]).text == "a-b-1")
+        #expect(try MergedCursor("a-b-1", ranges: halves).text == "")
         let stale = "0000-3fff=a-b-1,8000-ffff=c-d-2"
-        #expect(try FleetCursor(stale, ranges: halves).text == "8000-ffff=c-d-2")
-        #expect(throws: Problem.self) { try FleetCursor("8000=a-b-1", ranges: halves) }
+        #expect(try MergedCursor(stale, ranges: halves).text == "8000-ffff=c-d-2")
+        #expect(throws: Problem.self) { try MergedCursor("8000=a-b-1", ranges: halves) }
     }
 
     @Test func `gives each scope to one range`() throws {
         let scopes = ["a@all": ["x": "1"], "a@site/s1": ["x": "2"], "a@site/s2": ["x": "3"]]
         let progress = FeedProgress(cursor: "8000-ffff=c-d-2", scopes: scopes)
-        let cursor = try FleetCursor(progress.cursor, ranges: halves)
+        let cursor = try MergedCursor(progress.cursor, ranges: halves)
         let parts = halves.map {
             cursor.request(FeedRequest(start: .now, progress: progress), for: $0)
         }

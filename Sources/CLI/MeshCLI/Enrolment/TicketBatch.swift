@@ -39,9 +39,9 @@ struct TicketBatch: ParsableCommand {
     var reissue: Bool = false
 
     func run() throws {
-        let orders = try FleetTable.orders(in: file, options: table.options())
+        let orders = try TicketTable.orders(in: file, options: table.options())
         if dryRun {
-            FleetTable.show(orders)
+            TicketTable.show(orders)
             // A dry run needs no key directory.
             return try SimilarNames.warn(of: orders, folder: try? keys.unlockedFolder())
         }

@@ -14,7 +14,7 @@ struct Call: Sendable {
     let request: Request
     let pathValues: [String]
     let access: Access
-    /// The hash range of sites to serve, if the request is one shard's part of a `FleetFeed`.
+    /// The hash range of sites to serve, if the request is one shard's part of a `MergedFeed`.
     var siteRange: SiteRange?
     /// The sites left out, if one shard of the centre answers a request for all sites by itself.
     var omittedSites: OmittedSites?

@@ -44,7 +44,7 @@ enum Placement: Sendable {
     /// The result is marked as partial if a shard does not respond.
     case allShards(@Sendable (ScatterGather) async throws -> Response)
     /// Each shard contributes the changes of its own sites to one paged feed (`POST /v1/changes`).
-    case feed(@Sendable (FleetFeed) async throws -> Response)
+    case feed(@Sendable (MergedFeed) async throws -> Response)
 
     var isLocal: Bool {
         switch self {

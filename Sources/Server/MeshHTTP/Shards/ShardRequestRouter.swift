@@ -46,9 +46,9 @@ struct ShardRequestRouter: Sendable {
                 return try await routed.response()
             }
         }
-        // A cursor may date from a time with more shards, so use `FleetFeed` even with one shard.
+        // A cursor may date from a time with more shards, so use `MergedFeed` even with one shard.
         if case .feed(let make) = route.placement {
-            return .later { try await make(try FleetFeed(call, forwarder: forwarder)) }
+            return .later { try await make(try MergedFeed(call, forwarder: forwarder)) }
         }
         guard shards.needsOtherShards else { return nil }
         let site = Self.site(of: call, route)

@@ -9,7 +9,7 @@ internal import MeshTrust
 ///
 /// A cursor is valid only for its exact range. After a split it is dropped, and the new owners
 /// resume from the per-log progress that the consumer also sends.
-struct FleetCursor: Equatable {
+struct MergedCursor: Equatable {
     private var cursors: [SiteRange: String] = [:]
 
     /// Keeps the parts of `text` that belong to `ranges`. A bare cursor covers all sites.

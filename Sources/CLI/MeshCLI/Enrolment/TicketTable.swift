@@ -6,7 +6,7 @@ import MeshTable
 import MeshTableIO
 
 /// Parses the input of `ticket batch`: a table with one row for each server.
-struct FleetTable {
+struct TicketTable {
     private static let required = ["site", "node"]
     private static let optional = ["central", "approval", "groups", "seeds"]
     private static let rowCountMax = 100_000
@@ -17,15 +17,15 @@ struct FleetTable {
 
     /// Reads and checks all rows before any ticket is created.
     static func orders(in path: String, options: TableOptions) throws -> [TicketOrder] {
-        var fleet = FleetTable(warnings: Warnings())
+        var table = TicketTable(warnings: Warnings())
         let name = InputName(path: path)
-        defer { name.report(fleet.warnings) }
+        defer { name.report(table.warnings) }
         do {
             let input = try TableFile(path, options: options)
-            try input.isJSON ? fleet.readObjects(input) : fleet.readRows(input)
+            try input.isJSON ? table.readObjects(input) : table.readRows(input)
         } catch { throw name.locating(error) }
-        guard !fleet.orders.isEmpty else { throw Failure(name("the table lists no server")) }
-        return fleet.orders
+        guard !table.orders.isEmpty else { throw Failure(name("the table lists no server")) }
+        return table.orders
     }
 
     static func show(_ orders: [TicketOrder]) {

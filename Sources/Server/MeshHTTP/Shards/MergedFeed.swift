@@ -11,7 +11,7 @@ internal import NIOHTTP1
 /// Merges the change feeds of all shards of the central servers. Each shard owns hash ranges of
 /// sites. Every range is read with a separate request, and has a separate position in the merged
 /// cursor.
-struct FleetFeed: Sendable {
+struct MergedFeed: Sendable {
     /// The interval for retrying an unavailable shard and for checking the shard map for changes.
     private static let retryDelay = Duration.seconds(1)
 
@@ -24,7 +24,7 @@ struct FleetFeed: Sendable {
     private let assignments: [ShardMap.OwnedRange]
     /// The client's request, narrowed to each range in `assignments`.
     private let rangeCalls: [Call]
-    private let start: FleetCursor
+    private let start: MergedCursor
     private let follows: Bool
     private let selection: SiteSelection
     private let access: Access
@@ -40,7 +40,7 @@ struct FleetFeed: Sendable {
                 "keyed",
             ])
         let assignments = resources.shards.map.ownedRanges
-        let start = try FleetCursor(request.progress?.cursor, ranges: assignments.map(\.range))
+        let start = try MergedCursor(request.progress?.cursor, ranges: assignments.map(\.range))
         rangeCalls = try assignments.map { assignment in
             var rangeRequest = call.request
             rangeRequest.body = Array(
