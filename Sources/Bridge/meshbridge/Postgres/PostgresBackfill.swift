@@ -38,13 +38,13 @@ struct PostgresBackfill {
     private func fill(_ columns: [TypedColumn], of namespace: String) throws -> DataGap? {
         let table = schema.table(for: namespace)
         let query = """
-            SELECT scope, key, entry, value, encode(raw, 'hex'), content_type FROM \(table)
+            SELECT scope, key, entry, value, encode(raw, 'hex') AS raw, content_type FROM \(table)
             WHERE namespace = $1::text
             """
         var failureCount = 0
         var example: String?
         try pipeline.scan(query, text: [namespace], pageSize: 200) { rows in
-            let cells = rows.map { TypedColumn.cells(of: columns, in: Self.json(of: $0)) }
+            let cells = try rows.map { try TypedColumn.cells(of: columns, in: Self.json(of: $0)) }
             for case .failure(let error) in cells.joined() {
                 failureCount += 1
                 example = example ?? error.description
@@ -52,18 +52,19 @@ struct PostgresBackfill {
             let arrays = columns.indices.map { index in
                 PostgresArray.text(cells) { try? $0[index].get() }
             }
+            let keys: [[String]] = try rows.map { try PostgresRow.keyColumns.map($0.text) }
             try schema.connection.query(
-                Self.update(columns, of: table), PostgresRow.keyArrays(rows) + arrays)
+                Self.update(columns, of: table), PostgresRow.keyArrays(keys) + arrays)
         }
         return example.map {
             DataGap("\(failureCount) stored values stay NULL in new columns of \(table); \($0)")
         }
     }
 
-    private static func json(of row: [String]) -> [UInt8]? {
-        let (value, raw, contentType) = (row[3], row[4], row[5])
-        guard MediaType.isJSON(contentType) else { return nil }
-        return value.isEmpty ? Hex.decode(raw) : Array(value.utf8)
+    private static func json(of row: TextRow) throws -> [UInt8]? {
+        guard try MediaType.isJSON(row.text("content_type")) else { return nil }
+        let value: String = try row.text("value")
+        return try value.isEmpty ? Hex.decode(row.text("raw")) : Array(value.utf8)
     }
 
     private static func update(_ columns: [TypedColumn], of table: String) -> String {

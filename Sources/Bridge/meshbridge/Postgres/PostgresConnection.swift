@@ -43,7 +43,11 @@ extension PostgresConnection {
     /// Runs one statement. Parameters are in binary format, which for `text` is plain UTF-8.
     @discardableResult
     func query(_ sql: String, _ parameters: [[UInt8]]) throws -> [[String]] {
-        Self.text(try run([PostgresStatement(sql: sql, parameters: parameters)]).first?.cells ?? [])
+        try rows(sql, parameters).map(\.texts)
+    }
+
+    func rows(_ sql: String, _ parameters: [[UInt8]]) throws -> [TextRow] {
+        try run([PostgresStatement(sql: sql, parameters: parameters)]).flatMap(TextRow.all(in:))
     }
 
     /// Runs statements in one round trip. `names` maps the SQL of prepared ones to their names.
@@ -65,14 +69,6 @@ extension PostgresConnection {
         try query(sql, parameters.map { Array($0.utf8) })
     }
 
-    func rows(of result: OpaquePointer?) throws -> [[String]] {
-        Self.text(try takeRows(of: result).cells)
-    }
-
-    private static func text(_ rows: [[[UInt8]?]]) -> [[String]] {
-        rows.map { $0.map { String(decoding: $0 ?? [], as: UTF8.self) } }
-    }
-
     /// Takes a session's advisory lock, or throws `Standby` if another bridge holds it.
     func takeLock(named name: String) throws {
         let sql = "SELECT pg_try_advisory_lock(hashtextextended($1::text, 0))"
@@ -82,6 +78,26 @@ extension PostgresConnection {
     static func identifier(_ name: String) -> String {
         let escaped = name.utf8.flatMap { $0 == UInt8(ascii: "\"") ? [$0, $0] : [$0] }
         return "\"\(String(decoding: escaped, as: UTF8.self))\""
+    }
+}
+
+/// One row of a result in text format. As a string, NULL is empty.
+struct TextRow {
+    let names: [String]
+    let cells: [[UInt8]?]
+
+    var texts: [String] { cells.map { String(decoding: $0 ?? [], as: UTF8.self) } }
+
+    static func all(in result: PQConnection.Rows) -> [TextRow] {
+        result.cells.map { TextRow(names: result.columnNames, cells: $0) }
+    }
+
+    /// Reads the first column of this name.
+    func text(_ name: String) throws -> String {
+        guard let index = names.firstIndex(of: name) else {
+            throw BridgeError("PostgreSQL sent no column named \(name)")
+        }
+        return String(decoding: cells[index] ?? [], as: UTF8.self)
     }
 }
 

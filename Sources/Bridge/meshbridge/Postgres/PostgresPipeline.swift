@@ -31,12 +31,12 @@ final class PostgresPipeline {
     }
 
     /// Reads a result of any size within the transaction, with one round trip for each page.
-    func scan(_ query: String, text: [String], pageSize: Int, body: ([[String]]) throws -> Void)
+    func scan(_ query: String, text: [String], pageSize: Int, body: ([TextRow]) throws -> Void)
         throws
     {
         let declaration = "DECLARE scan NO SCROLL CURSOR FOR \(query)"
         try run([.init(sql: declaration, parameters: text.map { Array($0.utf8) })])
-        while case let rows = try connection.query("FETCH \(pageSize) scan", []), !rows.isEmpty {
+        while case let rows = try connection.rows("FETCH \(pageSize) scan", []), !rows.isEmpty {
             try Task.checkCancellation()
             try body(rows)
         }

@@ -37,6 +37,6 @@ extension PostgresConnection {
             try await Task.sleep(for: .milliseconds(5))
         }
         defer { PQclear(PQgetResult(handle)) }
-        return try? rows(of: PQgetResult(handle))
+        return try? TextRow.all(in: takeRows(of: PQgetResult(handle))).map(\.texts)
     }
 }

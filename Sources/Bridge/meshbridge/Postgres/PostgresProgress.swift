@@ -128,18 +128,21 @@ struct PostgresProgress {
 
     /// Loads the progress and increments `epoch`, so that an earlier process can no longer commit.
     mutating func load() throws -> FeedProgress {
-        let row = try connection.query(
+        let row = try connection.rows(
             """
             INSERT INTO \(schema.sinksTable) AS s (sink, epoch) VALUES ($1::text, 1)
             ON CONFLICT (sink) DO UPDATE SET epoch = s.epoch + 1 RETURNING epoch, cursor
-            """, text: sinkName
+            """, [Array(sinkName.utf8)]
         ).first
-        epoch = row?.first ?? ""
-        var progress = FeedProgress(cursor: row?.last)
-        let entries = try connection.query(
+        epoch = try row?.text("epoch") ?? ""
+        var progress = try FeedProgress(cursor: row?.text("cursor"))
+        let entries = try connection.rows(
             "SELECT scope, name, value FROM \(schema.progressTable) WHERE sink = $1::text",
-            text: sinkName)
-        for entry in entries { progress.scopes[entry[0], default: [:]][entry[1]] = entry[2] }
+            [Array(sinkName.utf8)])
+        for entry in entries {
+            let scope: String = try entry.text("scope")
+            try progress.scopes[scope, default: [:]][entry.text("name")] = entry.text("value")
+        }
         return progress
     }
 

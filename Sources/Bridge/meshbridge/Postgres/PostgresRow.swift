@@ -12,6 +12,7 @@ final class PostgresRow {
         value jsonb, raw bytea, content_type text, etag text, siblings integer, author text,
         life text, sequence bigint, written_at timestamptz, snapshot text
         """
+    static let keyColumns: [String] = ["scope", "key", "entry"]
 
     /// The index of its delivery in the batch being sent.
     let index: Int
@@ -83,8 +84,8 @@ final class PostgresRow {
             """
     }
 
-    /// Encodes scope, key and entry, with which each of the rows begins.
-    static func keyArrays(_ rows: [[String]]) -> [[UInt8]] {
-        (0..<3).map { column in PostgresArray.text(rows) { $0[column] } }
+    /// Encodes primary keys as one array for each of `keyColumns`.
+    static func keyArrays(_ keys: [[String]]) -> [[UInt8]] {
+        keyColumns.indices.map { column in PostgresArray.text(keys) { $0[column] } }
     }
 }

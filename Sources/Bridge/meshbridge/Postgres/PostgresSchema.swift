@@ -36,7 +36,7 @@ struct PostgresSchema {
         return own
             + Set(namespaces.map(table(for:))).sorted().map {
                 Table(
-                    name: $0, definition: PostgresRow.definition, key: ["scope", "key", "entry"],
+                    name: $0, definition: PostgresRow.definition, key: PostgresRow.keyColumns,
                     columns: settings.columns)
             }
     }
@@ -179,11 +179,11 @@ struct PostgresSchema {
 
     /// Looks up a column in the catalog. One that is dropped and added again gets a new number.
     func attribute(_ name: String, of table: String) throws -> (number: String, type: String)? {
-        try connection.query(
+        try connection.rows(
             """
-            SELECT attnum, format_type(atttypid, atttypmod) FROM pg_attribute
+            SELECT attnum, format_type(atttypid, atttypmod) AS type FROM pg_attribute
             WHERE attrelid = $1::text::regclass AND attname = $2::text
-            """, text: table, name
-        ).first.map { ($0[0], $0[1]) }
+            """, [Array(table.utf8), Array(name.utf8)]
+        ).first.map { try ($0.text("attnum"), $0.text("type")) }
     }
 }

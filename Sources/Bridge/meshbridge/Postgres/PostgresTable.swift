@@ -137,17 +137,19 @@ final class PostgresTable {
         }
         let matcher = ErasureMatcher(erased)
         let query = """
-            SELECT scope, key, entry, (extract(epoch FROM written_at) * 1000)::bigint, author, life,
-            sequence FROM \(name) WHERE \(condition)
+            SELECT scope, key, entry, (extract(epoch FROM written_at) * 1000)::bigint AS written_ms,
+            author, life, sequence FROM \(name) WHERE \(condition)
             """
         var refusal: Refusal?
         try pipeline.scan(query, text: parameters, pageSize: 2000) { rows in
-            let covered = rows.filter {
-                matcher.covers(
-                    key: $0[1], writtenMs: UInt64($0[3]), author: $0[4], generation: $0[5],
-                    sequence: UInt64($0[6]))
+            let covered = try rows.filter { row in
+                try matcher.covers(
+                    key: row.text("key"), writtenMs: UInt64(row.text("written_ms")),
+                    author: row.text("author"), generation: row.text("life"),
+                    sequence: UInt64(row.text("sequence")))
             }
-            if !covered.isEmpty { refusal = try delete(covered) ?? refusal }
+            let keys: [[String]] = try covered.map { try PostgresRow.keyColumns.map($0.text) }
+            if !keys.isEmpty { refusal = try delete(keys) ?? refusal }
         }
         return refusal
     }

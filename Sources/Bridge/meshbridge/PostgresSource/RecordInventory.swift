@@ -50,10 +50,11 @@ final class RecordInventory {
     func match(_ rows: [Message]) throws -> [Message] {
         guard hadRecords, !rows.isEmpty else { return rows }
         let names = rows.map { $0.record.map(name) ?? "" }
-        let found = try connection.query(
+        let found: [(String, String)] = try connection.rows(
             "DELETE FROM \(Self.table) WHERE record = ANY ($1::text[]) RETURNING record, digest",
-            [PostgresArray.text(names) { $0 }])
-        let digests = Dictionary(found.map { ($0[0], $0[1]) }) { first, _ in first }
+            [PostgresArray.text(names) { $0 }]
+        ).map { try ($0.text("record"), $0.text("digest")) }
+        let digests = Dictionary(found) { first, _ in first }
         return zip(rows, names).filter { row, name in
             // The runner reports a row that cannot be mapped.
             guard let digest = digests[name],

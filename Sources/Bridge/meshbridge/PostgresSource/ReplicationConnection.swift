@@ -29,8 +29,8 @@ final class ReplicationConnection {
 
     /// Returns the system identifier and the timeline.
     func identifyServer() throws -> String {
-        try connection.rows(of: PQexec(handle, "IDENTIFY_SYSTEM"))
-            .flatMap { $0.prefix(2) }.joined(separator: "/")
+        try TextRow.all(in: connection.takeRows(of: PQexec(handle, "IDENTIFY_SYSTEM")))
+            .map { try $0.text("systemid") + "/" + $0.text("timeline") }.joined(separator: "/")
     }
 
     func startReplication(slot: String, at start: LSN, publications: Set<String>) throws {
@@ -83,7 +83,7 @@ final class ReplicationConnection {
             if [PGRES_COPY_OUT, PGRES_COPY_IN, PGRES_COPY_BOTH].contains(PQresultStatus(result)) {
                 return PQclear(result)
             }
-            _ = try connection.rows(of: result)
+            _ = try connection.takeRows(of: result)
         }
     }
 

@@ -99,21 +99,18 @@ final class SourceDatabase {
         }
         let list: [String] = lookup.columns.map(PostgresConnection.identifier)
         let sql = """
-            SELECT xmin, pg_current_wal_insert_lsn() - '0/0', \(list.joined(separator: ", "))
+            SELECT xmin, pg_current_wal_insert_lsn() - '0/0' AS lsn, \(list.joined(separator: ", "))
             FROM \(table.reference) WHERE tableoid = '\(lookup.relation)'\(conditions.joined())
             """
-        let statement = PostgresStatement(sql: sql, parameters: [])
-        guard let row = try connection.run([statement]).first?.cells.first else { return nil }
-        let numbers: [String] = row.prefix(2).map { String(decoding: $0 ?? [], as: UTF8.self) }
-        guard let writer = UInt32(numbers[0]), let end = LSN(numbers[1]) else {
+        guard let row = try connection.rows(sql, []).first else { return nil }
+        guard let writer = try UInt32(row.text("xmin")), let end = try LSN(row.text("lsn")) else {
             throw BridgeError("PostgreSQL sent an invalid transaction id or WAL position")
         }
-        let values: [ColumnValue] = row.dropFirst(2).map { $0.map { .text($0[...]) } ?? .null }
+        let values: [ColumnValue] = row.cells[2...].map { $0.map { .text($0[...]) } ?? .null }
         return CurrentRow(values: values, writer: writer, walEnd: end)
     }
 
     func mapper() throws -> RowMapper {
         RowMapper(try requirements().table, settings: settings, mapping: mapping)
     }
-
 }
