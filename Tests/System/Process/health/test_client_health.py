@@ -7,6 +7,7 @@ import time
 from contextlib import closing
 
 from harness import eventually
+from harness.clock import start_shifted
 
 from ..tooling.node import Node
 
@@ -74,6 +75,15 @@ def test_faults_of_clients_and_settings_are_reported(sandbox, mesh):
     assert b'mesh_trouble{code="requests_refused"} 1' in node.get("/metrics").body
     settings.write_text("content.keep: 4\n")
     eventually(lambda: invalid not in issues(node), "the corrected settings to be noticed")
+
+
+def test_a_token_in_use_is_reported_before_it_expires(centre):
+    till = expiring_token(centre, "till", 365)
+    expiring_token(centre, "unused", 360)
+    centre.stop()
+    start_shifted(centre, 345 * 24)
+    (issue,) = wait_for(centre, ("token_expiring", None), traffic=lambda: centre.get("menu", till)).values()
+    assert issue["message"] == "the token till, which clients of hq/centre use, expires in 20 days"
 
 
 def test_the_third_crash_is_reported_and_an_orderly_stop_clears_it(centre):
