@@ -2,6 +2,7 @@
 """The PostgreSQL connectors' sessions: which host they choose, their timeouts, and the loss of their lock."""
 
 import unittest
+from http import HTTPStatus
 
 import pytest
 from harness import eventually
@@ -73,6 +74,16 @@ class SessionTests(SourceFixture, unittest.TestCase):
             return self.first.http("PATCH", path, {"cents": 1}, headers).status
 
         record = f"meshbridge/{self.name}"
-        self.assertEqual([patch(f"{record}={number}") for number in (6, 7, 2**64, "")], [409, 200, 400, 400])
-        self.assertEqual([patch(text) for text in ("7", "=7/", "meshbridge/=7", "missing/a=7")], [400, 400, 400, 404])
+        cases = {
+            "stale number": (f"{record}=6", HTTPStatus.CONFLICT),
+            "current number": (f"{record}=7", HTTPStatus.OK),
+            "number too large": (f"{record}={2**64}", HTTPStatus.BAD_REQUEST),
+            "no number": (f"{record}=", HTTPStatus.BAD_REQUEST),
+            "no record": ("7", HTTPStatus.BAD_REQUEST),
+            "slash after the number": ("=7/", HTTPStatus.BAD_REQUEST),
+            "no key": ("meshbridge/=7", HTTPStatus.BAD_REQUEST),
+            "unknown namespace": ("missing/a=7", HTTPStatus.NOT_FOUND),
+        }
+        for case, (token, status) in cases.items():
+            self.assertEqual(patch(token), status, case)
         self.assertEqual(patch(f"{record}=7", Authorization=f"Bearer {narrow['secret']}"), 403)

@@ -6,6 +6,7 @@ import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from http import HTTPStatus
 
 import pytest
 from harness import Mesh, Sandbox, eventually
@@ -78,7 +79,9 @@ def test_a_guest_orders_at_either_server_and_sees_no_other(site):
         assert send(site[1], guest, route, {}, {"Idempotency-Key": "1"}).status in (201, 202)
     own = f"GET /v1/records/orders/guests/{ann['name']}/1"
     eventually(lambda: send(site[0], ann, own).status == 200, "the order to replicate")
-    assert [send(site[1], token, own).status for token in (ann, bob, door)] == [200, 403, 403]
+    readers = {"owner": ann, "other guest": bob, "parent": door}
+    statuses = {case: send(site[1], token, own).status for case, token in readers.items()}
+    assert statuses == {"owner": HTTPStatus.OK, "other guest": HTTPStatus.FORBIDDEN, "parent": HTTPStatus.FORBIDDEN}
     feed = send(site[1], ann, "GET /v1/changes?follow=false").body.decode()
     assert [text in feed for text in ("soup", ann["name"], bob["name"])] == [True, True, False]
 

@@ -9,6 +9,7 @@ import subprocess
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from http import HTTPStatus
 
 from harness import BIN, Mesh, Sandbox, eventually, free_port
 
@@ -129,7 +130,11 @@ class Pairing(unittest.TestCase):
             self.assertEqual(self.status(caller, f"DELETE /v1/pairings/{target}"), 404)
         for caller, target in ((phone, name), (actor, other)):
             self.assertEqual(self.status(caller, f"DELETE /v1/pairings/{target}"), 204)
-        self.assertEqual([self.status(one) for one in (phone, other_phone, first)], [401, 401, 200])
+        callers = {"phone": phone, "other phone": other_phone, "parent": first}
+        self.assertEqual(
+            {case: self.status(caller) for case, caller in callers.items()},
+            {"phone": HTTPStatus.UNAUTHORIZED, "other phone": HTTPStatus.UNAUTHORIZED, "parent": HTTPStatus.OK},
+        )
 
     def test_links_and_sessions_share_a_limit(self):
         parent = self.token("eager", "_operator:r")

@@ -11,6 +11,7 @@ import subprocess
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from http import HTTPStatus
 
 import pytest
 from harness import Mesh, Sandbox, eventually
@@ -18,6 +19,16 @@ from harness.clock import start_with_clock_file
 from harness.namespaces import isolated
 
 ORIGIN = "http://menu.example"
+VARIANT_STATUSES = {
+    "no token": HTTPStatus.OK,
+    "token": HTTPStatus.OK,
+    "cookie": HTTPStatus.OK,
+    "HEAD": HTTPStatus.OK,
+    "If-None-Match": HTTPStatus.NOT_MODIFIED,
+    "If-Match": HTTPStatus.OK,
+    "allowed origin": HTTPStatus.OK,
+    "gzip": HTTPStatus.OK,
+}
 
 
 def message(path, *headers, method="GET"):
@@ -95,25 +106,43 @@ class Case(unittest.TestCase):
             statuses.append(responses[0][0])
         return statuses
 
+    def statuses(self, requests):
+        """Like `compare`, for requests and statuses by name."""
+        return dict(zip(requests, self.compare(*requests.values()), strict=True))
+
     def becomes(self, request, status):
         eventually(lambda: reference(self.server, request)[0] == status, f"{status} for {request}")
         self.assertEqual(self.compare(request), [status])
 
     def variants(self, path, token):
-        """Requests for one resource that can all be cached."""
+        """Requests for one resource that can all be cached, by their names in VARIANT_STATUSES."""
         tag = dict(reference(self.server, message(path))[1])["ETag"]
-        headers = [f"If-None-Match: {tag}", f"If-Match: {tag}", f"Origin: {ORIGIN}", "Accept-Encoding: gzip"]
-        cookie = f"Cookie: mesh_token={token.split()[-1]}"
-        plain = [message(path), message(path, token), message(path, cookie), message(path, token, method="HEAD")]
-        return plain + [message(path, token, header) for header in headers]
+        return {
+            "no token": message(path),
+            "token": message(path, token),
+            "cookie": message(path, f"Cookie: mesh_token={token.split()[-1]}"),
+            "HEAD": message(path, token, method="HEAD"),
+            "If-None-Match": message(path, token, f"If-None-Match: {tag}"),
+            "If-Match": message(path, token, f"If-Match: {tag}"),
+            "allowed origin": message(path, token, f"Origin: {ORIGIN}"),
+            "gzip": message(path, token, "Accept-Encoding: gzip"),
+        }
 
 
 class Responses(Case):
     def test_records_follow_writes_erasure_revocation_and_drops(self):
         self.start()
         path, token = "/v1/records/menu/soup", self.token("till", "menu:r")
-        odd = ["Origin: http://b.example", "Via: proxy", "Sec-Fetch-Site: cross-site", token[:-1], "Range: bytes=1-"]
-        others = [message(path, header) for header in [*odd, self.token("other", "orders:r")]]
+        odd = {
+            "foreign origin": ("Origin: http://b.example", HTTPStatus.FORBIDDEN),
+            "proxy": ("Via: proxy", HTTPStatus.UNAUTHORIZED),
+            "cross-site": ("Sec-Fetch-Site: cross-site", HTTPStatus.FORBIDDEN),
+            "truncated token": (token[:-1], HTTPStatus.UNAUTHORIZED),
+            "range": ("Range: bytes=1-", HTTPStatus.OK),
+            "token for another namespace": (self.token("other", "orders:r"), HTTPStatus.FORBIDDEN),
+        }
+        others = {name: message(path, header) for name, (header, _) in odd.items()}
+        other_statuses = {name: status for name, (_, status) in odd.items()}
         events = [
             (200, lambda: self.put("menu/soup", b"pea" * 2000)),
             (404, lambda: self.centre.admin("DELETE", path)),
@@ -123,11 +152,11 @@ class Responses(Case):
         for status, event in events:
             self.put("menu/soup", b"leek")
             requests = self.variants(path, token)
-            self.warm(*requests)
-            self.assertEqual(self.compare(*requests), [200, 200, 200, 200, 304, 200, 200, 200])
-            self.assertEqual(self.compare(*others), [403, 401, 403, 401, 200, 403])
+            self.warm(*requests.values())
+            self.assertEqual(self.statuses(requests), VARIANT_STATUSES)
+            self.assertEqual(self.statuses(others), other_statuses)
             event()
-            self.assertEqual(self.compare(*requests)[1], status)
+            self.assertEqual(self.statuses(requests)["token"], status)
         self.warm(message(path))
         self.centre.ctl("namespace", "drop", "menu", "--confirm=menu", self.keys)
         self.becomes(message(path), 404)
@@ -218,20 +247,20 @@ class Responses(Case):
         path, token = "/content/web/app.js", self.token("board", "_content:r")
         folder = self.sandbox.path / "web"
         folder.mkdir()
-        requests = []
+        requests = {}
         for text in (b"first " * 700, b"second" * 700):
             (folder / "app.js").write_bytes(text)
             (folder / "app.js.gz").write_bytes(text[:60])
             self.centre.ctl("content", "publish", "web", folder, self.keys)
             eventually(lambda text=text: reference(self.server, message(path))[2] == text, "the release")
-            self.compare(*requests)
-            requests = [*self.variants(path, token), message(path, "Range: bytes=2-5")]
-            self.warm(*requests)
-            self.assertEqual(self.compare(*requests), [200, 200, 200, 200, 304, 200, 200, 200, 206])
+            self.compare(*requests.values())
+            requests = self.variants(path, token) | {"range": message(path, "Range: bytes=2-5")}
+            self.warm(*requests.values())
+            self.assertEqual(self.statuses(requests), VARIANT_STATUSES | {"range": HTTPStatus.PARTIAL_CONTENT})
         served = self.centre.data / "content/web/active/app.js"
         served.chmod(0o644)
         served.write_bytes(b"forged" * 700)
-        self.assertEqual(exchange(self.connection, requests[0])[0], 503)
+        self.assertEqual(exchange(self.connection, requests["no token"])[0], 503)
 
 
 class Parsers(Case):

@@ -2,6 +2,7 @@
 """A request counts once, whichever partitions of the centre receive its attempts."""
 
 import unittest
+from http import HTTPStatus
 
 from harness import Sandbox, eventually
 from partitions.fleet import Fleet
@@ -21,11 +22,11 @@ def send(server, method, path, body, key, is_retry=False):
 
 
 def first_requests(server, key):
-    return [
-        send(server, "POST", f"stock/{key}/increment", {"by": 1000}, "first"),
-        send(server, "PUT", f"prices/{key}", 5, "first"),
-        send(server, "PUT", f"events/{key}", "once", "first"),
-    ]
+    return {
+        "stock": send(server, "POST", f"stock/{key}/increment", {"by": 1000}, "first"),
+        "prices": send(server, "PUT", f"prices/{key}", 5, "first"),
+        "events": send(server, "PUT", f"events/{key}", "once", "first"),
+    }
 
 
 def later_requests(server, key):
@@ -75,8 +76,9 @@ class PartitionRetries(unittest.TestCase):
         self.expect_once("linked")
 
     def test_a_request_from_before_the_split_is_remembered(self):
+        statuses = {"stock": HTTPStatus.OK, "prices": HTTPStatus.CREATED, "events": HTTPStatus.CREATED}
         for partition in (self.p1, self.p2):
-            self.assertEqual(first_requests(partition, "split"), [200, 201, 201])
+            self.assertEqual(first_requests(partition, "split"), statuses)
             self.assertEqual(send(partition, "PUT", "deliveries/d?site=shop", 5, 5), 201)
             self.assertEqual(partition.http("GET", "/v1/records/deliveries/d?site=shop").json(), 7)
         self.expect_once("split")

@@ -6,10 +6,11 @@ import sqlite3
 import time
 import unittest
 from contextlib import closing
+from http import HTTPStatus
 
 import pytest
 from damage.trial import warnings
-from harness import Mesh, Sandbox, eventually, free_port
+from harness import ExitCode, Mesh, Sandbox, eventually, free_port
 
 RECORDS = "/v1/records/"
 GRACE_SECONDS = 10
@@ -192,7 +193,7 @@ class Exports(SiteTestCase):
         # The refill has no time limit, and lasts until a peer returns.
         for command in ("export", "list"):
             result = self.high.ctl(command, "orders", "--site=*", check=False)
-            self.assertNotEqual(result.returncode, 0)
+            self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
             self.assertIn("orders@site/s1 is being repaired", result.stderr)
 
 
@@ -383,9 +384,14 @@ class OnlyServer(unittest.TestCase):
         shutil.rmtree(self.centre.data)
         self.centre.ctl("restore", self.backup, "--data", self.centre.data)
         self.centre.start()
-        requests = [("menu", self.token), ("menu", "unknown"), ("unknown", self.token)]
-        responses = [self.centre.http("GET", RECORDS + n, None, {"Authorization": f"Bearer {t}"}) for n, t in requests]
-        self.assertEqual([response.status for response in responses], [200, 401, 404])
+        cases = {
+            "known token and namespace": ("menu", self.token, HTTPStatus.OK),
+            "unknown token": ("menu", "unknown", HTTPStatus.UNAUTHORIZED),
+            "unknown namespace": ("unknown", self.token, HTTPStatus.NOT_FOUND),
+        }
+        for case, (namespace, token, status) in cases.items():
+            response = self.centre.http("GET", RECORDS + namespace, None, {"Authorization": f"Bearer {token}"})
+            self.assertEqual(response.status, status, case)
 
     def test_a_retry_finds_its_log_entry_without_a_receipt(self):
         def order(key):
@@ -403,5 +409,5 @@ class OnlyServer(unittest.TestCase):
         for command, cause in [("retire", "is retired.*namespace create --change"), ("drop", "was dropped")]:
             self.centre.ctl("namespace", command, "menu", f"--keys={self.mesh.keys}", "--confirm=menu")
             result = self.centre.ctl("restore", self.backup, "--namespace=menu", "--yes", check=False)
-            self.assertEqual(result.returncode, 1)
+            self.assertEqual(result.returncode, ExitCode.ERROR)
             self.assertRegex(result.stderr, cause)
