@@ -2,7 +2,7 @@
 """The files, expiring records, receipt numbers, rights, sessions, tokens and incidents of each release keep working."""
 
 import pytest
-from harness import Server, eventually, free_port
+from harness import ExitCode, Server, eventually, free_port
 from harness.clock import start_shifted
 
 from .archives import assert_contains, assert_responds, each_release, shift_to, values
@@ -33,7 +33,7 @@ def test_files_are_served_replicated_replaced_and_collected(sandbox, expected):
         return photo("deleted")[:1000].hex().encode() in shop.admin("GET", "/v1/export/photos").body
 
     assert has_deleted_chunks()
-    assert shop.stop() == 0
+    assert shop.stop() == ExitCode.SUCCESS
     shop.start("--files-grace=1", "--mesh-seeds", centre.address)
     eventually(lambda: not has_deleted_chunks(), "the collection of the deleted file")
     await_file(shop, "unsent", photo("unsent"))
@@ -109,7 +109,7 @@ def test_sessions_only_read_and_end_with_their_parent_or_their_lifetime(sandbox,
     assert statuses("DELETE") == {"manager": 403, "child": 403, "revoked": 401}
     centre.ctl("token", "revoke", "parent")
     assert statuses("GET") == {"manager": 200, "child": 401, "revoked": 401}
-    assert centre.stop() == 0
+    assert centre.stop() == ExitCode.SUCCESS
     start_shifted(centre, shift_to(expected, days=31), content)
     assert statuses("GET")["manager"] == 401
 
@@ -138,7 +138,7 @@ def test_delegated_tokens_keep_their_terms_and_end_with_their_parent_or_their_li
         return shop.http("POST", "/v1/tokens/delegated", {"name": "ann"}, parent)
 
     assert take_receipt(shop, next_shift().json()["secret"]) == expected["numbers"]
-    assert shop.stop() == 0
+    assert shop.stop() == ExitCode.SUCCESS
     start_shifted(shop, shift_to(expected, days=2))
     assert statuses()["staff"] == 401
     # The parent would have lasted a day without its extension.
@@ -155,7 +155,7 @@ def test_incidents_are_listed_exported_and_acknowledged(sandbox, expected):
         start_shifted(server, hours)
         assert_contains(incidents(server), expected["incidents"][server.name], server.name)
     for server in (shop, keeper):
-        assert server.stop() == 0
+        assert server.stop() == ExitCode.SUCCESS
         start_shifted(server, hours, f"--mesh-seeds={centre.address}")
 
     discarded = expected["incidents"]["keeper"]["discarded"]["id"]
@@ -164,7 +164,7 @@ def test_incidents_are_listed_exported_and_acknowledged(sandbox, expected):
     )
     keeper.ctl("import", "receipts", "lost.ndjson", "--key=key", "--site=*")
     eventually(lambda: values(centre, "receipts?site=s2") == {"kept": 1, "lost": {"soup": 1}}, "the recovered order")
-    assert centre.ctl("incidents", check=False).returncode == 2
+    assert centre.ctl("incidents", check=False).returncode == ExitCode.DEGRADED
     centre.ctl("incidents", "ack", "--all")
     for server in servers:
         eventually(lambda s=server: all("acknowledged" in one for one in incidents(s).values()), server.name)

@@ -6,7 +6,7 @@ import re
 from datetime import datetime
 from hashlib import blake2b
 
-from harness import eventually
+from harness import ExitCode, eventually
 
 BACKLOG = 300
 ROOM = 40
@@ -157,7 +157,7 @@ class SinkFaults:
             bridge.wait_for("retrying", "out")
             bridge.stop()
             self.erase(people, "person/erased")
-            self.assertEqual(self.first.ctl("erasures", check=False).returncode, 2)
+            self.assertEqual(self.first.ctl("erasures", check=False).returncode, ExitCode.DEGRADED)
         finally:
             self.restart_target()
         bridge.start()

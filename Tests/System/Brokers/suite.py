@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 import pytest
 import yaml
-from harness import TOP, Mesh, Sandbox, eventually, is_release_check
+from harness import TOP, ExitCode, Mesh, Sandbox, eventually, is_release_check
 from harness.brokers import Bridge, Certificates
 
 KILL_ROUNDS = 10 if is_release_check() else 1
@@ -155,7 +155,7 @@ class Fixture:
 
         def listed():
             result = self.first.ctl("bridge", "dead-letters", name, "-o", "json", check=False)
-            return json.loads(result.stdout)["dead_letters"] if result.returncode == 0 else None
+            return json.loads(result.stdout)["dead_letters"] if result.returncode == ExitCode.SUCCESS else None
 
         eventually(lambda: (letters := listed()) is not None and len(letters) == count, f"{count} dead letters")
         return listed()
@@ -234,7 +234,7 @@ class SinkSuite(Fixture):
 
         # A clean stop stores the progress, so nothing is repeated.
         eventually(lambda: bridge.metric("events_total", "out") >= len(expected) + 3, "the last acknowledgement")
-        self.assertEqual(bridge.stop(), 0)
+        self.assertEqual(bridge.stop(), ExitCode.SUCCESS)
         eventually(lambda: self.status("out").get("state") == "stopped", "the last status")
         self.put(menu, "k/last", 1)
         bridge.start()
@@ -331,7 +331,7 @@ class SinkSuite(Fixture):
         sink = self.sink(self.namespace(self.name, "log"))
         bridge = self.bridge(sinks={"out": sink})
         result = bridge.check()
-        self.assertEqual(result.returncode, 0, result.stdout)
+        self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stdout)
         faults = {"address": {"url": sink["url"].rpartition(":")[0] + ":1"}}
         if self.has_tls:
             faults["authority"] = {"ca_file": str(self.tls.other)}
@@ -340,7 +340,9 @@ class SinkSuite(Fixture):
             faults["password"] = {"password_file": f"{self.name}.token"}
         bridge.settings["sinks"] = {name.replace(" ", "-"): sink | fault for name, fault in faults.items()}
         result = bridge.check()
-        self.assertEqual((result.returncode, result.stdout.count("failed  sink")), (1, len(faults)), result.stdout)
+        self.assertEqual(
+            (result.returncode, result.stdout.count("failed  sink")), (ExitCode.ERROR, len(faults)), result.stdout
+        )
 
 
 class ExactlyOnceSuite(SinkSuite):

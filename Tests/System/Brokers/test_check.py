@@ -3,9 +3,10 @@
 
 import filecmp
 import json
+import os
 import unittest
 
-from harness import eventually
+from harness import ExitCode, eventually
 
 from .receiver import WebhookFixture
 
@@ -25,7 +26,7 @@ class CheckTests(WebhookFixture, unittest.TestCase):
             self.assertEqual((status["state"], status["lag_events"]), ("retrying", 7))
             self.assertGreater(status["lag_seconds"], 0)
             table = self.first.ctl("bridge", "status", check=False)
-            self.assertEqual(table.returncode, 2)
+            self.assertEqual(table.returncode, ExitCode.DEGRADED)
             self.assertRegex(table.stdout, rf"{self.name}/out +sink +webhook +retrying +7 .*cannot reach the webhook")
         finally:
             self.server.start()
@@ -58,11 +59,11 @@ class CheckTests(WebhookFixture, unittest.TestCase):
         bridge.settings["mesh"] |= {"namespace": "fresh", "token_file": "fresh.token"}
         del bridge.settings["mesh"]["url"][1]
         result = bridge.check()
-        self.assertEqual(result.returncode, 1)
+        self.assertEqual(result.returncode, ExitCode.ERROR)
         namespace, token = (line.split()[1:] for line in result.stdout.splitlines() if line.startswith("  meshctl"))
         self.first.ctl(*namespace, f"--keys={self.mesh.keys}")
         self.first.ctl(*token)
-        self.assertEqual(bridge.check().returncode, 0, bridge.check().stdout)
+        self.assertEqual(bridge.check().returncode, ExitCode.SUCCESS, bridge.check().stdout)
         self.assertEqual(self.records("fresh", self.first), [])
         bridge.start()
         bridge.wait_for("running", "out")
@@ -129,7 +130,7 @@ class CheckTests(WebhookFixture, unittest.TestCase):
         file = self.sandbox.path / "bad.yaml"
         file.write_text(f"name: a\nmesh: {json.dumps({'url': 'http://127.0.0.1:1'})}\nsinks:\n  out:\n    type: ftp\n")
         result = self.sandbox.run("meshbridge", "--config", file, check=False)
-        self.assertEqual(result.returncode, 78)
+        self.assertEqual(result.returncode, os.EX_CONFIG)
         self.assertIn("line 5: sinks.out.type: must be one of postgres,", result.stderr)
 
     def test_only_meshbridge_links_the_broker_libraries(self):

@@ -9,9 +9,12 @@ import time
 import unittest
 
 import pytest
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 from .receiver import Handler, WebhookFixture
+
+# The exit code of `meshctl check`, which follows Nagios.
+CHECK_WARNING = 1
 
 # All that release 0.2.0 reports.
 RELEASED = {"direction": "sink", "type": "webhook", "state": "running", "error": None}
@@ -50,7 +53,7 @@ class Fleet(unittest.TestCase):
     @classmethod
     def start_shop(cls):
         cls.shop.start("--mesh-seeds", cls.centre.address)
-        eventually(lambda: cls.centre.ctl("sites", check=False).returncode == 0, "healthy sites")
+        eventually(lambda: cls.centre.ctl("sites", check=False).returncode == ExitCode.SUCCESS, "healthy sites")
         eventually(lambda: cls.shop.http("GET", "/v1/records/people").status == 200, "the namespaces")
 
     def setUp(self):
@@ -93,16 +96,29 @@ class Fleet(unittest.TestCase):
         self.report("custom", state="stopped", erasures={"namespaces": ["people"], "sites": [], "former": []})
         self.expect("stopped")
         for server, commands in {
-            self.shop: {"check": 1, "status": 2, "peers": 2, "why b/out": 3, "why people": 3},
-            self.centre: {"peers": 2, "sites": 2, "why shop/b/out": 3, "why people": 3},
+            self.shop: {
+                "check": CHECK_WARNING,
+                "status": ExitCode.DEGRADED,
+                "peers": ExitCode.DEGRADED,
+                "why b/out": ExitCode.BLOCKED,
+                "why people": ExitCode.BLOCKED,
+            },
+            self.centre: {
+                "peers": ExitCode.DEGRADED,
+                "sites": ExitCode.DEGRADED,
+                "why shop/b/out": ExitCode.BLOCKED,
+                "why people": ExitCode.BLOCKED,
+            },
         }.items():
-            eventually(lambda s=server: s.ctl("why", "custom", check=False).returncode == 0, "replication")
+            eventually(
+                lambda s=server: s.ctl("why", "custom", check=False).returncode == ExitCode.SUCCESS, "replication"
+            )
             for command, code in commands.items():
                 result = server.ctl(*command.split(), check=False)
                 self.assertIn("the connector shop/b/out was stopped", result.stdout, command)
                 self.assertEqual(result.returncode, code, command)
             self.assertIn(b'mesh_site_connector_issues{site="shop"} 1', server.admin("GET", "/metrics").body)
-        self.assertEqual(self.centre.ctl("check", "--fleet", check=False).returncode, 1)
+        self.assertEqual(self.centre.ctl("check", "--fleet", check=False).returncode, CHECK_WARNING)
         self.assertEqual(self.shop.http("GET", "/readyz").status, 200)
         self.centre.ctl(*shlex.split(issues(self.shop)[0]["advice"].split("run: meshctl")[1]))
         eventually(lambda: not issues(self.shop), "the remedy to work")
@@ -208,7 +224,7 @@ class Holders(WebhookFixture, unittest.TestCase):
     def wait_for_servers_only(self, erasure):
         eventually(lambda: self.first.admin("GET", f"/v1/erasures/{erasure}").json()["confirmed"] == 2, "receipts")
         result = self.first.ctl("erasures", erasure, check=False)
-        self.assertEqual(result.returncode, 2)
+        self.assertEqual(result.returncode, ExitCode.DEGRADED)
         self.assertIn(f"hq/{self.name}/{self.name}", result.stdout)
 
     def test_stopped_bridge_confirms_after_its_restart(self):

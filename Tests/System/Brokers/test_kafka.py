@@ -9,7 +9,7 @@ import unittest
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
-from harness import eventually
+from harness import ExitCode, eventually
 from harness.brokers import KafkaMock
 
 from . import faults, suite
@@ -204,7 +204,7 @@ class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unit
         source = self.source() | {"namespace": orders, "key": "k"}
         bridge = self.bridge(sinks={"out": self.sink(orders) | {"topic": "{namespace}-secret"}}, sources={"in": source})
         result = bridge.check()
-        self.assertEqual(result.returncode, 0, result.stdout)
+        self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stdout)
         self.server.set_topic_error(secret, KafkaError.TOPIC_AUTHORIZATION_FAILED)
         self.server.fail_requests(OFFSET_FETCH, [KafkaError.GROUP_AUTHORIZATION_FAILED])
         self.addCleanup(self.server.fail_requests, OFFSET_FETCH, [])

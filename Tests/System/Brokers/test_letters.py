@@ -9,7 +9,7 @@ import time
 import unittest
 
 import pytest
-from harness import eventually, free_port
+from harness import ExitCode, eventually, free_port
 from harness.brokers import Bridge, Mosquitto
 from paho.mqtt import publish
 
@@ -260,7 +260,10 @@ class LetterTests(suite.Fixture, unittest.TestCase):
             result = self.first.ctl("erase", "meshbridge", target, "--yes", f"--keys={self.mesh.keys}")
             self.assertIn("no such dead letter", result.stderr)
         other = self.namespace(f"{self.name}-other", "register", "site")
-        self.assertEqual(self.first.ctl("erase", other, "--prefix=dead/a/b/", "--dry-run", check=False).returncode, 4)
+        self.assertEqual(
+            self.first.ctl("erase", other, "--prefix=dead/a/b/", "--dry-run", check=False).returncode,
+            ExitCode.NOT_FOUND,
+        )
 
     @pytest.mark.release
     def test_earlier_erasures_do_not_interrupt_the_search_for_letters(self):

@@ -14,7 +14,7 @@ import unittest
 
 import nats
 import pytest
-from harness import eventually, free_port
+from harness import ExitCode, eventually, free_port
 from harness.brokers import NatsServer
 from harness.brokers.nats import Client
 from harness.brokers.servers import PASSWORD, USER
@@ -280,7 +280,7 @@ class NatsTests(
         sink = {"type": "nats", "url": server.url, "stream": "S", "namespaces": orders, "username": "old"}
         sink |= {"password_file": str(self.tls.password_file), "subject": "holdfast.{key}"}
         bridge = self.bridge(sinks={"out": sink})
-        self.assertEqual(bridge.check().returncode, 0)
+        self.assertEqual(bridge.check().returncode, ExitCode.SUCCESS)
 
         def is_stored(key):
             request = json.dumps({"seq": 1, "next_by_subj": f"holdfast.{key}"}).encode()
@@ -299,7 +299,7 @@ class NatsTests(
         self.assertIn("MSG.DELETE", self.dead_letters("out", 1)[0]["reason"])
         self.append(orders, ["later"])
         eventually(lambda: is_stored("later"), "the later entry")
-        self.assertEqual(self.first.ctl("erasures", check=False).returncode, 2)
+        self.assertEqual(self.first.ctl("erasures", check=False).returncode, ExitCode.DEGRADED)
         server.file.write_text(server.file.read_text().replace("MSG.GET", "MSG.*"))
         server.process.send_signal(signal.SIGHUP)
         eventually(lambda: "Reloaded server" in server.log.read_text(), "the new permission")
@@ -396,7 +396,7 @@ class NatsTests(
             return {s["config"]["name"]: s["state"] for s in client.request("$JS.API.STREAM.LIST")["streams"]}
 
         before = contents()
-        self.assertEqual((bridge.check().returncode, contents()), (0, before))
+        self.assertEqual((bridge.check().returncode, contents()), (ExitCode.SUCCESS, before))
         bridge.settings["sinks"]["more"] = sink
         self.assertIn("allows only 2 streams", bridge.check().stdout)
 

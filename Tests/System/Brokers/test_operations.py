@@ -8,7 +8,7 @@ import unittest
 
 import psycopg
 import pytest
-from harness import eventually, is_release_check, old_programs
+from harness import ExitCode, eventually, is_release_check, old_programs
 from harness.brokers import Bridge, Postgres
 
 from . import suite
@@ -26,7 +26,7 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         for record in self.first.http("GET", "/v1/records/meshbridge?prefix=status/").json()["records"]:
             self.first.http("DELETE", f"/v1/records/meshbridge/{record['key']}")
 
-    def ctl(self, *arguments, code=0):
+    def ctl(self, *arguments, code=ExitCode.SUCCESS):
         result = self.first.ctl("bridge", *arguments, check=False)
         self.assertEqual(result.returncode, code, result.stdout + result.stderr)
         return result.stdout + result.stderr
@@ -66,7 +66,7 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         self.put(self.name, "held", 1)
         self.kill_and_start(bridge)
         self.ctl("reload", self.name)
-        self.assertRegex(self.ctl("status", code=2), rf"{self.out} +sink +webhook +paused")
+        self.assertRegex(self.ctl("status", code=ExitCode.DEGRADED), rf"{self.out} +sink +webhook +paused")
         self.assertEqual(bridge.metric("problem", "out", 'kind="paused"'), 1)
         self.assertEqual(self.events(), [])
         if is_release_check():
@@ -82,11 +82,11 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
     def test_skip_makes_a_dead_letter_of_the_blocking_event(self):
         self.server.respond = lambda request: request.reply(500) if b"poison" in request.body else request.accept()
         self.started()
-        self.ctl("skip", self.out, code=4)
+        self.ctl("skip", self.out, code=ExitCode.NOT_FOUND)
         self.put(self.name, "poison", 1)
         self.put(self.name, "next", 2)
         eventually(lambda: self.status("out").get("blocking"), "the blocking event")
-        self.ctl("skip", self.out, "another-id", code=4)
+        self.ctl("skip", self.out, "another-id", code=ExitCode.NOT_FOUND)
         self.assertIn(self.status("out")["blocking"]["id"], self.ctl("skip", self.out))
         self.assert_becomes(self.state, {"next": 2})
         self.assertIn("poison", self.dead_letters("out", 1)[0]["subject"])
@@ -121,7 +121,9 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         self.addCleanup(bridge.stop, signal.SIGKILL)
         eventually(lambda: self.rows("--site=shop"), "the shop's report")
         till.stop()
-        self.assertIn("has not confirmed", self.ctl("pause", self.out, "--site=shop", "--wait=1", code=2))
+        self.assertIn(
+            "has not confirmed", self.ctl("pause", self.out, "--site=shop", "--wait=1", code=ExitCode.DEGRADED)
+        )
         [row] = self.rows("--site=shop")
         self.assertEqual((row["pending"], row.get("paused_by")), (["pause"], None))
         till.start("--mesh-seeds", self.first.address)
@@ -133,7 +135,9 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         status |= {"lag_events": 0, "lag_seconds": 0, "dead_letters": 0, "updated_ms": int(time.time() * 1000)}
         self.put("meshbridge", f"status/{self.out}", status)
         for action in ("pause", "resume", "skip", "acknowledge", "reload"):
-            self.assertIn("0.2.0", self.ctl(action, self.name if action == "reload" else self.out, code=3))
+            self.assertIn(
+                "0.2.0", self.ctl(action, self.name if action == "reload" else self.out, code=ExitCode.BLOCKED)
+            )
         self.assertEqual(self.status("out")["pending"], [])
 
     def test_stored_gap_stays_until_it_is_acknowledged(self):
@@ -141,7 +145,7 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         gap = {"id": "1", "messages": ["7 entries expired"], "count": 1, "since_ms": 0}
         self.put("meshbridge", f"control/{self.out}/gap", gap)
         self.kill_and_start(bridge)
-        self.assertIn("gap: 7 entries expired", self.ctl("status", code=2))
+        self.assertIn("gap: 7 entries expired", self.ctl("status", code=ExitCode.DEGRADED))
         self.assertIn("7 entries expired", self.ctl("acknowledge", self.out))
         self.kill_and_start(bridge)
         self.expect("running")
@@ -169,9 +173,9 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         bridge.file.write_text("name: a\n\tmesh:\n")
         bridge.process.send_signal(signal.SIGHUP)
         self.expect("running reload_failed")
-        self.assertRegex(self.ctl("status", code=2), "line 2: .* indent with spaces")
+        self.assertRegex(self.ctl("status", code=ExitCode.DEGRADED), "line 2: .* indent with spaces")
         bridge.file.write_text(json.dumps(bridge.settings | {"name": "other"}))
-        self.assertIn("'name' needs a restart", self.ctl("reload", self.name, code=1))
+        self.assertIn("'name' needs a restart", self.ctl("reload", self.name, code=ExitCode.ERROR))
         self.put(self.name, "a", 1)
         self.assert_becomes(self.state, {"a": 1})
         bridge.file.write_text(json.dumps(bridge.settings))
@@ -182,7 +186,7 @@ class OperationsTests(WebhookFixture, unittest.TestCase):
         bridge = self.started()
         file = self.sandbox.path / f"{self.name}.token"
         file.write_text("mistyped\n")
-        self.assertIn("did not reload", self.ctl("reload", self.name, code=1))
+        self.assertIn("did not reload", self.ctl("reload", self.name, code=ExitCode.ERROR))
         grants = {"name": "new", "allow": ["*:w", "_mesh:r"]}
         file.write_text(self.first.admin("POST", "/v1/tokens", grants).json()["secret"])
         self.ctl("reload", self.name)

@@ -6,7 +6,7 @@ import signal
 import unittest
 
 import psycopg
-from harness import eventually
+from harness import ExitCode, eventually
 from harness.brokers import Postgres
 from harness.brokers.servers import PASSWORD
 
@@ -141,7 +141,7 @@ class PostgresTests(
         eventually(lambda: "was removed" in str(self.status("out").get("error")), "the removal")
         self.erase(people, "after")
         self.assert_becomes(self.erasure_states, [["done", "pending"]] * 2)
-        self.assertEqual(self.first.ctl("erasures", check=False).returncode, 2)
+        self.assertEqual(self.first.ctl("erasures", check=False).returncode, ExitCode.DEGRADED)
         self.forget_as_advised(bridge)
         self.assertEqual(self.erasure_states(), [["done"]] * 2)
 

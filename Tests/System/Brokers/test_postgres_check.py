@@ -8,7 +8,7 @@ import unittest
 
 import psycopg
 import pytest
-from harness import eventually, is_release_check
+from harness import ExitCode, eventually, is_release_check
 from harness.brokers import Postgres
 
 from . import versions
@@ -32,7 +32,7 @@ class CheckTests(SourceFixture, unittest.TestCase):
 
     def advice(self):
         result = self.runner.check()
-        self.assertEqual((result.returncode, result.stdout.count("not prepared:")), (1, 1), result.stdout)
+        self.assertEqual((result.returncode, result.stdout.count("not prepared:")), (ExitCode.ERROR, 1), result.stdout)
         lines = [line for line in result.stdout.splitlines() if line.startswith("  ")]
         self.assertEqual(len(lines), len(set(lines)), result.stdout)
         return "\n".join(lines)
@@ -57,7 +57,7 @@ class CheckTests(SourceFixture, unittest.TestCase):
 
     def assert_passes(self):
         result = self.runner.check()
-        self.assertEqual(result.returncode, 0, result.stdout)
+        self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stdout)
         return result.stdout
 
     def use_own_server(self, **settings):
@@ -262,7 +262,7 @@ class CheckTests(SourceFixture, unittest.TestCase):
             with silent.accept()[0]:
                 self.write("items")
                 self.assert_mirrors()
-                self.assertEqual(self.runner.stop(), 0)
+                self.assertEqual(self.runner.stop(), ExitCode.SUCCESS)
         self.assertIn(f"cannot look for slots on {host}", self.assert_passes())
 
     @pytest.mark.release

@@ -12,7 +12,7 @@ import threading
 
 import psycopg
 import pytest
-from harness import eventually
+from harness import ExitCode, eventually
 from harness.brokers import Bridge, Postgres
 
 from .postgres_source import exact
@@ -177,7 +177,7 @@ def assert_mirrored(application, fleet):
 
 def load_through_a_kill(application, fleet):
     result = fleet.bridge.check()
-    assert result.returncode == 0, result.stdout + result.stderr
+    assert result.returncode == ExitCode.SUCCESS, result.stdout + result.stderr
     fleet.bridge.start()
     eventually(fleet.snapshots, "the first table", TIMEOUT)
     fleet.bridge.stop(signal.SIGKILL)

@@ -11,7 +11,7 @@ import unittest
 
 import psycopg
 import pytest
-from harness import Sandbox, eventually
+from harness import ExitCode, Sandbox, eventually
 from harness.brokers import Certificates
 from partitions.checker import slot
 from partitions.fleet import Fleet
@@ -240,7 +240,7 @@ class DeadShard(RowFixture, unittest.TestCase):
         erase = ["erase", self.name, "1", "--dry-run"]
         self.assertIn("repeat this later for the letters", self.second.ctl(*erase, f"--site={self.DEAD}").stderr)
         refusal = self.second.ctl(*erase, "--site=hq", check=False)
-        self.assertEqual(refusal.returncode, 1)
+        self.assertEqual(refusal.returncode, ExitCode.ERROR)
         self.assertRegex(refusal.stderr, "partition p1 .* Nothing was erased")
 
     def test_a_snapshot_completes_without_it(self):

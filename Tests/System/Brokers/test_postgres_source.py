@@ -10,7 +10,7 @@ import unittest
 import psycopg
 import pytest
 import yaml
-from harness import eventually
+from harness import ExitCode, eventually
 from harness.brokers import Postgres
 
 from ..Conformance.tap import Message, Tap
@@ -151,7 +151,7 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
         self.runner.settings["sinks"]["out"] = sink = sink | {"namespaces": [self.name]}
         self.assertIn("would copy each other's writes", self.runner.check().stderr)
         sink["table"] = "copy"
-        self.assertEqual(self.runner.check().returncode, 0)
+        self.assertEqual(self.runner.check().returncode, ExitCode.SUCCESS)
 
     def test_a_reload_writes_only_differences_and_spares_other_writers(self):
         self.create()
@@ -463,7 +463,7 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
             with self.subTest(settings):
                 self.runner.settings["sources"]["in"] = self.source | settings
                 result = self.runner.check()
-                self.assertNotEqual(result.returncode, 0)
+                self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
                 self.assertIn(message, result.stdout + result.stderr)
 
     def test_a_table_without_a_replica_identity_is_never_published(self):

@@ -5,7 +5,7 @@ import json
 import unittest
 
 import pytest
-from harness import eventually
+from harness import ExitCode, eventually
 
 from .postgres_source import LARGE, SourceFixture
 
@@ -125,7 +125,7 @@ class TableTests(SourceFixture, unittest.TestCase):
         self.runner.settings["sources"]["other"] = other
         self.assertIn("The replica identity lacks cents", self.runner.check().stdout)
         other["key"] = "b/{json.id}"
-        self.assertEqual(self.runner.check().returncode, 0)
+        self.assertEqual(self.runner.check().returncode, ExitCode.SUCCESS)
         other["key"] = "b/{json.cents}/{json.id}"
         self.sql("ALTER TABLE part0 REPLICA IDENTITY FULL")
         self.assertIn("stops the source until its replica identity has cents", self.runner.check().stdout)

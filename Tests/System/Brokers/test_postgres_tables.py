@@ -8,7 +8,7 @@ from decimal import Decimal
 from uuid import UUID
 
 import psycopg
-from harness import eventually
+from harness import ExitCode, eventually
 from harness.pgcluster import Database, PgBouncer, url_of
 
 from . import suite
@@ -90,7 +90,7 @@ class TableTests(PostgresFixture, unittest.TestCase):
         bridge = self.start_sinks(out=self.sink(orders) | {"columns": columns})
         self.assert_becomes(lambda: self.rows(", ".join(columns)), expected)
         self.assertEqual(self.refused_keys(len(misfits)), misfits)
-        self.assertEqual(bridge.check().returncode, 0)
+        self.assertEqual(bridge.check().returncode, ExitCode.SUCCESS)
 
     def test_typed_columns_round_as_postgresql_does(self):
         orders = self.namespace(self.name, "log")
@@ -198,10 +198,10 @@ class TableTests(PostgresFixture, unittest.TestCase):
 
         def follow_advice(start):
             result = bridge.check()
-            self.assertNotEqual(result.returncode, 0)
+            self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
             self.assertIn(f"must run: {start}", result.stdout)
             self.sql(re.search("must run: (.*;)", result.stdout)[1])
-            self.assertEqual(bridge.check().returncode, 0)
+            self.assertEqual(bridge.check().returncode, ExitCode.SUCCESS)
 
         follow_advice("GRANT USAGE")
         self.sql(f"REVOKE CREATE ON SCHEMA {self.name} FROM {self.name}")
@@ -236,4 +236,4 @@ class TableTests(PostgresFixture, unittest.TestCase):
         pooler.restart("pool_mode = session", "default_pool_size = 2")
         self.assert_becomes(lambda: bridge.metric("events_total", "out"), 1)
         # The check's second connection now has to wait.
-        self.assertEqual(bridge.check().returncode, 0)
+        self.assertEqual(bridge.check().returncode, ExitCode.SUCCESS)

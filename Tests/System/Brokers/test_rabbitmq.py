@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pika
 import pytest
-from harness import eventually
+from harness import ExitCode, eventually
 from harness.brokers import RabbitMQ
 from harness.brokers.servers import PASSWORD, USER
 
@@ -336,7 +336,7 @@ class RabbitMQTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, u
         creator = self.sink(orders) | {"exchange": missing, "queue": missing}
         bridge = self.bridge(sinks={"out": sink, "creator": creator}, sources={"in": source})
         result = bridge.check()
-        self.assertEqual(result.returncode, 0, result.stdout)
+        self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stdout)
         with self.channel() as channel:
             method, _, body = channel.basic_get(self.name, auto_ack=True)
             self.assertEqual((body, method.redelivered, method.message_count), (b"waiting", False, 0))

@@ -6,7 +6,7 @@ import time
 import unittest
 from urllib.parse import quote
 
-from harness import eventually
+from harness import ExitCode, eventually
 
 from .receiver import WebhookFixture
 
@@ -65,8 +65,8 @@ class StatusTests(WebhookFixture, unittest.TestCase):
         erase("b")
         self.wait_for(lag_events=1)
         self.assert_no_advice_to_skip()
-        self.assertEqual(self.control("skip"), 4)
-        self.assertEqual(self.control("resume"), 0)
+        self.assertEqual(self.control("skip"), ExitCode.NOT_FOUND)
+        self.assertEqual(self.control("resume"), ExitCode.SUCCESS)
         self.wait_for(state="running", lag_events=0, dead_letters=0)
 
     def test_no_event_is_blamed_for_an_outage(self):
@@ -78,7 +78,7 @@ class StatusTests(WebhookFixture, unittest.TestCase):
         self.crash_target()
         try:
             eventually(lambda: "blocking" not in self.status("out"), "no blocking event")
-            self.assertEqual(self.control("skip"), 4)
+            self.assertEqual(self.control("skip"), ExitCode.NOT_FOUND)
         finally:
             self.server.respond = lambda request: request.accept()
             self.restart_target()

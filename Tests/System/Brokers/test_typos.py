@@ -4,7 +4,7 @@
 import unittest
 
 import psycopg
-from harness import eventually
+from harness import ExitCode, eventually
 from harness.brokers import Postgres
 
 from . import suite
@@ -73,10 +73,10 @@ class TypoTests(suite.Fixture, unittest.TestCase):
         ):
             with self.subTest(settings):
                 result = self.configure("source", **settings).check()
-                self.assertNotEqual(result.returncode, 0)
+                self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
                 self.assertIn(message, result.stdout + result.stderr)
         valid = {"doc.gt": 0, "doc.lines": {"$elemMatch": {"n": {"$gt": 0}}}, "$not": {"cents": 0}}
-        self.assertEqual(self.configure("source", filter=valid, value="doc.a").check().returncode, 0)
+        self.assertEqual(self.configure("source", filter=valid, value="doc.a").check().returncode, ExitCode.SUCCESS)
 
     def test_unknown_or_omitted_sites_and_a_constant_key_get_warnings(self):
         shop = self.mesh.join("shop", "s1")
@@ -93,7 +93,7 @@ class TypoTests(suite.Fixture, unittest.TestCase):
         self.assertNotIn("warning", self.configure("source", site="s1").check().stdout)
         self.runner.settings["sinks"]["out"] = self.sink | {"sites": ["hq", "s1", "s2"]}
         result = self.configure("source", site="sl").check()
-        self.assertEqual(result.returncode, 0)
+        self.assertEqual(result.returncode, ExitCode.SUCCESS)
         self.assertIn("warning source it: the server knows no site 'sl'\n", result.stdout)
         self.assertIn("warning sink out: the server knows no site 's2'\n", result.stdout)
         self.source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "namespace": self.name}

@@ -5,7 +5,7 @@ import http.client
 from contextlib import closing
 
 import pytest
-from harness import eventually
+from harness import ExitCode, eventually
 
 from ..tooling.node import Node, refusal
 
@@ -66,7 +66,7 @@ def test_a_token_works_at_every_server_of_its_site_until_one_revokes_it(guarded)
     second.ctl("token", "revoke", "till")
     assert second.put("desk/a", "1", till).status == 401
     eventually(lambda: guarded.put("desk/a", "1", till).status == 401, "the revocation")
-    refusal(guarded.attempt("token", "revoke", "till"), 4)
+    refusal(guarded.attempt("token", "revoke", "till"), ExitCode.NOT_FOUND)
 
 
 def test_a_grant_limits_operations_and_key_prefixes(guarded):
@@ -117,7 +117,9 @@ def test_the_servers_of_a_site_are_listed_without_a_token(sandbox, centre):
     eventually(lambda: b"away" not in centre.get("/v1/servers").body, "the neighbour to be alive")
     second.kill()
     eventually(lambda: b'"state":"away"' in centre.get("/v1/servers").body, "the neighbour to be away")
-    assert "http.urls" in refusal(sandbox.run("meshd", *second.flags, f"--http-urls={second.url}/x", check=False), 64)
+    assert "http.urls" in refusal(
+        sandbox.run("meshd", *second.flags, f"--http-urls={second.url}/x", check=False), ExitCode.USAGE
+    )
 
 
 def test_a_page_of_a_neighbour_needs_a_token_and_an_own_page_does_not(centre):

@@ -12,7 +12,7 @@ import unittest
 from pathlib import Path
 
 import pytest
-from harness import TOP, Mesh, Sandbox, Server, eventually, old_programs, request
+from harness import TOP, ExitCode, Mesh, Sandbox, Server, eventually, old_programs, request
 
 from ..tooling.ssh import install_ssh
 
@@ -186,7 +186,7 @@ class Console(unittest.TestCase):
         page = Path(eventually(lambda: opened.exists() and opened.read_text(), "the browser").removeprefix("file://"))
         self.assertIn(auth["Authorization"].split()[1], page.read_text())
         self.assertEqual(page.parent.stat().st_mode & 0o77, 0)
-        self.assertEqual(ui.stop(signal.SIGINT), 0)
+        self.assertEqual(ui.stop(signal.SIGINT), ExitCode.SUCCESS)
         self.assertEqual(request(port, "GET", "/v1/whoami", headers=auth).status, 401)
         self.assertFalse(page.exists())
 
@@ -203,7 +203,7 @@ class Console(unittest.TestCase):
         self.assertEqual(request(port, "GET", "/v1/whoami", headers=auth).json()["operator"], "act")
         pages = request(port, "POST", "/v1/content/pass", headers=auth).json()["origin"]
         self.assertEqual(request(int(pages.split(":")[2]), "GET", "/content/page/", headers=auth).status, 200)
-        self.assertEqual(ui.stop(signal.SIGINT), 0)
+        self.assertEqual(ui.stop(signal.SIGINT), ExitCode.SUCCESS)
         self.assertEqual(self.centre.http("GET", "/v1/whoami", headers=auth).status, 401)
 
 

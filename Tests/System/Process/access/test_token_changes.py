@@ -7,7 +7,7 @@ import time
 from contextlib import closing
 
 import pytest
-from harness import eventually, old_programs
+from harness import ExitCode, eventually, old_programs
 
 from ..tooling.node import refusal
 
@@ -42,7 +42,7 @@ def test_the_centre_extends_the_current_token_of_every_site(centre):
     eventually(lambda: shop.get("menu", expired).status == 200, "the extension")
     assert shop.get("menu", superseded).status == 401
     assert centre.ctl(*extend, "--site=*").stdout.count("already lasts") == 3
-    refusal(centre.attempt(*extend, "--site=s4"), 4)
+    refusal(centre.attempt(*extend, "--site=s4"), ExitCode.NOT_FOUND)
     assert centre.admin("PATCH", "/v1/tokens/till?site=s4", {"expires_ms": 0}).status == 404
     assert [token["site"] for token in centre.admin("GET", "/v1/tokens?site=*&after=s2").json()["tokens"]] == ["s3"]
 
@@ -114,7 +114,7 @@ def test_a_fleet_file_issues_once_and_then_keeps_the_secrets(sandbox, mesh, cent
 
     till = create(centre, "hq", 20)
     other = create(centre, "hq", 5, "other")
-    refusal(fleet("apply"), 0)
+    refusal(fleet("apply"), ExitCode.SUCCESS)
     assert days_left(centre) == [("hq", 5), ("hq", 90), ("s1", 90)]
     assert (mesh.keys / "charter-holdfast.upgrade").exists()
     for folder in ("keys", "tickets", "tokens"):
@@ -125,13 +125,13 @@ def test_a_fleet_file_issues_once_and_then_keeps_the_secrets(sandbox, mesh, cent
     for path in outputs:
         path.rename(f"{path}.pending")
     (sandbox.path / "tickets/s1/b.ticket").unlink()
-    refusal(fleet("apply", allow="menu:w"), 0)
+    refusal(fleet("apply", allow="menu:w"), ExitCode.SUCCESS)
     assert [path.read_text() for path in outputs] == secrets
     assert not (sandbox.path / "tickets/s1/b.ticket").exists()
     assert (centre.put("menu/a", "1", till).status, centre.get("menu", other).status) == (201, 200)
 
-    assert fleet("apply").returncode != 0, "withdrawing a grant needs consent"
-    refusal(fleet("apply", "--prune", "--confirm=test", servers="a"), 0)
+    assert fleet("apply").returncode != ExitCode.SUCCESS, "withdrawing a grant needs consent"
+    refusal(fleet("apply", "--prune", "--confirm=test", servers="a"), ExitCode.SUCCESS)
     assert (centre.put("menu/a", "1", till).status, centre.get("menu", other).status) == (403, 401)
     assert "s1/b" not in centre.ctl("ticket", "list", "--unused").stdout
     assert "meshctl replace s1/b" in fleet("diff").stderr

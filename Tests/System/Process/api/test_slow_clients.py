@@ -22,7 +22,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
-from harness import Mesh, Sandbox, eventually, free_port
+from harness import ExitCode, Mesh, Sandbox, eventually, free_port
 
 # Several times the kernel's socket buffers.
 VIDEO = os.urandom(16 << 20)
@@ -173,7 +173,7 @@ def backup_to_a_paused_pipe(shop):
     with subprocess.Popen(command, env=shop.sandbox.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         time.sleep(SLOW_SECONDS)  # The pause outlasts the timeouts of meshctl and the server.
         archive, errors = process.communicate(timeout=120)
-    assert process.returncode == 0, errors
+    assert process.returncode == ExitCode.SUCCESS, errors
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         assert max(member.size for member in tar) > sum(map(len, RECORDS.values()))
 

@@ -23,7 +23,7 @@ from pathlib import Path
 
 from damage.faults import PAGE, overwrite
 from damage.trial import contents, put, wait_for_checkpoint
-from harness import TOP, Mesh, Sandbox, Server, eventually
+from harness import TOP, ExitCode, Mesh, Sandbox, Server, eventually
 
 BACKUPS = TOP / "Tests/System/Process/backup/archives"
 VECTOR = BACKUPS / "format-1.tar.xz"
@@ -118,7 +118,7 @@ class Fixture(unittest.TestCase):
 
     def assert_refused(self, message, *arguments):
         result = self.centre.ctl(*arguments, check=False)
-        self.assertEqual(result.returncode, 1, result.stdout + result.stderr)
+        self.assertEqual(result.returncode, ExitCode.ERROR, result.stdout + result.stderr)
         self.assertRegex(result.stderr, message)
 
 
@@ -174,7 +174,10 @@ class OneServer(Fixture):
         self.assert_refused("4 backups are already running", "backup", self.new_path())
         for response in responses:
             response.read()
-        eventually(lambda: self.centre.ctl("backup", self.new_path(), check=False).returncode == 0, "a free slot")
+        eventually(
+            lambda: self.centre.ctl("backup", self.new_path(), check=False).returncode == ExitCode.SUCCESS,
+            "a free slot",
+        )
 
     def test_an_encrypted_backup_passes_through_pipes(self):
         flags = ["--passphrase-file", self.passphrase]
@@ -261,7 +264,7 @@ class OneServer(Fixture):
         server.wait_for_log("the disk is full")
         self.assertEqual(menu(server), self.values | changed)
         self.download(server)
-        self.assertEqual(server.stop(), 0)
+        self.assertEqual(server.stop(), ExitCode.SUCCESS)
 
     def test_a_full_disk_keeps_the_previous_backup(self):
         disk = self.small_disk("1m")
@@ -347,7 +350,7 @@ class OneServer(Fixture):
         offset = database.read_bytes().index(self.values["menu/large10"][30_000:30_020].encode())
         overwrite(database, offset, bytes([database.read_bytes()[offset] ^ 1]))
         target = self.new_path()
-        self.assertNotEqual(copy.ctl("backup", target, check=False).returncode, 0)
+        self.assertNotEqual(copy.ctl("backup", target, check=False).returncode, ExitCode.SUCCESS)
         self.assertFalse(target.exists())
         copy.wait_for_log("meshd: ready", 2)
         copy.ctl("backup", target)

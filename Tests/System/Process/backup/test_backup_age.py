@@ -5,8 +5,10 @@ import re
 import signal
 import unittest
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 from harness.clock import start_shifted
+
+from ..tooling.node import Verdict
 
 
 def age_in_hours(server):
@@ -26,7 +28,7 @@ class BackupAge(unittest.TestCase):
     def test_only_a_stored_backup_counts_and_its_time_survives_a_crash(self):
         centre = self.centre
         start_shifted(centre, -60)
-        self.assertNotEqual(centre.ctl("backup", "/dev/full", check=False).returncode, 0)
+        self.assertNotEqual(centre.ctl("backup", "/dev/full", check=False).returncode, ExitCode.SUCCESS)
         self.assertIsNone(age_in_hours(centre))
         centre.ctl("check")
         centre.ctl("backup", "centre.tar")
@@ -38,7 +40,7 @@ class BackupAge(unittest.TestCase):
         centre.stop()
 
         centre.start()
-        self.assertEqual(centre.ctl("check", check=False).returncode, 1)
+        self.assertEqual(centre.ctl("check", check=False).returncode, Verdict.WARNING)
         for command in ("check", "check --fleet", "status", "sites", "why hq/centre"):
             self.assertEqual(overdue(centre, command), {"hq/centre"}, command)
         self.assertIn(b'mesh_check_ok{check="backup"} 0', centre.admin("GET", "/metrics").body)
@@ -62,6 +64,6 @@ class BackupAge(unittest.TestCase):
         once.start(f"--mesh-seeds={centre.address}")
         never.start(f"--mesh-seeds={centre.address}", "--backup-max-age=24")
         eventually(lambda: overdue(centre, "sites") == {"hq/centre", "s2/b"}, "both issues at the centre")
-        eventually(lambda: once.ctl("check", "--fleet", check=False).returncode == 0, "no alarm at s1")
+        eventually(lambda: once.ctl("check", "--fleet", check=False).returncode == ExitCode.SUCCESS, "no alarm at s1")
         never.ctl("backup", "backup.tar")
         eventually(lambda: overdue(centre, "sites") == {"hq/centre"}, "the end of the shop's issue")

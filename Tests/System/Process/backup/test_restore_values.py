@@ -6,7 +6,7 @@ import pty
 import subprocess
 import unittest
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 
 class RestoreValues(unittest.TestCase):
@@ -55,7 +55,7 @@ class RestoreValues(unittest.TestCase):
         preview = self.restore("menu", "--prefix=a/", "--dry-run").stdout
         self.assertRegex(preview, r"menu@all +1 +1 +1 +1 +0\nrevert a/changed\nrecreate a/deleted\n$")
         unconfirmed = self.restore("menu", "--prefix=a/", check=False)
-        self.assertEqual(unconfirmed.returncode, 1)
+        self.assertEqual(unconfirmed.returncode, ExitCode.ERROR)
         self.assertIn("add --yes", unconfirmed.stderr)
         self.assertEqual(self.state("a"), {"same": 1, "changed": 2, "added": 2})
         self.restore("menu", "--prefix=a/", "--yes", "--only-deleted")
@@ -86,7 +86,7 @@ class RestoreValues(unittest.TestCase):
             os.write(keyboard, b"y\n")
             self.assertEqual(asked, prompt)
             self.assertIn(b"'b/changed' was not restored: it has changed since the preview", process.stderr.read())
-        self.assertEqual(process.returncode, 1)
+        self.assertEqual(process.returncode, ExitCode.ERROR)
         self.assertEqual(self.state("b"), {"same": 1, "deleted": 1, "changed": 3, "added": 2})
 
     def test_many_keys_and_binary_values(self):
@@ -152,8 +152,10 @@ class RestoreValues(unittest.TestCase):
     def test_wrong_arguments_are_explained(self):
         self.centre.ctl("backup", self.backup)
         self.assertIn("no namespace 'meun'", self.restore("meun", check=False).stderr)
-        self.assertEqual(self.restore("_mesh", check=False).returncode, 64)
-        self.assertEqual(self.centre.ctl("restore", self.backup, "--data=x", "--prefix=a", check=False).returncode, 64)
+        self.assertEqual(self.restore("_mesh", check=False).returncode, ExitCode.USAGE)
+        self.assertEqual(
+            self.centre.ctl("restore", self.backup, "--data=x", "--prefix=a", check=False).returncode, ExitCode.USAGE
+        )
         with Sandbox() as elsewhere:
             stranger = Mesh(elsewhere).join("centre")
             stranger.start()

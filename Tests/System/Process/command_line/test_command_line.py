@@ -5,7 +5,7 @@ import json
 import re
 
 import pytest
-from harness import eventually
+from harness import ExitCode, eventually
 
 from ..tooling.node import refusal
 
@@ -61,7 +61,7 @@ def test_every_site_option_offers_all_sites_or_refuses_them(tree, meshctl):
     assert [command for command in single if command.endswith("list")] == []
     # These two name a new site instead of selecting one.
     for command in single - {"init", "ticket create"}:
-        assert "one site at a time" in refusal(meshctl(f"{command} --site *"), 1), command
+        assert "one site at a time" in refusal(meshctl(f"{command} --site *"), ExitCode.ERROR), command
 
 
 def test_every_report_has_all_output_formats(tree):
@@ -82,7 +82,7 @@ def test_connection_options_work_before_the_command(server, meshctl):
     assert meshctl(f"--data {server.data} --timeout=1m increment stock soup -2").stdout == "-2\n"
     assert "stock" in meshctl(f"namespace --data {server.data} list").stdout
     every = " ".join(f"--{name} 60" for name in [*CONNECTION, "authority"])
-    assert "give only one of --url" in refusal(meshctl(f"{every} status"), 64)
+    assert "give only one of --url" in refusal(meshctl(f"{every} status"), ExitCode.USAGE)
 
 
 def test_the_first_screen_of_help_has_ten_commands(meshctl):
@@ -111,7 +111,7 @@ def test_the_first_screen_of_help_has_ten_commands(meshctl):
     ],
 )
 def test_a_mistake_gets_a_hint(meshctl, line, hint):
-    assert hint in refusal(meshctl(line), 64)
+    assert hint in refusal(meshctl(line), ExitCode.USAGE)
 
 
 def test_durations_convert(server):
@@ -129,7 +129,7 @@ def test_a_wrong_name_is_no_consent_even_with_yes(server, meshctl):
     assert "must be 'menu'" in refusal(meshctl("erase menu secret --yes --confirm orders"))
     assert meshctl("get menu secret").stdout == "x"
     server.ctl("erase", "menu", "secret", "--confirm=menu", "--site=*", "--wait=1m")
-    assert meshctl("get menu secret").returncode == 4
+    assert meshctl("get menu secret").returncode == ExitCode.NOT_FOUND
 
 
 def test_restore_and_ticket_cancel_take_confirm(server, meshctl):
@@ -162,12 +162,12 @@ def test_a_watch_that_was_ignored_still_ends_in_a_pipe(server, meshctl):
     lists = [f"{kind} list" for kind in ("index", "statement", "ticket", "token", "trust")]
     for command in ("approve", "namespace show menu", *lists):
         assert "ignores --watch" in server.ctl(*command.split(), "--watch").stderr, command
-    assert "runs once" in refusal(meshctl("content prune --watch"), 64)
+    assert "runs once" in refusal(meshctl("content prune --watch"), ExitCode.USAGE)
 
 
 def test_a_malformed_ttl_or_wait_keeps_its_exit_code(meshctl):
-    assert "ttl must be" in refusal(meshctl("put menu k v --ttl 30"), 1)
-    assert "wait must be" in refusal(meshctl("put menu k v --wait soon"), 1)
+    assert "ttl must be" in refusal(meshctl("put menu k v --ttl 30"), ExitCode.ERROR)
+    assert "wait must be" in refusal(meshctl("put menu k v --wait soon"), ExitCode.ERROR)
 
 
 def test_reports_print_names_and_json(server, meshctl):

@@ -6,7 +6,7 @@ import re
 import shlex
 import unittest
 
-from harness import Mesh, Sandbox, Server, eventually
+from harness import ExitCode, Mesh, Sandbox, Server, eventually
 
 FILES = {
     "dishes.csv": "sku,name,cents\nsalad,salad,700\n",
@@ -50,7 +50,10 @@ class Help(unittest.TestCase):
         self.assertEqual(self.run_examples(centre, "increment"), "20\n19\n")
         self.assertIn("index create menu cents:number name", self.run_examples(centre, "index suggest"))
         self.run_examples(centre, "index create", "statement create")
-        eventually(lambda: centre.ctl("query", "menu", "name=eq.salad", check=False).returncode == 0, "the index")
+        eventually(
+            lambda: centre.ctl("query", "menu", "name=eq.salad", check=False).returncode == ExitCode.SUCCESS,
+            "the index",
+        )
         for command in ("get", "list", "query", "sql", "statement run"):
             self.assertIn("soup", self.run_examples(centre, command), command)
 
@@ -58,7 +61,7 @@ class Help(unittest.TestCase):
         self.sandbox.spawn(*shlex.split(self.examples("watch")[0]), f"--data={centre.data}", log=log)
         eventually(lambda: centre.ctl("put", "menu", "tea", '{"cents":1}') and '"tea"' in log.read_text(), "a change")
         self.run_examples(centre, "delete")
-        self.assertEqual(centre.ctl("get", "menu", "soup", check=False).returncode, 4)
+        self.assertEqual(centre.ctl("get", "menu", "soup", check=False).returncode, ExitCode.NOT_FOUND)
 
     def test_the_administration_examples_work(self):
         centre, shop = Server(self.sandbox, "centre"), Server(self.sandbox, "shop")

@@ -1,21 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """Arguments, contexts, exit codes and the data commands of meshctl."""
 
+import os
+
 import pytest
-from harness import TOP, eventually
+from harness import TOP, ExitCode, eventually
 
 from ..tooling.node import refusal
 
 
 def test_exit_codes_tell_a_missing_server_from_wrong_usage(sandbox):
-    refusal(sandbox.run("meshctl", "peers", "--data=.", check=False), 69)
-    refusal(sandbox.run("meshctl", "peers", "--data=.", "--nonsense", check=False), 64)
+    refusal(sandbox.run("meshctl", "peers", "--data=.", check=False), os.EX_UNAVAILABLE)
+    refusal(sandbox.run("meshctl", "peers", "--data=.", "--nonsense", check=False), ExitCode.USAGE)
     assert "_meshctl" in sandbox.run("meshctl", "completion", "bash").stdout
 
 
 @pytest.mark.root
 def test_a_context_selects_the_server(sandbox, server):
-    def ctl(command, code=0, **env):
+    def ctl(command, code=ExitCode.SUCCESS, **env):
         # An empty /var/lib hides a server that is installed on this machine.
         hidden = ["--mount", "sh", "-c", 'mount -t tmpfs none /var/lib && exec "$0" "$@"']
         meshctl = [sandbox.programs / "meshctl", *command.split()]
@@ -23,20 +25,20 @@ def test_a_context_selects_the_server(sandbox, server):
         assert result.returncode == code, result.stderr
         return result.stdout
 
-    ctl("status", 69)
+    ctl("status", os.EX_UNAVAILABLE)
     ctl(f"context add hq --url {server.url}")
-    ctl("status", 69)
+    ctl("status", os.EX_UNAVAILABLE)
     assert "centre" in ctl("status --context hq")
     ctl("context use hq")
     assert "centre" in ctl("status")
     assert f"*  hq     {server.url}" in ctl("context list")
-    ctl("status --context local", 69)
-    ctl(f"status --context hq --url {server.url}", 64)
-    ctl("context use elsewhere", 4)
-    ctl("context add x --url hq", 64)
-    ctl("status", 69, MESH_DATA="nowhere")
+    ctl("status --context local", os.EX_UNAVAILABLE)
+    ctl(f"status --context hq --url {server.url}", ExitCode.USAGE)
+    ctl("context use elsewhere", ExitCode.NOT_FOUND)
+    ctl("context add x --url hq", ExitCode.USAGE)
+    ctl("status", os.EX_UNAVAILABLE, MESH_DATA="nowhere")
     ctl("context remove hq")
-    ctl("status", 69)
+    ctl("status", os.EX_UNAVAILABLE)
 
 
 def test_a_negative_amount_is_not_taken_for_a_flag(server):
@@ -76,12 +78,12 @@ def load(node, name, content, *flags, namespace="menu", key="id"):
 
 def test_a_repeated_import_takes_effect_and_an_export_restores_values(centre):
     for price in (300, 200, 300):
-        assert load(centre, f"{price}.csv", b"key,price\ntea,%d\n" % price, key="key").returncode == 0
+        assert load(centre, f"{price}.csv", b"key,price\ntea,%d\n" % price, key="key").returncode == ExitCode.SUCCESS
         assert centre.get("menu/tea").body == b'{"key":"tea","price":"%d"}' % price
     centre.ctl("put", "menu", "soup", 'hot "and" good')
     export = centre.ctl("export", "menu").stdout
     centre.ctl("put", "menu", "soup", "gone")
-    assert load(centre, "menu.ndjson", export.encode(), key="key").returncode == 0
+    assert load(centre, "menu.ndjson", export.encode(), key="key").returncode == ExitCode.SUCCESS
     assert centre.ctl("get", "menu", "soup").stdout == 'hot "and" good'
     assert centre.ctl("get", "menu", "tea").stdout == '{"key":"tea","price":"300"}'
 
@@ -100,7 +102,7 @@ def test_import_follows_its_format_flags_and_names_bad_rows(server):
     assert server.get("menu/2").json() == {"id": "2", "what": "plain"}
     latin = "id,what\n3,café\n".encode("latin1")
     assert "b.csv:2: not valid UTF-8" in refusal(load(server, "b.csv", latin, "--encoding=utf8"))
-    assert load(server, "b.csv", latin, "--encoding=latin1").returncode == 0
+    assert load(server, "b.csv", latin, "--encoding=latin1").returncode == ExitCode.SUCCESS
     assert server.get("menu/3").json() == {"id": "3", "what": "café"}
     assert "rows that repeat an earlier key: 1 " in load(server, "c.csv", b"id,n\n4,1\n5,2\n4,3\n", "--batch=1").stderr
     assert server.get("menu/4").json() == {"id": "4", "n": "3"}
@@ -126,12 +128,12 @@ def test_records_replicate_both_ways_and_a_signed_export_can_be_verified(sandbox
     assert "may not write" in refusal(till.attempt("put", "prices", "k/9", "mine"))
     table = b'id,what\n1,"coffee, black"\n2,"a ""tea"""\n'
     assert load(till, "o.csv", table, namespace="orders").stdout == "2 records\n"
-    assert load(till, "o.csv", table, namespace="orders").returncode == 0
+    assert load(till, "o.csv", table, namespace="orders").returncode == ExitCode.SUCCESS
     centre.wait_for_output("get orders 2 --site s1", r'{"id":"2","what":"a \"tea\""}')
     assert centre.ctl("digest", "orders@site/s1").stdout == till.ctl("digest", "orders@site/s1").stdout
     export = centre.ctl("export", "prices", "--signed").stdout
     verified = verify(export)
-    assert verified.returncode == 0 and "verified: " in verified.stdout
+    assert verified.returncode == ExitCode.SUCCESS and "verified: " in verified.stdout
     before, after = export.rsplit(b"v4".hex(), 1)
     refusal(verify(before + b"v5".hex() + after))
 
@@ -144,18 +146,18 @@ def test_a_schema_is_set_tried_enforced_and_removed(sandbox, centre):
     loose = '{"type":"object","required":["cents"],"properties":{"cents":{"type":"integer"}}}'
     strict = '{"required":["cents","of"]}'
     sale = ("menu/c", {"cents": 1}, {"Idempotency-Key": "sale-1"})
-    assert schema(loose).returncode == 0
+    assert schema(loose).returncode == ExitCode.SUCCESS
     assert "cents" in centre.ctl("namespace", "schema", "menu").stdout
     assert centre.put("menu/a", {"cents": 450, "new": True}).status == 201
     refused = centre.put("menu/a", {"cents": "450"})
     assert refused.status == 422 and b"cents is string, not integer" in refused.body
     assert centre.put("menu/a", "450").status == 422
     assert centre.put(*sale).status == 201
-    assert "2 of 2 records" in refusal(schema(strict, "--try"), 2)
-    assert schema(strict).returncode == 0
+    assert "2 of 2 records" in refusal(schema(strict, "--try"), ExitCode.DEGRADED)
+    assert schema(strict).returncode == ExitCode.SUCCESS
     # A retry gets the first response, although the value no longer fits.
     assert centre.put(*sale).status == 201
-    assert schema(loose).returncode == 0
+    assert schema(loose).returncode == ExitCode.SUCCESS
     batch = centre.post("/v1/batch", {"namespace": "menu", "writes": [{"op": "put", "key": "b", "value": {}}]})
     assert batch.status == 422 and b"'b': cents is missing" in batch.body
     refusal(schema('{"oneOf":[]}'))

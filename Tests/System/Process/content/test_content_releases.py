@@ -7,7 +7,7 @@ import shutil
 import time
 
 import pytest
-from harness import Server, eventually, old_programs
+from harness import ExitCode, Server, eventually, old_programs
 
 from ..tooling.node import refusal
 
@@ -112,11 +112,11 @@ def test_release_numbers_rise_through_rollbacks_and_a_key_rotation(sandbox, mesh
 def test_verify_finds_a_corrupt_file_and_a_peer_repairs_it(centre):
     shop = add_shop(centre)
     corrupt(shop, "img/a b.txt", 1000)
-    refusal(shop.attempt("content", "verify", "web"), 2)
+    refusal(shop.attempt("content", "verify", "web"), ExitCode.DEGRADED)
     for _ in range(20):
         response = shop.get(DIGITS_PATH)
         assert response.status == 503 or response.body == DIGITS
-    eventually(lambda: shop.attempt("content", "verify", "web").returncode == 0, "the repair")
+    eventually(lambda: shop.attempt("content", "verify", "web").returncode == ExitCode.SUCCESS, "the repair")
     assert shop.get(DIGITS_PATH).body == DIGITS
 
 
@@ -223,7 +223,7 @@ def test_a_release_that_failed_its_probe_is_not_retried_after_a_restart(sandbox,
     publish_page(centre, b"good", at=[shop])
     eventually(probed.read_text, "the first probe")
     # Only a release whose probe has passed becomes the fallback.
-    eventually(lambda: shop.attempt("content", "status").returncode == 0, "the probe to pass")
+    eventually(lambda: shop.attempt("content", "status").returncode == ExitCode.SUCCESS, "the probe to pass")
     publish_page(centre, b"bad")
     eventually(lambda: shop.events("content_probe_failed") == 1, "the failed probe")
     shop.wait_for_body(HOME, b"good")

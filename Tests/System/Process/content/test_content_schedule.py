@@ -8,7 +8,7 @@ import re
 import subprocess
 import unittest
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 ZONE_HOURS = 12
 
@@ -77,7 +77,7 @@ class ContentSchedule(unittest.TestCase):
         self.schedule()
         eventually(lambda: table(self.status().stdout)[0]["STATE"] == "ready", "the download")
         status = self.status()
-        self.assertEqual(status.returncode, 0, status.stdout)
+        self.assertEqual(status.returncode, ExitCode.SUCCESS, status.stdout)
         self.assertEqual(table(status.stdout)[0]["WAITING-FOR"], self.soon)
         scheduled = self.releases()["1.4"]
         self.assertEqual((scheduled["STATE"], scheduled["ACTIVATES"]), ("scheduled", self.soon))
@@ -87,7 +87,7 @@ class ContentSchedule(unittest.TestCase):
         self.page.write_text("corrected")
         for command in (["publish", "web", "web", "--keys=keys"], ["rollback", "web"]):
             refused = self.at_terminal(*command)
-            self.assertEqual(refused.returncode, 1, refused.stdout)
+            self.assertEqual(refused.returncode, ExitCode.ERROR, refused.stdout)
             for word in ("1.4", self.soon, "--keep-scheduled", "--cancel-scheduled"):
                 self.assertIn(word, refused.stderr)
         self.assertEqual(set(self.releases()), {"1.2", "1.4"})
@@ -146,7 +146,7 @@ class ContentSchedule(unittest.TestCase):
         self.wait_for("staged", shop)
         status = self.status()
         centre = table(status.stdout)[0]
-        self.assertEqual((centre["TARGET"], centre["STATE"], status.returncode), ("1.4", "held", 2))
+        self.assertEqual((centre["TARGET"], centre["STATE"], status.returncode), ("1.4", "held", ExitCode.DEGRADED))
         self.assertEqual(centre["WAITING-FOR"], "stage 2")
         self.assertIn("stage 2 of 2 (all)", status.stdout)
         self.assertEqual(self.releases()["1.4"]["STAGE"], "1/2")
@@ -160,5 +160,5 @@ class ContentSchedule(unittest.TestCase):
             (["--keep-scheduled", "--cancel-scheduled"], "scheduled"),
         ):
             refused = self.publish("never", *flags, check=False)
-            self.assertEqual(refused.returncode, 64, flags)
+            self.assertEqual(refused.returncode, ExitCode.USAGE, flags)
             self.assertIn(word, refused.stderr)

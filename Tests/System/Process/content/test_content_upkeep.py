@@ -15,7 +15,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
 UNSHARE = [shutil.which("unshare"), "--mount", "--map-root-user"]
@@ -60,7 +60,7 @@ class Content(unittest.TestCase):
         """Publish files, and wait until the given servers serve them."""
         self.write(files)
         result = self.try_publish(*flags, channel=channel)
-        self.assertEqual(result.returncode, 0, result.stderr)
+        self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stderr)
         number = result.stdout.split()[1]
         for server in at:
             self.await_status(server, channel, active=number, phase="active")
@@ -121,7 +121,7 @@ class Publishing(Content):
             result = self.try_publish()
             done.set()
             writer.join()
-            self.assertEqual(result.returncode, 1, message)
+            self.assertEqual(result.returncode, ExitCode.ERROR, message)
             self.assertRegex(result.stderr, message)
         self.assertEqual(self.channel(self.centre)["releases"], [])
         self.assertEqual(self.try_publish().stdout, "web 1.2\n")
@@ -264,7 +264,7 @@ class OldReleases(Content):
         self.assertIn("removed web 1.6", self.centre.ctl("content", "prune", "web").stdout)
         self.assertEqual(self.stored(self.centre), ["1.8", "1.10"])
         self.assertEqual(len(list((self.centre.data / "content/web/trees").iterdir())), 2)
-        self.assertEqual(self.centre.ctl("content", "prune", "other", check=False).returncode, 4)
+        self.assertEqual(self.centre.ctl("content", "prune", "other", check=False).returncode, ExitCode.NOT_FOUND)
         self.assertEqual(self.centre.admin("POST", "/v1/content/prune/web?dry_run=yes").status, 400)
         self.assertIn(self.centre.http("POST", "/v1/content/prune/web").status, (401, 403))
         self.centre.ctl("content", "rollback", "web")

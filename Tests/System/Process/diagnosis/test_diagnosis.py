@@ -2,14 +2,15 @@
 """What `why`, `sites`, `ask`, `check`, metrics and logs tell an operator."""
 
 import json
+import os
 import signal
 import socket
 import sqlite3
 from contextlib import closing
 
-from harness import eventually, free_port, request
+from harness import ExitCode, eventually, free_port, request
 
-from ..tooling.node import Node, refusal
+from ..tooling.node import Node, Verdict, refusal
 
 
 def why(node, subject):
@@ -21,10 +22,10 @@ def test_why_explains_a_seed_that_does_not_link(mesh, server, closed_address):
     eventually(lambda: why(node, closed_address) == "unreachable", "the failed connection")
     eventually(lambda: why(node, server.address) == "wrong_mesh", "the failed handshake")
     closed = node.attempt("why", closed_address)
-    assert closed.returncode == 3 and "Connection refused" in closed.stdout
+    assert closed.returncode == ExitCode.BLOCKED and "Connection refused" in closed.stdout
     server.wait_for_output("discovery", "(wrong_mesh, ")
     dialled = server.attempt("discovery")
-    assert dialled.returncode == 2 and "! 127.0.0.1: " in dialled.stdout
+    assert dialled.returncode == ExitCode.DEGRADED and "! 127.0.0.1: " in dialled.stdout
     node.wait_for_output("peers", f"meshctl why {closed_address}")
 
 
@@ -35,14 +36,14 @@ def test_why_explains_servers_and_scopes(centre):
     assert why(centre, "hq/centre") == why(till, "menu") == "in_step"
     assert why(till, "orders@site/s2") == "no_grant"
     assert why(till, "nothing@all") == "policy_unknown"
-    assert "'nobody' is not a known server" in refusal(till.attempt("why", "nobody"), 4)
+    assert "'nobody' is not a known server" in refusal(till.attempt("why", "nobody"), ExitCode.NOT_FOUND)
     assert "run: meshctl sites s1" in till.attempt("why", "s1").stderr
     assert "is not a scope" in till.attempt("why", "a@b@c").stderr
     till.kill()
     centre.wait_for_states("till", "away")
     assert centre.put("menu/late").status == 201
     away = centre.attempt("why", "till")
-    assert away.returncode == 3 and away.stdout.startswith("unreachable: ")
+    assert away.returncode == ExitCode.BLOCKED and away.stdout.startswith("unreachable: ")
     assert why(centre, "menu@all") == "unreachable"
     rows = centre.attempt("peers", "--no-headers").stdout.splitlines()
     (behind,) = (row.split()[6] for row in rows if row.startswith("till"))
@@ -65,7 +66,7 @@ def test_corrupt_records_are_reported_until_no_peer_can_supply_them(centre):
 
 def test_discovery_reports_that_multicast_is_off(centre):
     view = centre.attempt("discovery")
-    assert view.returncode == 2 and "! multicast is turned off" in view.stdout
+    assert view.returncode == ExitCode.DEGRADED and "! multicast is turned off" in view.stdout
 
 
 def test_an_offline_site_stays_reported_after_a_restart_of_the_centre(sandbox, centre):
@@ -93,10 +94,10 @@ def test_an_offline_site_stays_reported_after_a_restart_of_the_centre(sandbox, c
     centre.start()
     eventually(is_offline_and_behind, "the site's backlog")
     sites = centre.attempt("sites")
-    assert sites.returncode == 2 and sites.stdout.endswith("\n1 site is healthy\n")
-    refusal(centre.attempt("sites", "s9"), 4)
+    assert sites.returncode == ExitCode.DEGRADED and sites.stdout.endswith("\n1 site is healthy\n")
+    refusal(centre.attempt("sites", "s9"), ExitCode.NOT_FOUND)
     till.start()
-    eventually(lambda: centre.attempt("sites").returncode == 0, "the site to recover")
+    eventually(lambda: centre.attempt("sites").returncode == ExitCode.SUCCESS, "the site to recover")
 
 
 def test_only_the_centre_can_ask_another_server(centre):
@@ -105,7 +106,7 @@ def test_only_the_centre_can_ask_another_server(centre):
     eventually(lambda: why(till, "centre") == "in_step", "synchronisation")
     assert "till (edge) at s1" in centre.attempt("ask", "s1/till", "status").stdout
     assert "in_step" in centre.attempt("ask", "till", "why").stdout
-    refusal(centre.attempt("ask", "till", "why", "nothing"), 4)
+    refusal(centre.attempt("ask", "till", "why", "nothing"), ExitCode.NOT_FOUND)
     assert "lines" in centre.ctl("ask", "till", "logs", "-o", "json").stdout
     assert "only a central server" in refusal(till.attempt("ask", "centre", "status"))
     till.kill()
@@ -114,11 +115,13 @@ def test_only_the_centre_can_ask_another_server(centre):
 
 def test_check_takes_its_url_from_the_environment_and_times_out(sandbox, centre):
     assert "linked=0" in sandbox.run("meshctl", "check", env={"MESH_URL": centre.url}).stdout
-    assert "$MESH_URL" in refusal(sandbox.run("meshctl", "check", env={"MESH_URL": "no URL"}, check=False), 64)
+    assert "$MESH_URL" in refusal(
+        sandbox.run("meshctl", "check", env={"MESH_URL": "no URL"}, check=False), ExitCode.USAGE
+    )
     centre.process.send_signal(signal.SIGSTOP)
     hung = sandbox.run("meshctl", "check", "--timeout=1", "--data", centre.data, check=False, timeout=20)
-    assert hung.returncode == 2 and hung.stdout.startswith("CRITICAL - ")
-    assert "try a longer --timeout" in refusal(centre.attempt("ask", "till", "--timeout=1"), 69)
+    assert hung.returncode == Verdict.CRITICAL and hung.stdout.startswith("CRITICAL - ")
+    assert "try a longer --timeout" in refusal(centre.attempt("ask", "till", "--timeout=1"), os.EX_UNAVAILABLE)
 
 
 def test_metrics_cover_health_requests_and_sites(mesh):
@@ -157,7 +160,7 @@ def test_each_part_of_the_log_has_its_own_level(sandbox, centre):
     for line in centre.ctl("ask", "till", "logs").stdout.splitlines():
         assert json.loads(line)["level"] == "info" and 'Z"}' in line
     misspelt = sandbox.run("meshd", "--check", *centre.flags, "--log-parts=link=info", check=False)
-    assert "log.parts: 'link=info'" in refusal(misspelt, 64)
+    assert "log.parts: 'link=info'" in refusal(misspelt, ExitCode.USAGE)
 
 
 def test_a_close_in_the_middle_of_the_handshake_is_not_blamed_on_the_mesh(mesh):

@@ -12,7 +12,7 @@ import subprocess
 
 import pytest
 from faults.disk import frozen
-from harness import TOP, Mesh, Sandbox, Server, eventually, old_programs
+from harness import TOP, ExitCode, Mesh, Sandbox, Server, eventually, old_programs
 from partitions.checker import slot
 from partitions.fleet import Fleet
 
@@ -150,7 +150,7 @@ def test_the_centre_pairs_a_phone_at_the_server_that_it_can_reach(fleet):
     assert b.post("/v1/pair", {"code": code}).status == 401
     centre.wait_for_output("session list --site=york", "boss-")
     assert "not a read grant" in refusal(centre.attempt("session", "pair", "--site=york", "--allow=menu:w"))
-    assert "no site 'yrok'" in refusal(centre.attempt("session", "pair", "--site=yrok"), 4)
+    assert "no site 'yrok'" in refusal(centre.attempt("session", "pair", "--site=yrok"), ExitCode.NOT_FOUND)
     assert "only a central server" in refusal(a.attempt("session", "pair", "--site=hq"))
     assert centre.post("/v1/pairings?site=york", {}, centre.token("actor", "_operator:w")).status == 403
 
@@ -197,7 +197,7 @@ def test_a_bundle_and_the_stored_log_hold_no_secret_key_or_value(sandbox, mesh, 
         secrets += [key, key.hex().encode(), base64.b64encode(key)]
     for contents in (bundle.encode(), (shop.data / "log.ring").read_bytes()):
         assert [secret for secret in secrets if secret in contents] == []
-    refusal(centre.attempt("support-bundle", "--site=yrok"), 4)
+    refusal(centre.attempt("support-bundle", "--site=yrok"), ExitCode.NOT_FOUND)
 
 
 @pytest.mark.release
@@ -208,7 +208,7 @@ def test_an_encrypted_server_restarts_through_another_shard_and_stays_unlocked(s
     owner, other = (shards.centres[name] for name in (("p2", "p1") if slot("york") >> 15 else ("p1", "p2")))
     shop = shards.mesh.join("a", "york", sealed=True)
     shop.start(f"--mesh-seeds={owner.address}")
-    eventually(lambda: other.ctl("ask", "york/a", check=False).returncode == 0, "a healthy shop")
+    eventually(lambda: other.ctl("ask", "york/a", check=False).returncode == ExitCode.SUCCESS, "a healthy shop")
     other.ctl("restart", "york/a")
     shop.wait_for_log("meshd: ready", 2)
     eventually(lambda: "reason=restart" in other.ctl("ask", "york/a", "logs", "--since=1h", check=False).stdout, "log")
@@ -232,5 +232,5 @@ def test_an_old_server_is_named_as_too_old(sandbox, centre):
         through_old = centre.attempt(*command.split(), f"--data={old.data}")
         assert re.search("hq/old runs version .* too old", refusal(through_old))
     bundle = centre.attempt("support-bundle", "--site=york")
-    assert "too old" in refusal(bundle, 2)
+    assert "too old" in refusal(bundle, ExitCode.DEGRADED)
     assert json.loads(bundle.stdout)["servers"][1].keys() == {"name", "status", "discovery", "error"}

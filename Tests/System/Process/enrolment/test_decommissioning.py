@@ -6,7 +6,7 @@ import shutil
 import subprocess
 
 import pytest
-from harness import eventually
+from harness import ExitCode, eventually
 
 from ..tooling.node import problem, refusal
 
@@ -50,14 +50,14 @@ def test_a_replacement_has_the_name_and_data_until_it_is_revoked(centre, one):
     centre.wait_for_output("peers", "was replaced but is still running")
     assert centre.states("one") == ["alive", "left"]
     identity = json.loads(new.attempt("status", "-o", "json").stdout)["id"]
-    assert revoke(centre, identity, "--confirm=one", "--erase").returncode == 0
+    assert revoke(centre, identity, "--confirm=one", "--erase").returncode == ExitCode.SUCCESS
     centre.wait_for_states("one", "alive", "revoked")
     eventually(lambda: "was replaced" not in one.attempt("peers").stdout, "the old server to have its name again")
 
 
 def test_an_unknown_server_cannot_be_replaced(centre):
     assert "no server 'nobody' is known here" in refusal(
-        centre.attempt("replace", "nobody", "--keys=keys", "--out=t"), 4
+        centre.attempt("replace", "nobody", "--keys=keys", "--out=t"), ExitCode.NOT_FOUND
     )
 
 
@@ -66,7 +66,7 @@ def test_a_server_that_left_stays_gone_after_restarts(sandbox, centre):
     centre.wait_for_states("till", "alive")
     assert "centre holds all records" in till.ctl("leave").stderr
     centre.wait_for_states("till", "left")
-    assert till.process.wait(60) == 0
+    assert till.process.wait(60) == ExitCode.SUCCESS
     assert "this server has left the mesh" in sandbox.run("meshd", *till.flags, check=False).stderr
     centre.kill()
     centre.start()
@@ -93,10 +93,10 @@ def test_a_revoked_server_is_told_why_and_only_its_earlier_writes_remain(centre,
     preview = revoke(centre, "s1/one", "--dry-run").stdout
     assert "menu@all" in preview and "1 of 1" in preview
     assert centre.states("one") != ["revoked"]
-    assert revoke(centre, "one", "--reason=stolen in May", "--confirm=one").returncode == 0
+    assert revoke(centre, "one", "--reason=stolen in May", "--confirm=one").returncode == ExitCode.SUCCESS
     two.wait_for_states("one", "revoked")
     why = two.attempt("why", "one")
-    assert why.returncode == 3 and "was revoked and can no longer write or link: stolen" in why.stdout
+    assert why.returncode == ExitCode.BLOCKED and "was revoked and can no longer write or link: stolen" in why.stdout
     one.start()
     assert one.put("menu/late").status in (201, 403)
     eventually(lambda: one.attempt("why", "one").stdout.startswith("revoked:"), "the server to learn it")
@@ -118,13 +118,13 @@ def test_revoking_the_connected_or_last_server_warns_and_needs_its_name(centre, 
     itself = revoke(centre, "centre", typed="no\n")
     assert "nothing was done" in refusal(itself)
     assert "is the connected server" in itself.stdout and "the last server of hq" in itself.stdout
-    assert revoke(centre, "one", "--confirm=one").returncode == 0
+    assert revoke(centre, "one", "--confirm=one").returncode == ExitCode.SUCCESS
     two.wait_for_states("one", "revoked")
     last = revoke(centre, "two", typed="\n")
-    assert last.returncode == 1 and "the last server of s1" in last.stdout
+    assert last.returncode == ExitCode.ERROR and "the last server of s1" in last.stdout
     refusal(revoke(centre, "two", "--confirm=tow"))
     assert centre.states("two") != ["revoked"]
-    assert revoke(centre, "two", typed="two\n").returncode == 0
+    assert revoke(centre, "two", typed="two\n").returncode == ExitCode.SUCCESS
     centre.wait_for_states("two", "revoked")
 
 
@@ -144,7 +144,7 @@ def test_a_file_carries_a_revocation_to_an_offline_site(sandbox, centre, one, tw
     two.wait_for_states("one", "alive")
     two.kill()
     one.kill()
-    assert revoke(centre, "one", "--confirm=one").returncode == 0
+    assert revoke(centre, "one", "--confirm=one").returncode == ExitCode.SUCCESS
     centre.ctl("trust", "export", file)
     centre.kill()
     two.start()
@@ -164,7 +164,7 @@ def test_a_site_can_be_closed_only_when_its_servers_are_gone(centre):
 
     till = centre.add("till", "s1")
     centre.wait_for_healthy_sites(2)
-    refusal(close("s9", "s9"), 4)
+    refusal(close("s9", "s9"), ExitCode.NOT_FOUND)
     assert "s1/till is still reachable" in refusal(close("s1", "s1"))
     till.kill()
     centre.wait_for_output("sites", "dark")
@@ -178,7 +178,7 @@ def test_a_site_can_be_closed_only_when_its_servers_are_gone(centre):
     centre.wait_for_output("sites", "dark")
     assert "nothing was done" in refusal(close("s1", "s2"))
     closed = close("s1", "s1")
-    assert closed.returncode == 0 and "s1 is closed" in closed.stderr
+    assert closed.returncode == ExitCode.SUCCESS and "s1 is closed" in closed.stderr
     assert centre.ctl("sites").stdout == "1 site is healthy\n"
     assert "a site cannot be renamed" in refusal(centre.attempt("site", "rename", "s1", "s2"))
 

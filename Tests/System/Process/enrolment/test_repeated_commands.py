@@ -5,7 +5,7 @@ import fcntl
 import os
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import eventually
+from harness import ExitCode, eventually
 
 from ..tooling.node import refusal
 
@@ -43,7 +43,7 @@ def test_only_a_command_that_signs_waits_for_the_key_directory(sandbox, mesh, ce
         assert command.poll() is None
     finally:
         os.close(directory)
-    assert command.wait(60) == 0
+    assert command.wait(60) == ExitCode.SUCCESS
 
 
 def test_a_batch_skips_the_tickets_that_were_handed_out(sandbox, mesh):

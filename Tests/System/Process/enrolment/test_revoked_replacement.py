@@ -5,7 +5,7 @@ import re
 import signal
 import unittest
 
-from harness import Mesh, Sandbox, Server, eventually
+from harness import ExitCode, Mesh, Sandbox, Server, eventually
 
 
 class RevokedReplacement(unittest.TestCase):
@@ -39,14 +39,14 @@ class RevokedReplacement(unittest.TestCase):
 
     def test_a_split_names_the_predecessor_to_revoke(self):
         refusal = self.split()
-        self.assertEqual(refusal.returncode, 3, refusal.stderr)
+        self.assertEqual(refusal.returncode, ExitCode.BLOCKED, refusal.stderr)
         self.revoke(re.search(r"(?m)# a\n    meshctl revoke (\w+)$", refusal.stderr)[1], count=2)
-        self.assertEqual(self.split().returncode, 0)
+        self.assertEqual(self.split().returncode, ExitCode.SUCCESS)
 
     def test_a_read_token_gets_a_warning_with_the_remedy(self):
         self.centre.ctl("token", "create", "--name=viewer", "--allow=_mesh:r", "--out=token")
         result = self.split(f"--url=http://127.0.0.1:{self.centre.http_port}", "--token-file=token")
-        self.assertEqual(result.returncode, 0, result.stderr)
+        self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stderr)
         self.assertRegex(result.stderr, "cannot check for replaced hosts.*revoke the hosts")
 
     def test_after_a_restart_the_predecessor_is_away_and_can_be_revoked_by_name(self):
@@ -55,4 +55,4 @@ class RevokedReplacement(unittest.TestCase):
         eventually(lambda: "away" in self.states(), "the predecessor")
         self.assertIn("revoke only those that are gone for good", self.split().stderr)
         self.revoke("hq/a", count=2)
-        self.assertEqual(self.split().returncode, 0)
+        self.assertEqual(self.split().returncode, ExitCode.SUCCESS)

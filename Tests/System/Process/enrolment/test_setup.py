@@ -4,7 +4,7 @@
 import unittest
 
 import pytest
-from harness import Mesh, Sandbox, Server, eventually
+from harness import ExitCode, Mesh, Sandbox, Server, eventually
 
 
 class Setup(unittest.TestCase):
@@ -50,7 +50,7 @@ class Setup(unittest.TestCase):
         shop = Mesh(self.sandbox).join("shop", "s1", sealed=True)
         shop.start(wait=False)
         shop.wait_for_log("meshd: locked")
-        self.assertEqual(shop.stop(), 0)
+        self.assertEqual(shop.stop(), ExitCode.SUCCESS)
 
     def test_keys_are_found_in_order(self):
         def ticket(*flags, **options):

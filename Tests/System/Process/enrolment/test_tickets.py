@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Issuing and using tickets, which needs no server."""
 
+from harness import ExitCode
+
 from ..tooling.node import refusal
 
 CREATE = "ticket create --keys keys --site s --node n --out t"
@@ -28,7 +30,7 @@ def test_a_table_gives_each_ticket_once_and_none_if_a_row_is_bad(sandbox, mesh):
     table = "site,node,central,groups,seeds\nhq,c,yes,,\ns1,a,,big new,hq:7374 hq2:7374\n"
     assert "tickets written to out: 2" in batch(table).stderr
     assert "tickets written to out: 1" in batch(table + "s1,b,,,\n").stderr
-    assert batch(table).returncode == 0
+    assert batch(table).returncode == ExitCode.SUCCESS
     assert (sandbox.path / "out/s1/a.ticket").stat().st_mode & 0o777 == 0o600
     assert "a joined 'test' at s1" in sandbox.run("meshctl", "join", "out/s1/a.ticket", "--data=a").stdout
 
@@ -42,7 +44,7 @@ def test_a_malformed_ticket_is_explained(sandbox):
 
 def test_relative_paths_of_one_letter_work_and_joining_removes_the_ticket(sandbox):
     for command in ("mesh create k --name m --no-passphrase", CREATE.replace(" keys", " k"), "join t --data d"):
-        assert ctl(sandbox, command).returncode == 0
+        assert ctl(sandbox, command).returncode == ExitCode.SUCCESS
     assert not (sandbox.path / "t").exists()
 
 
@@ -52,11 +54,11 @@ def test_an_enrolment_key_that_others_can_read_is_refused(sandbox, mesh):
 
 
 def test_a_ticket_is_newer_than_one_from_a_fast_clock(sandbox, mesh):
-    assert ctl(sandbox, CREATE).returncode == 0
+    assert ctl(sandbox, CREATE).returncode == ExitCode.SUCCESS
     last = mesh.keys / "last-ticket"
     last.write_text("4102444800000\n")
     later = ctl(sandbox, CREATE)
-    assert later.returncode == 0 and "has a timestamp in the future" in later.stderr
+    assert later.returncode == ExitCode.SUCCESS and "has a timestamp in the future" in later.stderr
     assert last.read_text() == "4102444800001\n"
     last.write_text("tomorrow")
     assert "last-ticket" in refusal(ctl(sandbox, CREATE))

@@ -5,7 +5,7 @@ import json
 import shutil
 import unittest
 
-from harness import Mesh, Sandbox, eventually, find_bytes
+from harness import ExitCode, Mesh, Sandbox, eventually, find_bytes
 
 
 class UnknownServers(unittest.TestCase):
@@ -37,11 +37,11 @@ class UnknownServers(unittest.TestCase):
         return result.returncode, states, view.get("tickets_checked")
 
     def test_a_server_that_joined_after_the_backup_counts_until_it_has_erased(self):
-        self.assertEqual(self.report(), (2, ["unseen"], True))
+        self.assertEqual(self.report(), (ExitCode.DEGRADED, ["unseen"], True))
         listed = self.centre.ctl("erasures", check=False)
-        self.assertEqual((listed.returncode, listed.stdout.split()[-1]), (2, "1/2"))
-        self.assertEqual(self.report("--known-only"), (0, [], False))
-        self.assertEqual(self.report("--keys=missing"), (2, [], False))
+        self.assertEqual((listed.returncode, listed.stdout.split()[-1]), (ExitCode.DEGRADED, "1/2"))
+        self.assertEqual(self.report("--known-only"), (ExitCode.SUCCESS, [], False))
+        self.assertEqual(self.report("--keys=missing"), (ExitCode.DEGRADED, [], False))
         hidden = self.mesh.keys.rename(self.mesh.keys.with_name("hidden"))
         self.assertIn("cannot tell whether the centre knows every server", self.centre.ctl("erasures").stderr)
         hidden.rename(self.mesh.keys)
@@ -53,9 +53,9 @@ class UnknownServers(unittest.TestCase):
 
         # Older releases did not write this file.
         (self.mesh.keys / "ticket-bodies").unlink()
-        self.assertEqual(self.report(), (2, ["unseen"], True))
+        self.assertEqual(self.report(), (ExitCode.DEGRADED, ["unseen"], True))
         self.shop.start("--mesh-seeds", self.centre.address)
-        self.assertEqual(self.report("--wait=60"), (0, ["done"], True))
+        self.assertEqual(self.report("--wait=60"), (ExitCode.SUCCESS, ["done"], True))
         self.assertFalse(find_bytes(self.shop.data, ["alice@"]))
 
     def test_it_can_be_replaced_and_revoked(self):
@@ -63,9 +63,9 @@ class UnknownServers(unittest.TestCase):
         old, _ = self.centre.ctl("ticket", "list", "--unused", "--output=name").stdout.split()
         self.assertIn(f"one of its tickets: {old}", self.centre.ctl("revoke", "a", "--confirm=a", check=False).stderr)
         self.centre.ctl("revoke", old, "--dry-run")
-        self.assertEqual(self.report(), (2, ["unseen", "unseen"], True))
+        self.assertEqual(self.report(), (ExitCode.DEGRADED, ["unseen", "unseen"], True))
         revoked = self.centre.ctl("revoke", old, "--confirm=a", "--since=2020-01-01T00:00:00Z", check=False)
-        self.assertEqual(revoked.returncode, 2, revoked.stderr)
-        self.assertEqual(self.report(), (2, ["former", "unseen"], True))
+        self.assertEqual(revoked.returncode, ExitCode.DEGRADED, revoked.stderr)
+        self.assertEqual(self.report(), (ExitCode.DEGRADED, ["former", "unseen"], True))
         self.shop.start("--mesh-seeds", self.centre.address)
         eventually(lambda: self.shop.http("PUT", "/v1/records/customers/2", "bob").status >= 400, "the revocation")

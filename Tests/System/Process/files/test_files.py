@@ -13,7 +13,7 @@ import unittest
 from contextlib import closing
 
 import pytest
-from harness import Mesh, Sandbox, eventually, find_bytes, old_programs
+from harness import ExitCode, Mesh, Sandbox, eventually, find_bytes, old_programs
 
 CHUNK = 65536
 SLOW_CHUNKS = 100  # Storing these takes long enough to be interrupted.
@@ -199,7 +199,9 @@ class OneServer(FileTest):
         server.ctl("delete", "restored", "a")
         self.put(server, "b", b"changed", status=200)
         self.wait_for_chunks(server, 0)
-        self.assertEqual(server.ctl("file", "get", "restored", "a", "out.pdf", check=False).returncode, 4)
+        self.assertEqual(
+            server.ctl("file", "get", "restored", "a", "out.pdf", check=False).returncode, ExitCode.NOT_FOUND
+        )
         self.assertFalse((self.sandbox.path / "out.pdf").exists())
         for outcome in ("with 2 writes", "nothing to restore"):
             self.assertIn(outcome, server.ctl("restore", "backup.tar", "--namespace=restored", "--yes").stdout)

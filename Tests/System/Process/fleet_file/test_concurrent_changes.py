@@ -8,7 +8,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Mesh, Sandbox, Server, eventually, old_programs
+from harness import ExitCode, Mesh, Sandbox, Server, eventually, old_programs
 from nacl.signing import SigningKey
 
 from ..changes.test_feed import put_all
@@ -89,7 +89,7 @@ class Changes(Operators):
         )
         for server in (self.one, self.two):
             eventually(lambda s=server: "namespace orders" in issues(s).get("change_conflict", ""), "the conflict")
-        self.assertNotEqual(self.one.ctl("check", check=False).returncode, 0)
+        self.assertNotEqual(self.one.ctl("check", check=False).returncode, ExitCode.SUCCESS)
         self.assertIn("conflicting policies", policy(self.one, "orders")["obstacle"])
         put_all(self.one, "orders", ["kept"])
         for key in ("first", "second"):
@@ -130,7 +130,7 @@ class Rotations(Operators):
             self.assertEqual(loser.stderr.read(11), "type 'test'")
             self.one.ctl("keys", "rotate", "revoke", "--confirm=test")
             self.assertIn("another rotation came first", loser.communicate("test\n", timeout=120)[1])
-        self.assertEqual(loser.returncode, 1)
+        self.assertEqual(loser.returncode, ExitCode.ERROR)
         self.one.ctl("keys", "rotate", "enrol", "--keys=copy", "--confirm=test")
         self.assertEqual(root(self.one)["version"], 3)
 

@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 import pytest
-from harness import Mesh, Sandbox, Server, eventually, find_bytes, old_programs
+from harness import ExitCode, Mesh, Sandbox, Server, eventually, find_bytes, old_programs
 from harness.sandbox import free_port
 
 
@@ -127,7 +127,7 @@ class Groups(Fleet):
         other.stop()
         other.start()
         self.assert_hidden(other)
-        self.assertEqual(shop.ctl("status").returncode, 0)
+        self.assertEqual(shop.ctl("status").returncode, ExitCode.SUCCESS)
 
         self.centre.ctl("group", "add", "north", "s1")
         self.receives(shop, "offers/after-removal")
@@ -164,7 +164,7 @@ class Groups(Fleet):
         self.centre.ctl("group", "remove", "north", "s1")
         self.put(self.centre, "offers/after-removal")
         self.groups_become({"s1": (False, "pending")})
-        self.assertEqual(self.centre.ctl("group", "list", check=False).returncode, 2)
+        self.assertEqual(self.centre.ctl("group", "list", check=False).returncode, ExitCode.DEGRADED)
 
         # The till cannot reach the centre, and learns of the removal through its gateway.
         (till.data / "seeds").write_text("")
@@ -214,7 +214,7 @@ class Groups(Fleet):
             (("seeds", "set", *(f"127.0.0.1:{port}" for port in range(1, 18))), "at most 16"),
         ]:
             result = self.centre.ctl(*arguments, check=False)
-            self.assertNotEqual(result.returncode, 0)
+            self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
             self.assertIn(message, result.stderr)
         self.centre.ctl("mesh", "create", "foreign", "--name=test")
         refusal = self.centre.ctl("group", "add", "north", "s1", "--keys=foreign", check=False)
@@ -276,7 +276,7 @@ class Seeds(Fleet):
 
         self.centre.ctl("seeds", "set", typo)
         self.seeds_become({"a": "unreached"})
-        self.assertEqual(self.centre.ctl("seeds", "show", check=False).returncode, 2)
+        self.assertEqual(self.centre.ctl("seeds", "show", check=False).returncode, ExitCode.DEGRADED)
         shop.stop()
         shop.start(f"--mesh-seeds={local}")
         self.replicates(shop)
@@ -294,7 +294,7 @@ class Seeds(Fleet):
         shop.start()
         self.replicates(shop)
         self.assertEqual(self.seeds(shop), {new})
-        self.assertEqual(self.centre.ctl("status").returncode, 0)
+        self.assertEqual(self.centre.ctl("status").returncode, ExitCode.SUCCESS)
 
         shop.stop()
         self.assertIn(f"{new}, {old}", self.centre.ctl("replace", "s1/a", "--out=new.ticket").stdout)

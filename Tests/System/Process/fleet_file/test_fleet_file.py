@@ -14,7 +14,7 @@ from contextlib import ExitStack
 
 import pytest
 import yaml
-from harness import TOP, Mesh, Sandbox, Server, eventually
+from harness import TOP, ExitCode, Mesh, Sandbox, Server, eventually
 from jsonschema import Draft202012Validator
 from partitions.fleet import Fleet
 
@@ -33,7 +33,7 @@ def without_settings(centre):
     return example(centre).replace("settings: {content.open: true}\n", "")
 
 
-def fleet(centre, command, text, *flags, status=0):
+def fleet(centre, command, text, *flags, status=ExitCode.SUCCESS):
     (centre.sandbox.path / "fleet.yaml").write_text(text)
     result = centre.ctl("fleet", command, *flags, check=False)
     assert result.returncode == status, result.stdout + result.stderr
@@ -89,16 +89,16 @@ def test_a_mesh_is_made_from_nothing_and_a_second_apply_changes_nothing(sandbox,
 
     # Signing without the centre could now undo changes that only the centre knows.
     centre.stop()
-    fleet(centre, "apply", text, status=69)
+    fleet(centre, "apply", text, status=os.EX_UNAVAILABLE)
 
 
 def test_a_plan_warns_before_it_cuts_off_clients(centre):
     text = export(centre) + "tokens: {till: {sites: [hq], allow: ['*:r'], days: 365}}\n"
     fleet(centre, "apply", text)
     centre.ctl("token", "extend", "till", "--days=730")
-    assert "! the token hq/till expires sooner" in fleet(centre, "diff", text, status=2).stdout
+    assert "! the token hq/till expires sooner" in fleet(centre, "diff", text, status=ExitCode.DEGRADED).stdout
     for listen, warns in {"127.0.0.1:7373": True, "[::1]:7373": True, "none": True, "0.0.0.0:7373": False}.items():
-        plan = fleet(centre, "diff", f"{text}settings: {{http.listen: '{listen}'}}\n", status=2).stdout
+        plan = fleet(centre, "diff", f"{text}settings: {{http.listen: '{listen}'}}\n", status=ExitCode.DEGRADED).stdout
         assert ("cuts off the clients" in plan) == warns
 
 
@@ -131,7 +131,7 @@ def test_a_mesh_of_single_commands_is_exported_to_staging(sandbox, mesh, centre)
     with Sandbox() as elsewhere:
         Mesh(elsewhere, "staging")
         staging = Server(elsewhere, "centre")
-        assert "another mesh" in fleet(staging, "apply", text, f"--data={centre.data}", status=1).stderr
+        assert "another mesh" in fleet(staging, "apply", text, f"--data={centre.data}", status=ExitCode.ERROR).stderr
         fleet(staging, "apply", text)
         start_from_ticket(staging)
         fleet(staging, "apply", text)
@@ -168,7 +168,7 @@ def test_unused_tickets_are_reissued_for_corrected_seeds_and_a_retired_key(sandb
     centre = Server(sandbox, "centre")
     fleet(centre, "apply", one_shop(Server(sandbox, "typo").address, list("abc")))
     text = one_shop(centre.address, list("abc"))
-    assert "not confirmed" in fleet(centre, "apply", text, status=1).stderr
+    assert "not confirmed" in fleet(centre, "apply", text, status=ExitCode.ERROR).stderr
     assert fleet(centre, "apply", text, "--confirm=test").stdout.count(": new seeds") == 3
     start_from_ticket(centre)
     assert "ticket of" not in fleet(centre, "apply", text).stdout
@@ -195,17 +195,17 @@ def test_a_restored_centre_does_not_create_a_token_again_unasked(sandbox, centre
     centre.ctl("restore", "backup", f"--data={centre.data}")
     centre.start()
     before = files(sandbox)
-    assert "until york has reconnected" in fleet(centre, "apply", text, status=1).stdout
+    assert "until york has reconnected" in fleet(centre, "apply", text, status=ExitCode.ERROR).stdout
     assert files(sandbox) == before
     shop.start()
-    eventually(lambda: centre.ctl("fleet", "diff", check=False).returncode == 0, "the token to return")
+    eventually(lambda: centre.ctl("fleet", "diff", check=False).returncode == ExitCode.SUCCESS, "the token to return")
 
 
 def test_a_file_without_tokens_applies_at_a_centre_that_awaits_its_peer(sandbox, mesh):
     centre = mesh.join("centre")
     centre.start(f"--mesh-seeds={Server(sandbox, 'absent').address}")
     text = one_shop(centre.address)
-    assert "not yet received all tokens" in fleet(centre, "apply", text, *PRUNE, status=1).stderr
+    assert "not yet received all tokens" in fleet(centre, "apply", text, *PRUNE, status=ExitCode.ERROR).stderr
     assert "tokens were not compared" in fleet(centre, "apply", text).stderr
     assert (sandbox.path / "tickets/york/a.ticket").exists()
 
@@ -222,15 +222,15 @@ def test_only_prune_removes_and_risks_need_consent(sandbox, centre):
         ("required: [cents]", "required: [name]", "1 of 1 records would be rejected"),
         ("merge: log", "merge: fields", "fleet.yaml:13: the new audience or merge kind would strand 1 record"),
     ]:
-        result = fleet(centre, "apply", text.replace(old, new).replace("[a, b]", "[a, b, c]"), status=1)
+        result = fleet(centre, "apply", text.replace(old, new).replace("[a, b]", "[a, b, c]"), status=ExitCode.ERROR)
         assert message in result.stdout + result.stderr
     assert files(sandbox) == before
 
     less = re.sub(r"(?m)^ +(orders|schema|cheap):.*\n|, groups: \[north\]", "", text)
     less = less.replace('"cents:number"', "ean").replace("mesh.metered: true", "content.keep: 3")
     assert "skipped 6 removals" in fleet(centre, "apply", less).stderr
-    assert "not confirmed" in fleet(centre, "apply", less, "--prune", status=1).stderr
-    assert fleet(centre, "diff", less, status=2).stdout.splitlines() == [
+    assert "not confirmed" in fleet(centre, "apply", less, "--prune", status=ExitCode.ERROR).stderr
+    assert fleet(centre, "diff", less, status=ExitCode.DEGRADED).stdout.splitlines() == [
         "- statement cheap",
         "- schema menu",
         "- index menu: cents:number",
@@ -305,7 +305,7 @@ def test_the_reader_and_the_schema_refuse_the_same_mistakes(sandbox, mesh):
     ]:
         text = EXAMPLE.replace(old, new)
         line = EXAMPLE[: EXAMPLE.index(old)].count("\n") + 1
-        assert f"fleet.yaml:{line}: " in fleet(centre, "apply", text, status=1).stderr
+        assert f"fleet.yaml:{line}: " in fleet(centre, "apply", text, status=ExitCode.ERROR).stderr
         assert not SCHEMA.is_valid(yaml.safe_load(text)), new
     assert files(sandbox) == before
 
@@ -314,7 +314,7 @@ def test_the_schema_has_the_members_of_the_reader(sandbox, mesh):
     centre = Server(sandbox, "centre")
     for start in ("seeds:", "hours:", "central:", "retain:", "fields:", "days:", "settings: {mesh"):
         text = EXAMPLE.replace(start, ("typo: 1\n" if start == "seeds:" else "typo: 1, ") + start)
-        members = fleet(centre, "diff", text, status=1).stderr.strip().partition("unknown member; use ")[2]
+        members = fleet(centre, "diff", text, status=ExitCode.ERROR).stderr.strip().partition("unknown member; use ")[2]
         (error,) = SCHEMA.iter_errors(yaml.safe_load(text))
         assert set(members.split(", ")) == set((error.context or [error])[0].schema["properties"])
 
@@ -348,8 +348,8 @@ def test_any_shard_applies_the_whole_file(sandbox):
     document["sites"] |= yaml.safe_load(export(first))["sites"]
     text = yaml.safe_dump(document)
     assert fleet(first, "apply", text).stdout.count("+ token ") == 5
-    eventually(lambda: second.ctl("fleet", "diff", check=False).returncode == 0, "the other shard")
+    eventually(lambda: second.ctl("fleet", "diff", check=False).returncode == ExitCode.SUCCESS, "the other shard")
     assert export(second) == export(first)
 
     second.stop()
-    assert "a shard is unreachable" in fleet(first, "apply", text, *PRUNE, status=1).stderr
+    assert "a shard is unreachable" in fleet(first, "apply", text, *PRUNE, status=ExitCode.ERROR).stderr

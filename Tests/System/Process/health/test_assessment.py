@@ -7,8 +7,10 @@ import unittest
 from pathlib import Path
 
 import pytest
-from harness import Mesh, Sandbox, Server, eventually
+from harness import ExitCode, Mesh, Sandbox, Server, eventually
 from harness.namespaces import isolated
+
+from ..tooling.node import Verdict
 
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
 
@@ -48,7 +50,13 @@ class Case(unittest.TestCase):
     def assert_fleet_names(self, name, text):
         """All of the centre's commands agree on a fault of a server that responds."""
         site = name.split("/")[0]
-        for command, code in {"check --fleet": 1, "sites": 2, f"sites {site}": 2, "peers": 2, f"why {name}": 3}.items():
+        for command, code in {
+            "check --fleet": Verdict.WARNING,
+            "sites": ExitCode.DEGRADED,
+            f"sites {site}": ExitCode.DEGRADED,
+            "peers": ExitCode.DEGRADED,
+            f"why {name}": ExitCode.BLOCKED,
+        }.items():
             self.wait_for(self.centre, command, code, text)
         self.assertRegex(
             self.centre.admin("GET", "/metrics").body.decode(), rf'mesh_site_trouble{{site="{site}"}} [1-9]'
@@ -65,27 +73,27 @@ class Content(Case):
         shop = self.join("s1", "a")
         shop.start(self.seeds)
         self.publish("old")
-        self.wait_for(self.centre, "content status", 0, "s1")
+        self.wait_for(self.centre, "content status", ExitCode.SUCCESS, "s1")
         self.publish("later", "--activate-at=2099-01-01T06:00")
-        self.wait_for(self.centre, "check --fleet", 0)
-        self.wait_for(self.centre, "content status", 0, "ready")
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS)
+        self.wait_for(self.centre, "content status", ExitCode.SUCCESS, "ready")
         shop.stop()
         self.publish("new")
-        self.wait_for(self.centre, "content status", 2, "s1/a is behind with web")
+        self.wait_for(self.centre, "content status", ExitCode.DEGRADED, "s1/a is behind with web")
         self.assertEqual(peers(self.centre)["s1/a"]["content"], "0/1")
 
         self.centre.ctl("revoke", "s1/a", "--keys=keys", "--confirm=a", "--erase")
-        self.wait_for(self.centre, "content status", 0)
-        self.wait_for(self.centre, "check --fleet", 2, "s1/a was revoked, so its site has no server")
+        self.wait_for(self.centre, "content status", ExitCode.SUCCESS)
+        self.wait_for(self.centre, "check --fleet", Verdict.CRITICAL, "s1/a was revoked, so its site has no server")
         self.join("s1", "b").start(self.seeds)
-        self.wait_for(self.centre, "check --fleet", 0, "2 sites are healthy")
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS, "2 sites are healthy")
 
     def test_a_failed_release_is_an_issue_until_it_is_corrected(self):
         shop = self.join("s1", "a")
         shop.start(self.seeds, f"--content-probe=grep -q good {shop.data}/content/web/active/index.html")
         self.publish("bad")
         self.assert_fleet_names("s1/a", "s1/a cannot serve web")
-        self.wait_for(shop, "check", 1, "the probe failed")
+        self.wait_for(shop, "check", Verdict.WARNING, "the probe failed")
 
         def failing_checks():
             return [check for check, state in peers(self.centre)["s1/a"]["health"]["checks"].items() if state != "ok"]
@@ -93,8 +101,8 @@ class Content(Case):
         eventually(lambda: failing_checks() == ["content"], "content to be the only check that fails")
         self.assertEqual(shop.http("GET", "/readyz").status, 200)
         self.publish("good")
-        self.wait_for(self.centre, "check --fleet", 0)
-        self.wait_for(shop, "check", 0)
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS)
+        self.wait_for(shop, "check", ExitCode.SUCCESS)
 
 
 class Scope(Case):
@@ -105,21 +113,21 @@ class Scope(Case):
         self.first, self.second = self.join("s1", "a"), self.join("s2", "a")
         for shop in (self.first, self.second):
             shop.start(self.seeds)
-        self.wait_for(self.centre, "check --fleet", 0, "3 sites")
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS, "3 sites")
 
     @pytest.mark.smoke
     def test_a_shop_lists_itself_and_the_centre(self):
         eventually(lambda: self.second.http("PUT", "/v1/records/notes/x", b"1").status == 201, "the namespace")
         eventually(lambda: self.first.http("GET", "/v1/records/notes/x").status == 200, "the other shop's note")
         self.assertEqual(set(peers(self.first)), {"hq/centre", "s1/a"})
-        self.wait_for(self.first, "sites", 0, "2 sites are healthy")
-        self.wait_for(self.first, "why a", 0)
+        self.wait_for(self.first, "sites", ExitCode.SUCCESS, "2 sites are healthy")
+        self.wait_for(self.first, "why a", ExitCode.SUCCESS)
 
     def test_why_at_the_centre_covers_every_site(self):
         self.assertIn("several servers are called 'a'", output(self.centre, "why a")[1])
-        self.wait_for(self.centre, "why orders", 0)
+        self.wait_for(self.centre, "why orders", ExitCode.SUCCESS)
         self.second.stop()
-        self.wait_for(self.centre, "why orders", 3, "s2/a")
+        self.wait_for(self.centre, "why orders", ExitCode.BLOCKED, "s2/a")
 
     def test_a_stopped_server_that_is_replaced_raises_no_alarm(self):
         self.first.stop()
@@ -129,21 +137,27 @@ class Scope(Case):
         successor.start(self.seeds)
         eventually(lambda: "left" in output(self.centre, "peers")[1], "the replacement")
         self.assertNotIn("still running", output(self.centre, "status")[1])
-        self.wait_for(self.centre, "check --fleet", 0, "3 sites")
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS, "3 sites")
 
 
 class Host(Case):
     def test_a_locked_site_is_not_taken_for_a_power_cut(self):
         shop = self.mesh.join("a", "s1", sealed=True)
         shop.start(self.seeds)
-        self.wait_for(shop, "check", 0)
+        self.wait_for(shop, "check", ExitCode.SUCCESS)
         shop.stop()
         shop.start(self.seeds, wait=False)
-        for command, code in {"sites": 2, "sites s1": 2, "why s1/a": 3, "check --fleet": 2, "check": 1}.items():
+        for command, code in {
+            "sites": ExitCode.DEGRADED,
+            "sites s1": ExitCode.DEGRADED,
+            "why s1/a": ExitCode.BLOCKED,
+            "check --fleet": Verdict.CRITICAL,
+            "check": Verdict.WARNING,
+        }.items():
             self.wait_for(self.centre, command, code, "meshctl unlock s1/a")
         self.assertNotIn("its power", output(self.centre, "sites s1")[1])
         self.centre.ctl("unlock", "s1/a", "--confirm=a")
-        self.wait_for(self.centre, "check --fleet", 0)
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS)
 
     def test_a_certificate_is_reported_before_and_after_it_expires(self):
         self.centre.ctl("site", "certificate", "s1", "--keys=keys", "--host=s1.example", "--days=10")
@@ -159,7 +173,7 @@ class Host(Case):
         openssl = ["openssl", "x509", "-in", certificate, "-signkey", key, "-days", "-1"]
         certificate.write_bytes(subprocess.run(openssl, capture_output=True, check=True).stdout)
         self.assert_fleet_names("s1/a", "the TLS certificate of s1/a has expired")
-        self.wait_for(shop, "check", 2, "has expired")
+        self.wait_for(shop, "check", Verdict.CRITICAL, "has expired")
 
     def test_the_certificate_authority_is_encrypted_like_the_other_keys(self):
         def issue(keys, **env):
@@ -212,16 +226,16 @@ class Firewall(Case):
         first, second = self.join("s1", "a"), self.join("s1", "b")
         first.start(f"{self.seeds},{second.address}", "--gateway-priority=9")
         second.start(f"{self.seeds},{first.address}")
-        self.wait_for(first, "why b", 0, "in_step")
+        self.wait_for(first, "why b", ExitCode.SUCCESS, "in_step")
         ports = [server.address.split(":")[1] for server in (first, second)]
         rule = f"tcp dport {{ {', '.join(ports)} }} reject with tcp reset"
         subprocess.run(
             ["nft", f"table ip test {{ chain in {{ type filter hook input priority 0; {rule}; }}; }}"], check=True
         )
         advice = f"allow incoming TCP {ports[1]} in the firewall of s1/b"
-        self.wait_for(first, "why b", 3, advice)
-        self.wait_for(first, "status", 2, advice)
-        self.wait_for(self.centre, "sites s1", 2, advice)
-        self.wait_for(second, "status", 2, f"TCP {ports[0]}")
+        self.wait_for(first, "why b", ExitCode.BLOCKED, advice)
+        self.wait_for(first, "status", ExitCode.DEGRADED, advice)
+        self.wait_for(self.centre, "sites s1", ExitCode.DEGRADED, advice)
+        self.wait_for(second, "status", ExitCode.DEGRADED, f"TCP {ports[0]}")
         subprocess.run(["nft", "delete table ip test"], check=True)
-        self.wait_for(self.centre, "check --fleet", 0)
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS)

@@ -6,11 +6,11 @@ import subprocess
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 from harness.clock import start_shifted
 from harness.namespaces import isolated
 
-from ..tooling.node import Node
+from ..tooling.node import Node, Verdict
 
 
 def issues(observer, code):
@@ -23,7 +23,7 @@ def assert_every_view_shows(centre, server, code, text):
     eventually(lambda: server in issues(centre, code), f"{code} at {centre.name}")
     for command in ("check --fleet", "sites", "peers", f"why {server}"):
         centre.wait_for_output(command, text)
-        assert centre.attempt(*command.split()).returncode != 0
+        assert centre.attempt(*command.split()).returncode != ExitCode.SUCCESS
     assert f'mesh_issues{{code="{code}"}} {len(issues(centre, code))}' in centre.admin("GET", "/metrics").body.decode()
 
 
@@ -73,7 +73,7 @@ def test_a_dead_metered_shop_shows_once_a_record_waits(centre):
     try:
         assert centre.put("menu/tea").status == 201
         eventually(lambda: "s1/a" in issues(centre, "suspect"), "the missing confirmation")
-        assert centre.attempt("check", "--fleet").returncode == 1
+        assert centre.attempt("check", "--fleet").returncode == Verdict.WARNING
     finally:
         shop.kill()
 

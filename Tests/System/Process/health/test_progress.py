@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 
 import pytest
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
 
@@ -48,13 +48,19 @@ class Progress(unittest.TestCase):
 
     def wait_until_healthy(self):
         for server in (self.first, self.second):
-            eventually(lambda s=server: s.ctl("why", "orders", check=False).returncode == 0, "the site to be in sync")
-            eventually(lambda s=server: s.ctl("check", check=False).returncode == 0, "the site to be healthy")
+            eventually(
+                lambda s=server: s.ctl("why", "orders", check=False).returncode == ExitCode.SUCCESS,
+                "the site to be in sync",
+            )
+            eventually(
+                lambda s=server: s.ctl("check", check=False).returncode == ExitCode.SUCCESS, "the site to be healthy"
+            )
 
     def assert_unhealthy(self, server, *commands):
+        failures = ExitCode.ERROR, ExitCode.DEGRADED, ExitCode.BLOCKED
         for command in commands:
             result = server.ctl(*command.split(), check=False)
-            self.assertIn(result.returncode, (1, 2, 3), f"{server.name}: {command}: {result.stdout}")
+            self.assertIn(result.returncode, failures, f"{server.name}: {command}: {result.stdout}")
             self.assertEqual(result.stderr, "")
 
     def assert_described(self, value, schema, schemas):

@@ -5,10 +5,11 @@ import os
 import signal
 
 import pytest
-from harness import Sandbox, Server, eventually, old_programs
+from harness import ExitCode, Sandbox, Server, eventually, old_programs
 from partitions.fleet import Fleet, linked_centres
 
 from ..shards.test_partitions import HIGH
+from ..tooling.node import Verdict
 from .test_assessment import Case
 
 
@@ -41,12 +42,12 @@ class Site(Case):
             order(neighbour, "second")
             self.publish("during the pause")
             eventually(lambda: page(neighbour) == "during the pause", "the release")
-            self.wait_for(self.centre, "check --fleet", 1, f"{site}/a")
-            self.wait_for(self.centre, "content status", 2, f"{site}/a")
+            self.wait_for(self.centre, "check --fleet", Verdict.WARNING, f"{site}/a")
+            self.wait_for(self.centre, "content status", ExitCode.DEGRADED, f"{site}/a")
         finally:
             gateway.process.send_signal(signal.SIGCONT)
-        self.wait_for(self.centre, "check --fleet", 0)
-        self.wait_for(neighbour, "check", 0)
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS)
+        self.wait_for(neighbour, "check", ExitCode.SUCCESS)
         eventually(lambda: page(gateway) == "during the pause", "the release at the gateway")
 
 
@@ -55,7 +56,7 @@ class Groups(Site):
         shop = self.join("s1", "a")
         shop.start(self.seeds)
         self.publish("for all")
-        self.wait_for(self.centre, "check --fleet", 0, "2 sites")
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS, "2 sites")
         self.mesh.namespace(self.centre, "offers", "register", audience="group:north")
         self.centre.ctl("group", "add", "north", "s1", "--keys=keys")
         asset, secret = "app.3f9a1c7e.js", os.urandom(16).hex()
@@ -66,7 +67,7 @@ class Groups(Site):
         eventually(lambda: page(shop) == "for all", "the site's own release")
         self.assertEqual(page(shop, asset), 404)
         for server, command in ((self.centre, "check --fleet"), (self.centre, "content status"), (shop, "check")):
-            self.wait_for(server, command, 0)
+            self.wait_for(server, command, ExitCode.SUCCESS)
 
 
 class Tokens(Site):
@@ -79,9 +80,9 @@ class Tokens(Site):
             self.assertEqual(self.centre.http("GET", path, headers=header).status, 403, path)
         (self.sandbox.path / "token").write_text(secret)
         remote = f"--url=http://127.0.0.1:{self.centre.http_port} --token-file=token"
-        self.wait_for(self.centre, f"check --fleet {remote}", 3, "does not allow")
+        self.wait_for(self.centre, f"check --fleet {remote}", Verdict.UNKNOWN, "does not allow")
         for command in ("sites", "peers", "content status", "content prune web"):
-            self.wait_for(self.centre, f"{command} {remote}", 1, "does not allow")
+            self.wait_for(self.centre, f"{command} {remote}", ExitCode.ERROR, "does not allow")
 
 
 class Partitions(Site):
@@ -99,9 +100,13 @@ class Partitions(Site):
         self.assert_heals(gateway, neighbour, HIGH[0])
         shop = self.join(HIGH[1], "a")
         shop.start(f"--mesh-seeds={self.other.address}", "--content-probe=false")
-        for command, code in {"check --fleet": 1, "sites": 2, f"why {HIGH[1]}/a": 3}.items():
+        for command, code in {
+            "check --fleet": Verdict.WARNING,
+            "sites": ExitCode.DEGRADED,
+            f"why {HIGH[1]}/a": ExitCode.BLOCKED,
+        }.items():
             self.wait_for(self.centre, command, code, f"{HIGH[1]}/a cannot serve web")
-        self.wait_for(self.centre, "content status", 3, f"web on {HIGH[1]}/a: the probe failed")
+        self.wait_for(self.centre, "content status", ExitCode.BLOCKED, f"web on {HIGH[1]}/a: the probe failed")
 
 
 @pytest.mark.release
@@ -109,7 +114,7 @@ class OlderReleases(Site):
     def test_a_neighbour_takes_over_from_an_old_gateway(self):
         self.mesh.namespace(self.centre, "orders", "log", "site", "site")
         gateway, neighbour = self.start_pair("s1", self.centre, old_programs("2662e05"))
-        self.wait_for(self.centre, "check --fleet", 0, "2 sites")
+        self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS, "2 sites")
         self.assert_heals(gateway, neighbour, "s1")
 
     def test_a_site_heals_under_an_old_centre(self):
@@ -119,10 +124,10 @@ class OlderReleases(Site):
         self.centre.start()
         self.mesh.namespace(self.centre, "orders", "log", "site", "site")
         gateway, neighbour = self.start_pair("s1", self.centre)
-        self.wait_for(neighbour, "check", 0)
+        self.wait_for(neighbour, "check", ExitCode.SUCCESS)
         gateway.process.send_signal(signal.SIGSTOP)
         order(neighbour, "second")
-        self.wait_for(neighbour, "check", 1, "s1/a")
+        self.wait_for(neighbour, "check", Verdict.WARNING, "s1/a")
         gateway.process.send_signal(signal.SIGCONT)
-        self.wait_for(neighbour, "check", 0)
-        self.wait_for(self.centre, "sites", 0)
+        self.wait_for(neighbour, "check", ExitCode.SUCCESS)
+        self.wait_for(self.centre, "sites", ExitCode.SUCCESS)

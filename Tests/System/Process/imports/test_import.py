@@ -12,7 +12,7 @@ import unittest
 import zipfile
 from pathlib import Path
 
-from harness import Mesh, Sandbox
+from harness import ExitCode, Mesh, Sandbox
 
 TABLES = Path(__file__).parent / "tables"
 MENU = "sku,name\n001,Thé\n002,Jam\n"
@@ -80,7 +80,7 @@ class ImportCase(unittest.TestCase):
         return [record[field] for record in self.load(content, *flags).values()]
 
     def assert_fails(self, result, *messages):
-        self.assertEqual(result.returncode, 1, result.stderr)
+        self.assertEqual(result.returncode, ExitCode.ERROR, result.stderr)
         for message in messages:
             self.assertIn(message, result.stderr)
 

@@ -6,7 +6,7 @@ import json
 import random
 import unittest
 
-from harness import Mesh, Sandbox
+from harness import ExitCode, Mesh, Sandbox
 
 DRY_RUN = "/v1/batch/dry-run"
 EXPORTED = {"scope": "menu@all", "content_type": "application/json"}
@@ -138,7 +138,8 @@ class ImportDryRun(unittest.TestCase):
                 rows[at] = spoil(rows[at], rows[0])
                 with self.subTest(fault, merge=merge, at=at, batch=batch):
                     result = self.both(name, ndjson(rows), f"--batch={batch}")
-                    self.assertEqual(result.returncode, int(merge in refusing), result.stderr)
+                    code = ExitCode.ERROR if merge in refusing else ExitCode.SUCCESS
+                    self.assertEqual(result.returncode, code, result.stderr)
                     self.assertEqual(f"meshctl: rows:{at + 1}: " in result.stderr, merge in refusing, result.stderr)
 
     def test_a_limit_is_named_before_any_row_is_written(self):
@@ -204,7 +205,7 @@ class ImportDryRun(unittest.TestCase):
         name = namespace(schema=True)
         for flags, reason in ((as_token(f"{name}:r"), "read-only"), (["--data=stopped"], "cannot reach the server")):
             result = run_import(name, "sku,price\na,free\n", "--dry-run", *flags)
-            self.assertEqual(result.returncode, 0, result.stderr)
+            self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stderr)
             self.assertRegex(result.stderr, f"{reason}, so only the file is checked, not .*schema")
             self.assertIn("the limit is", run_import(name, f"sku,x\na,{'x' * 66_000}", "--dry-run", *flags).stderr)
 

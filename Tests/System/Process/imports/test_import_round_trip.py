@@ -11,7 +11,7 @@ import unittest
 from decimal import Decimal
 from random import Random
 
-from harness import Mesh, Sandbox
+from harness import ExitCode, Mesh, Sandbox
 
 from .table_columns import KINDS, UNCALCULATED, Value
 from .table_writers import Table, write
@@ -108,7 +108,7 @@ class RoundTrip(unittest.TestCase):
         flags = ["--types"] if is_typed else []
         result = self.server.ctl("import", "tables", case.table.path, "--key=sku", *flags, check=False)
         records = self.take_records()
-        if result.returncode != 0:
+        if result.returncode != ExitCode.SUCCESS:
             name = next((name for name, (kind, _) in case.columns.items() if kind is UNCALCULATED), None)
             self.assertRegex(result.stderr, f"column '{name}': .* has no saved result")
             self.assertFalse([record for record in records.values() if record[name] not in ("", None)])

@@ -6,7 +6,7 @@ import json
 import unittest
 import zipfile
 
-from harness import Mesh, Sandbox
+from harness import ExitCode, Mesh, Sandbox
 
 from .table_writers import Cell, Table, write
 
@@ -51,7 +51,7 @@ class WorkbookCase(unittest.TestCase):
         self.namespace = f"n{next(numbers)}"
         mesh.namespace(server, self.namespace, self.merge)
 
-    def expect(self, path, values, *messages, status=0, flags=()):
+    def expect(self, path, values, *messages, status=ExitCode.SUCCESS, flags=()):
         """Without messages, the import must be silent."""
         result = server.ctl("import", self.namespace, path, "--key=sku", *flags, check=False)
         records = server.admin("GET", f"/v1/records/{self.namespace}").json()["records"]
@@ -81,7 +81,9 @@ class Counters(WorkbookCase):
             "filled by an array": workbook(["sku", "other", "count"], ["a"], calls=[array]),
         }.items():
             with self.subTest(label):
-                self.expect(path, {"a": 4}, "column 'count'", "recalculate", status=1, flags=["--value=count"])
+                self.expect(
+                    path, {"a": 4}, "column 'count'", "recalculate", status=ExitCode.ERROR, flags=["--value=count"]
+                )
         self.expect(repack(zero, (FLAG, ""), ("2+2", "2-2")), {"a": 0})
 
     def test_a_formula_in_an_unused_column_does_no_harm(self):
@@ -96,7 +98,7 @@ class Cells(WorkbookCase):
             "A2": [HEADER, [UNCALCULATED, 1]],
             "C1": [[*HEADER, UNCALCULATED], ["a", 1, 2]],
         }.items():
-            self.expect(workbook(*rows), {}, f"the formula in cell {cell} has no saved result", status=1)
+            self.expect(workbook(*rows), {}, f"the formula in cell {cell} has no saved result", status=ExitCode.ERROR)
 
     def test_a_zero_among_supplied_results_is_read_with_a_warning(self):
         path = workbook(HEADER, ["a", Cell(0, formula="=2-2")], ["b", Cell(4, formula="=2+2")])
@@ -143,5 +145,5 @@ class Archives(WorkbookCase):
 
     def test_the_size_in_the_directory_is_checked_before_any_row(self):
         path = workbook(HEADER, ["a", 1])
-        self.expect(repack(path, sheet_size=(4 << 30) + 1), {}, "more than 4 GiB", status=1)
-        self.expect(repack(path, sheet_size=100), {}, "corrupt", status=1)
+        self.expect(repack(path, sheet_size=(4 << 30) + 1), {}, "more than 4 GiB", status=ExitCode.ERROR)
+        self.expect(repack(path, sheet_size=100), {}, "corrupt", status=ExitCode.ERROR)

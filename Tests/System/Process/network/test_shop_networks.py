@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from socketserver import BaseRequestHandler
 
 import pytest
-from harness import Mesh, Sandbox, Server, eventually, free_port
+from harness import ExitCode, Mesh, Sandbox, Server, eventually, free_port
 from harness.namespaces import isolated
 from harness.network.nat import forget_idle_connections
 
@@ -225,7 +225,7 @@ class CentralSeeds(Shop):
         self.second.stop()
         self.second.start()
         self.seeds_become(set())
-        eventually(lambda: self.second.ctl("check", check=False).returncode == 0, "a healthy centre")
+        eventually(lambda: self.second.ctl("check", check=False).returncode == ExitCode.SUCCESS, "a healthy centre")
 
     def test_a_revocation_after_the_change_also_ends_the_dialling(self):
         public = f"127.0.0.1:{free_port()}"

@@ -8,7 +8,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from harness import Mesh, Sandbox, Server, eventually, request
+from harness import ExitCode, Mesh, Sandbox, Server, eventually, request
 
 
 class DevMesh(unittest.TestCase):
@@ -43,7 +43,7 @@ class DevMesh(unittest.TestCase):
         dev.process.send_signal(signal.SIGHUP)
         dev.wait_for_log("meshd: ready", 2)
         self.assertEqual(self.ctl("get", "carts", "1").stdout, "1")
-        self.assertEqual(dev.stop(signal.SIGINT), 0)
+        self.assertEqual(dev.stop(signal.SIGINT), ExitCode.SUCCESS)
         self.assertFalse(dev.data.exists())
 
     def test_named_directory_survives_and_temporary_data_of_a_killed_mesh_does_not(self):
@@ -61,14 +61,14 @@ class DevMesh(unittest.TestCase):
         real = Mesh(self.sandbox).join("real")
         before = sorted(real.data.iterdir())
         result = self.sandbox.run("meshd", "--dev", *real.flags, check=False)
-        self.assertEqual(result.returncode, 1)
+        self.assertEqual(result.returncode, ExitCode.ERROR)
         self.assertIn("no complete development mesh", result.stderr)
         self.assertEqual(sorted(real.data.iterdir()), before)
 
     def test_reports_a_directory_that_it_cannot_list(self):
         (self.sandbox.path / "loop").symlink_to("loop")
         result = self.sandbox.run("meshd", "--dev", "--data=loop", check=False)
-        self.assertEqual(result.returncode, 1)
+        self.assertEqual(result.returncode, ExitCode.ERROR)
         self.assertRegex(result.stderr, "cannot list .*loop: Too many levels of symbolic links")
 
     def test_never_takes_commands_meant_for_another_server(self):

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Starting, reloading, stopping and killing a server."""
 
+import os
 import signal
 import tempfile
 from pathlib import Path
 
 import pytest
-from harness import TOP, Server, eventually
+from harness import TOP, ExitCode, Server, eventually
 
 from ..tooling.node import Node, refusal
 
@@ -14,7 +15,7 @@ from ..tooling.node import Node, refusal
 def test_writes_survive_a_prompt_stop_and_a_kill(centre):
     centre.ctl("put", "menu", "a", "1")
     centre.stop_seconds = 5
-    assert centre.stop() == 0
+    assert centre.stop() == ExitCode.SUCCESS
     centre.start()
     assert centre.ctl("get", "menu", "a").stdout == "1"
     centre.kill()
@@ -25,7 +26,7 @@ def test_writes_survive_a_prompt_stop_and_a_kill(centre):
 def test_a_data_directory_must_be_enrolled_and_unused(sandbox, centre):
     other = Server(sandbox, "other")
     other.data.mkdir(0o700)
-    assert "meshctl join" in refusal(sandbox.run("meshd", *other.flags, check=False), 78)
+    assert "meshctl join" in refusal(sandbox.run("meshd", *other.flags, check=False), os.EX_CONFIG)
     other.data = centre.data
     assert "in use by process" in refusal(sandbox.run("meshd", *other.flags, check=False))
 
@@ -39,12 +40,18 @@ def test_a_bad_setting_stops_the_start_and_the_packaged_file_has_none(sandbox, m
         ("d.yaml", "http: {hosts: [a, b], plaintxt: true}\n", "1: unknown setting 'http.plaintxt'"),
     ]:
         (sandbox.path / name).write_text(text)
-        assert f"{name}:{message}" in refusal(sandbox.run("meshd", *flags, "--config", name, check=False), 64)
+        assert f"{name}:{message}" in refusal(
+            sandbox.run("meshd", *flags, "--config", name, check=False), ExitCode.USAGE
+        )
     (sandbox.path / "e.yaml").write_text("http: {listen: 0.0.0.0:7373}\n")
     for flag in ("--config=e.yaml", "--http-listen=0.0.0.0:7373"):
         exposed = sandbox.run("meshd", "--data=nothing", flag, check=False)
-        assert "0.0.0.0 is not loopback" in refusal(exposed, 64) and "http.plaintext: true" in exposed.stderr
-    assert "$MESH_NONSENSE" in refusal(sandbox.run("meshd", *flags, env={"MESH_NONSENSE": "1"}, check=False), 64)
+        assert (
+            "0.0.0.0 is not loopback" in refusal(exposed, ExitCode.USAGE) and "http.plaintext: true" in exposed.stderr
+        )
+    assert "$MESH_NONSENSE" in refusal(
+        sandbox.run("meshd", *flags, env={"MESH_NONSENSE": "1"}, check=False), ExitCode.USAGE
+    )
     # $MESH_URL belongs to meshctl.
     sandbox.run("meshd", "--check", *flags, "--config", TOP / "tools/packaging/mesh.yaml", env={"MESH_URL": "unused"})
 
@@ -68,7 +75,7 @@ def test_repeated_reloads_apply_valid_settings_and_ignore_invalid_ones(sandbox, 
         centre.wait_for_log("meshd: ready", count + 1)
         assert allows(f"http://{count}.example")
     centre.stop_seconds = 6
-    assert centre.stop() == 0
+    assert centre.stop() == ExitCode.SUCCESS
 
 
 def test_unwritable_output_crashes_neither_program(sandbox, mesh):
@@ -76,7 +83,7 @@ def test_unwritable_output_crashes_neither_program(sandbox, mesh):
     centre.wrapper = ["sh", "-c", 'exec "$0" "$@" 2> /dev/full']
     centre.start("--log-level=debug", wait=False)
     eventually(lambda: centre.http("GET", "/healthz").body == b"ok\n", "the start")
-    assert centre.stop() == 0
+    assert centre.stop() == ExitCode.SUCCESS
     script = '"$0" context list | true; "$0" context list > /dev/full'
     errors = refusal(sandbox.run("/bin/sh", "-c", script, sandbox.programs / "meshctl", check=False))
     assert "cannot write" in errors and "Fatal" not in errors

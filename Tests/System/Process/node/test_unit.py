@@ -5,7 +5,7 @@ import signal
 import socket
 import unittest
 
-from harness import BIN, TOP, Mesh, Sandbox
+from harness import BIN, TOP, ExitCode, Mesh, Sandbox
 
 CONFINE = TOP / "tools/packaging/tests/confine.py"
 UNIT = TOP / "tools/packaging/holdfast.service"
@@ -42,7 +42,7 @@ class UnitTests(unittest.TestCase):
         server.process.send_signal(signal.SIGHUP)
         server.wait_for_log("meshd: ready", count=2)
         self.assertEqual(server.http("GET", "/v1/records/menu/soup").json(), {"cents": 450})
-        self.assertEqual(server.stop(), 0)
+        self.assertEqual(server.stop(), ExitCode.SUCCESS)
         self.assertNotRegex(server.log.read_text(), r"errno=1\b|not permitted")
 
     def test_locked_server_completes_its_start_and_feeds_the_watchdog(self) -> None:

@@ -12,7 +12,7 @@ import unittest
 from contextlib import closing
 from urllib.parse import quote
 
-from harness import Mesh, Sandbox, eventually, request
+from harness import ExitCode, Mesh, Sandbox, eventually, request
 
 # As an import without types stores them.
 PRODUCTS = {
@@ -241,7 +241,7 @@ class Values(QueryCase):
         response = request(self.server.data / "admin.sock", "POST", "/v1/sql", {"sql": failing}, {"Accept": "text/csv"})
         self.assertEqual((response.status, response.json()["detail"]), (400, "integer overflow"))
         failed = self.sql(failing, "--csv", check=False)
-        self.assertEqual((failed.returncode, failed.stdout), (1, ""))
+        self.assertEqual((failed.returncode, failed.stdout), (ExitCode.ERROR, ""))
         self.assertEqual(list(self.server.data.glob("spool-*")), [])
 
     def test_csv_guards_formulas(self):

@@ -4,7 +4,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import request
+from harness import ExitCode, request
 
 from ..tooling.node import problem, refusal
 
@@ -96,4 +96,4 @@ def test_a_grant_for_a_statement_allows_only_that_statement(server):
     assert server.post("/v1/sql", {"sql": "SELECT 1"}, board).status == 403
     assert server.put("/v1/statements/mine", {"sql": "SELECT key FROM wages"}).status == 403
     server.ctl("statement", "remove", "cheap")
-    refusal(server.attempt("statement", "run", "cheap", "most=1"), 4)
+    refusal(server.attempt("statement", "run", "cheap", "most=1"), ExitCode.NOT_FOUND)

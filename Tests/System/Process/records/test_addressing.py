@@ -5,7 +5,7 @@ import time
 import unittest
 
 import pytest
-from harness import Mesh, Sandbox, eventually, old_programs
+from harness import ExitCode, Mesh, Sandbox, eventually, old_programs
 from partitions.checker import slot
 from partitions.fleet import Fleet
 
@@ -133,7 +133,7 @@ class Delivery(Case):
             polls.append(first.json()["ask"])
             # The shop catches up without the overwritten order, and has to fetch it.
             overwrite = author.ctl("put", "orders", author.name, "2", "--site=bistro", "--ack=delivered", check=False)
-            self.assertEqual(overwrite.returncode, 2, overwrite.stderr)
+            self.assertEqual(overwrite.returncode, ExitCode.DEGRADED, overwrite.stderr)
 
         # A repeated deletion waits for the first server's, which a poll at the second would leave out.
         path = "/v1/records/orders/old?site=bistro"

@@ -4,7 +4,7 @@
 import json
 import unittest
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 
 class OneServer(unittest.TestCase):
@@ -25,7 +25,7 @@ class OneServer(unittest.TestCase):
         self.server.ctl("put", "menu", "soup", "450")
         for command in (("put", "menu", "soup", "399"), ("delete", "menu", "soup"), ("put", "north", "soup", "1")):
             result = self.server.ctl(*command, "--site=hq", check=False)
-            self.assertNotEqual(result.returncode, 0)
+            self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
             self.assertIn("Per-site prices", result.stderr)
         writes = [{"op": "put", "namespace": name, "key": "soup", "value": 399} for name in ("prices", "menu")]
         for path, members in (("/v1/batch", {"site": "hq"}), ("/v1/batch?site=hq", {})):
@@ -52,14 +52,14 @@ class OneServer(unittest.TestCase):
             for change in changes:
                 with self.subTest(merge=merge, change=change):
                     result = self.change(name, *change)
-                    self.assertNotEqual(result.returncode, 0)
+                    self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
                     self.assertIn(f"records of {name}@all", result.stderr)
-            self.assertEqual(self.change(name, merge, writers="central").returncode, 0)
+            self.assertEqual(self.change(name, merge, writers="central").returncode, ExitCode.SUCCESS)
             self.assertEqual(self.server.ctl("get", name, "key").stdout, "value")
 
     def test_an_empty_namespace_can_change_and_is_listed_once(self):
         self.mesh.namespace(self.server, "typo", "register")
-        self.assertEqual(self.change("typo", "log", "site").returncode, 0)
+        self.assertEqual(self.change("typo", "log", "site").returncode, ExitCode.SUCCESS)
 
         def rows(*flags):
             lines = self.server.ctl("namespace", "list", *flags).stdout.splitlines()
@@ -128,7 +128,7 @@ class AfterAPartition(unittest.TestCase):
         self.assertEqual(([one["key"] for one in page["conflicts"]], page["next"]), (["a"], "notes@all:a"))
         everything = self.centre.ctl("conflicts", "-o", "name", check=False)
         self.assertEqual(everything.stdout.splitlines(), ["notes@all a", "notes@all b", "orders@all 1"])
-        self.assertEqual(everything.returncode, 2)
+        self.assertEqual(everything.returncode, ExitCode.DEGRADED)
         self.assertIn("log keys with several entries", self.centre.ctl("conflicts", "orders").stderr)
 
     def test_an_empty_namespace_keeps_its_audience_while_a_writer_is_unreachable(self):
@@ -136,8 +136,8 @@ class AfterAPartition(unittest.TestCase):
         eventually(lambda: self.centre.ctl("peers", "--state=away", check=False).stdout.count("shop0"), "the outage")
         policy = ("--audience=site", "--writers=any", "--merge=register")
         result = self.centre.ctl("namespace", "create", "empty", "--keys=keys", "--change", *policy, check=False)
-        self.assertNotEqual(result.returncode, 0)
+        self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
         self.assertIn("site s0 is unreachable", result.stderr.splitlines()[-1])
         preview = self.centre.ctl("namespace", "set", "empty", *policy, "--dry-run", check=False)
-        self.assertEqual(preview.returncode, 1)
+        self.assertEqual(preview.returncode, ExitCode.ERROR)
         self.assertIn("site s0 is unreachable", preview.stdout)

@@ -6,7 +6,7 @@ import pty
 import subprocess
 import unittest
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 from ..changes.test_feed import put_all
 from ..retention.test_retention import keys, policy
@@ -30,7 +30,7 @@ class NamespaceSet(unittest.TestCase):
         view = policy(self.centre, name)
         return view["writers"], view["ack"], view.get("retain")
 
-    def preview(self, name, *options, code=0, at=None):
+    def preview(self, name, *options, code=ExitCode.SUCCESS, at=None):
         result = (at or self.centre).ctl("namespace", "set", name, *options, "--dry-run", check=False)
         self.assertEqual(result.returncode, code, result.stderr)
         return result.stdout
@@ -68,12 +68,12 @@ class NamespaceSet(unittest.TestCase):
     def test_bad_input_changes_nothing(self):
         self.mesh.namespace(self.centre, "stock", "counter")
         for words, code, message in [
-            (("set", "stock"), 64, "at least one"),
-            (("set", "stock", "--retain=9d"), 64, "counters"),
-            (("set", "stock", "--ack=site:0"), 64, "--ack must be"),
-            (("set", "stock", "--ack=central", "--confirm=other"), 1, "--confirm must be"),
-            (("set", "absent", "--ack=local"), 4, "unknown namespace"),
-            (("create", "absent", "--change", "--merge=log"), 64, "needs --audience, --writers"),
+            (("set", "stock"), ExitCode.USAGE, "at least one"),
+            (("set", "stock", "--retain=9d"), ExitCode.USAGE, "counters"),
+            (("set", "stock", "--ack=site:0"), ExitCode.USAGE, "--ack must be"),
+            (("set", "stock", "--ack=central", "--confirm=other"), ExitCode.ERROR, "--confirm must be"),
+            (("set", "absent", "--ack=local"), ExitCode.NOT_FOUND, "unknown namespace"),
+            (("create", "absent", "--change", "--merge=log"), ExitCode.USAGE, "needs --audience, --writers"),
         ]:
             result = self.namespace(*words, check=False)
             self.assertEqual(result.returncode, code, words)
@@ -89,15 +89,15 @@ class NamespaceSet(unittest.TestCase):
         self.assertIn(": 0 of 3 now", self.preview("orders", "--retain=1d"))
         self.assertNotIn("partial", self.preview("orders", "--retain=1d"))
         self.assertNotIn("!", self.preview("orders", "--retain=500d"))
-        self.assertIn("would strand 3 records", self.preview("orders", "--merge=register", code=1))
-        at_shop = self.preview("orders", "--retain=1d", code=2, at=self.shop)
+        self.assertIn("would strand 3 records", self.preview("orders", "--merge=register", code=ExitCode.ERROR))
+        at_shop = self.preview("orders", "--retain=1d", code=ExitCode.DEGRADED, at=self.shop)
         self.assertIn("the count is partial: s1/shop is not central", at_shop)
 
         refused = self.at_terminal("no", "create", "orders", *ORDERS, "--change", "--retain=1s")
         self.assertIn(": 3 of 3 now", refused.stderr)
-        self.assertEqual((refused.returncode, self.options("orders")[2]), (1, "400d"))
-        self.assertEqual(self.at_terminal("no", "set", "orders", "--retain=500d").returncode, 0)
-        self.assertEqual(self.at_terminal("orders", "set", "orders", "--retain=9d").returncode, 0)
+        self.assertEqual((refused.returncode, self.options("orders")[2]), (ExitCode.ERROR, "400d"))
+        self.assertEqual(self.at_terminal("no", "set", "orders", "--retain=500d").returncode, ExitCode.SUCCESS)
+        self.assertEqual(self.at_terminal("orders", "set", "orders", "--retain=9d").returncode, ExitCode.SUCCESS)
         self.assertEqual(self.options("orders")[2], "9d")
         self.assertIn(": 3 of 3 now", self.namespace("set", "orders", "--retain=1s").stderr)
         self.wait_for_orders([], self.centre)

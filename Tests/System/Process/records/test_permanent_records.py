@@ -6,7 +6,7 @@ import signal
 import unittest
 
 import pytest
-from harness import Mesh, Sandbox, eventually, find_bytes, old_programs
+from harness import ExitCode, Mesh, Sandbox, eventually, find_bytes, old_programs
 
 
 def put(server, path, value="x", token=None):
@@ -252,7 +252,7 @@ class Erasure(Fleet):
 
         eventually(lambda: states()["hq/centre"] == "done", "the centre's receipt")
         self.assertEqual(states(), {"hq/centre": "done", "s1/a": "pending", "s2/b": "former"})
-        self.assertEqual(self.centre.ctl("erasures", check=False).returncode, 2)
+        self.assertEqual(self.centre.ctl("erasures", check=False).returncode, ExitCode.DEGRADED)
         shop.start("--mesh-seeds", self.centre.address)
         self.centre.ctl("erasures", "--wait=60")
         self.assertEqual(find_bytes(shop.data, ["alice"]), {})

@@ -4,7 +4,7 @@
 import json
 
 import pytest
-from harness import eventually
+from harness import ExitCode, eventually
 
 from ..tooling.node import problem, refusal
 
@@ -61,7 +61,7 @@ def test_the_writing_server_counts_towards_every_level(centre, second):
 
 def test_a_namespace_sets_the_default_level(centre):
     change = "namespace create menu --audience=all --writers=any --merge=register --keys=keys --change".split()
-    refusal(centre.attempt(*change, "--ack=site:0"), 64)
+    refusal(centre.attempt(*change, "--ack=site:0"), ExitCode.USAGE)
     centre.ctl(*change, "--ack=site:2")
     assert outcome(centre.put("menu/a?wait=50ms"), "ack") == (202, "site:2")
     assert centre.put("menu/a?ack=local").status == 200
@@ -173,7 +173,7 @@ def test_a_conflict_is_listed_everywhere_until_a_write_resolves_it(centre, secon
     centre.start()
     eventually(lambda: len(conflicts(centre)) == len(conflicts(second)) == 1, "the conflict")
     table = centre.attempt("conflicts")
-    assert table.returncode == 2
+    assert table.returncode == ExitCode.DEGRADED
     for word in ("desk@site/hq", "tea", "coffee", "hq/centre", "hq/second"):
         assert word in table.stdout
     (conflict,) = conflicts(second)

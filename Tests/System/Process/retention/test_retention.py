@@ -10,7 +10,7 @@ import unittest
 from contextlib import closing
 
 import pytest
-from harness import Mesh, Sandbox, Server, eventually, old_programs
+from harness import ExitCode, Mesh, Sandbox, Server, eventually, old_programs
 
 from ..changes.test_feed import Consumer, check_expiry_after_an_absence, lines, put_all
 
@@ -242,7 +242,7 @@ class Drop(Site):
         # The centre would keep the second version as a late write if it arrived after the drop.
         eventually(lambda: self.centre.http("GET", "/v1/records/register/k?site=s1").body == b"2", "the second version")
         drop = ["namespace", "drop", f"--keys={self.mesh.keys}"]
-        self.assertNotEqual(self.centre.ctl(*drop, "log", "--confirm=wrong", check=False).returncode, 0)
+        self.assertNotEqual(self.centre.ctl(*drop, "log", "--confirm=wrong", check=False).returncode, ExitCode.SUCCESS)
         for kind in kinds:
             self.wait_for_keys(kind, ["k"], self.centre)
             self.centre.ctl(*drop, kind, f"--confirm={kind}")

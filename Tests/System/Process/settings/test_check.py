@@ -6,7 +6,7 @@ import socket
 import unittest
 from pathlib import Path
 
-from harness import Mesh, Sandbox
+from harness import ExitCode, Mesh, Sandbox
 
 
 class Check(unittest.TestCase):
@@ -22,7 +22,7 @@ class Check(unittest.TestCase):
     def assert_both_fail(self, cause, *flags):
         with self.subTest(cause=cause, flags=flags):
             check = self.sandbox.run("meshd", "--check", *self.server.flags, *flags, check=False)
-            self.assertNotEqual(check.returncode, 0)
+            self.assertNotEqual(check.returncode, ExitCode.SUCCESS)
             self.assertIn(cause, check.stderr)
             start = self.sandbox.run("meshd", *self.server.flags, *flags, check=False)
             self.assertEqual(start.returncode, check.returncode, start.stderr)

@@ -6,7 +6,7 @@ import json
 import socket
 
 import pytest
-from harness import Server, eventually, free_port
+from harness import ExitCode, Server, eventually, free_port
 from harness.server import request
 
 from ..tooling.node import Node
@@ -76,7 +76,7 @@ def test_a_site_applies_settings_in_turn_and_only_one_server_tries_bad_ones(cent
     failed, held = wait_for(centre, "failed", "held")
     assert failed["reason"] == f"metrics.listen: {centre.address}: Address already in use"
     assert held["reason"] == f"the same change failed on york/{failed['node']}"
-    assert centre.attempt("fleet", "status").returncode == 2
+    assert centre.attempt("fleet", "status").returncode == ExitCode.DEGRADED
     centre.wait_for_output("sites -o json", "settings_not_applied")
 
     apply(centre, good | {"log.level": "info"})

@@ -4,7 +4,7 @@
 import json
 import unittest
 
-from harness import Sandbox
+from harness import ExitCode, Sandbox
 
 PLAIN = "log:\n  level: debug\nmesh:\n  metered: true\n  seeds: [a.example:1, b.example:2]\ncontent:\n  keep: 10\n"
 VALUES = {"log.level": "debug", "mesh.metered": "true", "mesh.seeds": "a.example:1,b.example:2", "content.keep": "10"}
@@ -20,11 +20,11 @@ class Settings(unittest.TestCase):
         return self.sandbox.run("meshd", "--show-settings", f"--config={name}", *flags, check=False, env=env)
 
     def values(self, result):
-        self.assertEqual(result.returncode, 0, result.stderr)
+        self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stderr)
         return dict(line.split("\t#")[0].split(" = ", 1) for line in result.stdout.splitlines())
 
     def assert_refused(self, result, message):
-        self.assertEqual(result.returncode, 64, result.stdout)
+        self.assertEqual(result.returncode, ExitCode.USAGE, result.stdout)
         self.assertIn(message, result.stderr)
 
     def test_spellings_of_one_file(self):
@@ -112,7 +112,9 @@ class Settings(unittest.TestCase):
                 self.assert_refused(self.show("", env=env), message)
 
     def test_words_in_any_case(self):
-        self.assertEqual(self.show("log: {level: WARNING, format: JSON, parts: [Links=Debug]}").returncode, 0)
+        self.assertEqual(
+            self.show("log: {level: WARNING, format: JSON, parts: [Links=Debug]}").returncode, ExitCode.SUCCESS
+        )
 
     def test_proxy_password_is_not_shown(self):
         shown = self.values(self.show("mesh:\n  proxy: http://user:secret@proxy.example:3128\n"))

@@ -7,7 +7,7 @@ import signal
 import unittest
 from contextlib import suppress
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 from partitions.fleet import Fleet
 
 # The first site belongs to p1, and the second to p2.
@@ -68,7 +68,9 @@ class Partitioned(unittest.TestCase):
     @classmethod
     def wait_for_sites(cls):
         for centre in (cls.p1, cls.p2):
-            eventually(lambda centre=centre: centre.ctl("sites", check=False).returncode == 0, "healthy sites")
+            eventually(
+                lambda centre=centre: centre.ctl("sites", check=False).returncode == ExitCode.SUCCESS, "healthy sites"
+            )
 
     def ctl(self, *words):
         return self.p2.ctl(*words, check=False)
@@ -110,17 +112,22 @@ class Partitioned(unittest.TestCase):
         return [record["key"] for records in lists for record in records]
 
     def test_a_change_that_would_hide_another_partitions_records_is_refused(self):
-        self.expect(1, "would strand 1 record ", "namespace set tabs --audience=all --writers=central --dry-run")
-        self.expect(0, "would have", "namespace set vacant --audience=all --writers=central --dry-run")
+        self.expect(
+            ExitCode.ERROR, "would strand 1 record ", "namespace set tabs --audience=all --writers=central --dry-run"
+        )
+        self.expect(ExitCode.SUCCESS, "would have", "namespace set vacant --audience=all --writers=central --dry-run")
         refused = self.change("tabs")
-        self.assertEqual(refused.returncode, 1)
+        self.assertEqual(refused.returncode, ExitCode.ERROR)
         self.assertIn(f"would hide the records of tabs@site/{LOW}", refused.stderr)
         self.assertEqual(self.keys("tabs"), ["a"])
-        self.assertEqual(self.change("vacant").returncode, 0)
+        self.assertEqual(self.change("vacant").returncode, ExitCode.SUCCESS)
 
     def test_a_site_assesses_only_its_own_partition(self):
         for command in (["sites"], ["check"], ["why", "prices"], ["why", "p1/server1"]):
-            eventually(lambda words=command: self.low.ctl(*words, check=False).returncode == 0, " ".join(command))
+            eventually(
+                lambda words=command: self.low.ctl(*words, check=False).returncode == ExitCode.SUCCESS,
+                " ".join(command),
+            )
         sites = self.low.admin("GET", "/v1/sites").json()["sites"]
         self.assertEqual({site["site"] for site in sites}, {LOW, "p1"})
         self.assertNotIn("p2", [peer["site"] for peer in self.low.admin("GET", "/v1/peers").json()["peers"]])
@@ -135,10 +142,10 @@ class Partitioned(unittest.TestCase):
         def is_refused():
             return self.p1.http("DELETE", f"/v1/records/late/none?site={LOW}").status == 403
 
-        self.assertEqual(self.retire("late").returncode, 0)
+        self.assertEqual(self.retire("late").returncode, ExitCode.SUCCESS)
         eventually(is_refused, "the retirement")
         again = self.retire("late", "--delete")
-        self.assertEqual((again.returncode, self.keys("late")), (0, []), again.stderr)
+        self.assertEqual((again.returncode, self.keys("late")), (ExitCode.SUCCESS, []), again.stderr)
         eventually(is_refused, "the second retirement")
         eventually(lambda: self.low.http("GET", "/v1/records/late/a").status == 404, "the deletion")
 
@@ -155,9 +162,9 @@ class Partitioned(unittest.TestCase):
         self.p2.ctl("backup", "p2.tar")
         restore = "restore p2.tar --yes --namespace"
         for selection in ("sales --site=*", f"sales --site={LOW}", "tabs --site=*"):
-            self.expect(2, "lacks the sites in 0000-7fff", f"{restore} {selection}")
+            self.expect(ExitCode.DEGRADED, "lacks the sites in 0000-7fff", f"{restore} {selection}")
         for selection in (f"sales --site={HIGH}", "sales", "prices --site=*"):
-            self.expect(0, "nothing to restore", f"{restore} {selection}")
+            self.expect(ExitCode.SUCCESS, "nothing to restore", f"{restore} {selection}")
 
     def test_an_export_has_every_site_once(self):
         def sites(*flags):
@@ -170,7 +177,7 @@ class Partitioned(unittest.TestCase):
 
     def test_a_schema_is_tried_on_every_partition(self):
         trial = self.ctl("namespace", "schema", "sales", "schema.json", "--dry-run")
-        self.assertEqual(trial.returncode, 2)
+        self.assertEqual(trial.returncode, ExitCode.DEGRADED)
         self.assertIn(f"sales@site/{LOW} a:", trial.stdout)
         self.assertIn("1 of 3 records would be rejected", trial.stderr)
 
@@ -182,21 +189,21 @@ class Partitioned(unittest.TestCase):
                 self.assertEqual(response.headers["Mesh-Partial"], "0000-7fff")
                 self.assertEqual([gap["partition"] for gap in response.json()["missing"]], ["p1"])
         for command, selected in [
-            (["digest"], 0),
-            (["conflicts"], 0),
-            (["query", "sales", "--site=*"], 0),
-            (["query", "sales", "--site=*", "cents=eq.-1"], 4),
-            (["export", "tabs", "--signed"], 0),
+            (["digest"], ExitCode.SUCCESS),
+            (["conflicts"], ExitCode.SUCCESS),
+            (["query", "sales", "--site=*"], ExitCode.SUCCESS),
+            (["query", "sales", "--site=*", "cents=eq.-1"], ExitCode.NOT_FOUND),
+            (["export", "tabs", "--signed"], ExitCode.SUCCESS),
         ]:
             with self.subTest(command):
                 result = self.ctl(*command)
-                self.assertEqual(result.returncode, 2)
+                self.assertEqual(result.returncode, ExitCode.DEGRADED)
                 self.assertIn("not those of p1 (0000-7fff)", result.stderr)
                 self.assertEqual(self.ctl(*command, "--partition=p1").returncode, selected)
         first = self.ctl("export", "sales", "--signed").stdout.splitlines()[0]
         self.assertEqual(json.loads(first)["partial"], "0000-7fff")
         self.assertIn("missing", json.loads(self.ctl("conflicts", "--output=json").stdout))
-        self.assertEqual(self.ctl("query", "prices", "--site=*").returncode, 0)
+        self.assertEqual(self.ctl("query", "prices", "--site=*").returncode, ExitCode.SUCCESS)
         self.assertIn("there is no shard 'p9'", self.ctl("digest", "--partition=p9").stderr)
 
     def test_a_scan_reaches_one_site_anywhere_and_marks_all_sites_as_partial(self):
@@ -229,7 +236,7 @@ class Partitioned(unittest.TestCase):
         for command in (["sql", TOTAL], ["sql", TOTAL, "--csv"], ["statement", "run", "total"]):
             with self.subTest(command):
                 refused = self.ctl(*command)
-                self.assertEqual((refused.returncode, refused.stdout), (1, ""))
+                self.assertEqual((refused.returncode, refused.stdout), (ExitCode.ERROR, ""))
                 self.assertRegex(refused.stderr, "--partition NAME.*PostgreSQL sink")
                 self.assertIn("101", self.p2.ctl(*command, "--partition=p1").stdout)
         hidden = "SELECT (SELECT count(*) FROM sales) FROM prices"
@@ -251,15 +258,15 @@ class Partitioned(unittest.TestCase):
                 self.ctl("keys", "rotate", "root", "--keys=keys", "--dry-run"),
                 self.ctl("keys", "rotate", "enrol", "--keys=keys", "--dry-run"),
             ):
-                self.assertNotEqual(result.returncode, 0, result.args)
+                self.assertNotEqual(result.returncode, ExitCode.SUCCESS, result.args)
                 self.assertRegex(result.stderr, "p1 .*(unavailable|unreachable)")
                 self.assertEqual(result.stdout, "")
             self.assertEqual(self.p2.http("GET", "/v1/enrolments").json()["missing"][0]["partition"], "p1")
             self.assertIn('"key":"sales"', self.p2.ctl("export", "prices", "--site=*").stdout)
-            self.assertEqual(self.ctl("content", "prune").returncode, 2)
+            self.assertEqual(self.ctl("content", "prune").returncode, ExitCode.DEGRADED)
             rotated = self.ctl("content", "rotate", "signs", "--keys=keys")
-            self.assertEqual((rotated.returncode, rotated.stdout), (2, "signs epoch 1\n"))
-            self.assertEqual(self.ctl("sites", HIGH).returncode, 0)
+            self.assertEqual((rotated.returncode, rotated.stdout), (ExitCode.DEGRADED, "signs epoch 1\n"))
+            self.assertEqual(self.ctl("sites", HIGH).returncode, ExitCode.SUCCESS)
             self.check_commands_that_continue(shared)
             self.p1.start("--http-sql-partial", wait=False)
             self.assertEqual(eventually(self.first_response, "p1 to listen")[0].headers["Mesh-Partial"], "8000-ffff")
@@ -273,17 +280,17 @@ class Partitioned(unittest.TestCase):
 
     def check_commands_that_continue(self, erasure):
         gap = "p1 (0000-7fff) is unavailable"
-        self.expect(1, gap, "namespace set spare --merge=log --dry-run")
-        self.expect(2, gap, "namespace set spare --retain=9d --dry-run")
-        self.expect(0, gap, "namespace set spare --retain=9d")
-        self.expect(0, "would have", "namespace set prices --retain=9d --dry-run")
-        self.expect(0, "is dropped", "namespace drop spare --confirm=spare")
-        self.expect(2, gap, "keys refresh")
-        self.expect(0, "have erased", f"erase guests none --site={HIGH} --yes --wait=60")
-        self.expect(2, f"guests@site/{HIGH}", "erasures")
-        self.expect(2, '"missing"', "erasures --known-only --output=json")
-        self.expect(2, "p2/server1", f"erasures {erasure}")
-        self.expect(2, gap, f"erasures {'0' * 32}")
+        self.expect(ExitCode.ERROR, gap, "namespace set spare --merge=log --dry-run")
+        self.expect(ExitCode.DEGRADED, gap, "namespace set spare --retain=9d --dry-run")
+        self.expect(ExitCode.SUCCESS, gap, "namespace set spare --retain=9d")
+        self.expect(ExitCode.SUCCESS, "would have", "namespace set prices --retain=9d --dry-run")
+        self.expect(ExitCode.SUCCESS, "is dropped", "namespace drop spare --confirm=spare")
+        self.expect(ExitCode.DEGRADED, gap, "keys refresh")
+        self.expect(ExitCode.SUCCESS, "have erased", f"erase guests none --site={HIGH} --yes --wait=60")
+        self.expect(ExitCode.DEGRADED, f"guests@site/{HIGH}", "erasures")
+        self.expect(ExitCode.DEGRADED, '"missing"', "erasures --known-only --output=json")
+        self.expect(ExitCode.DEGRADED, "p2/server1", f"erasures {erasure}")
+        self.expect(ExitCode.DEGRADED, gap, f"erasures {'0' * 32}")
 
     def first_response(self):
         """Polls without a pause, because the API listens before the server has started."""
@@ -298,14 +305,14 @@ class Partitioned(unittest.TestCase):
         response = sql(self.p1, TOTAL, self.analyst)
         self.assertEqual((response.json()["rows"], response.headers["Mesh-Partial"]), ([[101]], "8000-ffff"))
         self.assertEqual(response.json()["missing"][0]["partition"], "p2")
-        self.assertEqual(self.p1.ctl("sql", TOTAL, "--csv", check=False).returncode, 2)
+        self.assertEqual(self.p1.ctl("sql", TOTAL, "--csv", check=False).returncode, ExitCode.DEGRADED)
 
     def test_a_report_names_an_offline_site_of_another_partition(self):
         self.low.stop()
         try:
             eventually(lambda: f"{LOW} (offline)" in self.ctl("export", "sales", "--site=*").stderr, "the warning")
             self.assertIn(f"{LOW} (offline)", self.p2.ctl("sql", TOTAL, "--partition=p1").stderr)
-            self.expect(1, f"site {LOW} is unreachable", "namespace set guests --merge=log --dry-run")
+            self.expect(ExitCode.ERROR, f"site {LOW} is unreachable", "namespace set guests --merge=log --dry-run")
             self.assertNotIn(LOW, self.p2.ctl("sql", TOTAL, "--partition=p2").stderr)
         finally:
             self.low.start("--mesh-seeds", self.p1.address)

@@ -13,7 +13,7 @@ from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 
 import pytest
-from harness import TOP, Sandbox, Server, eventually, old_programs
+from harness import TOP, ExitCode, Sandbox, Server, eventually, old_programs
 from partitions.checker import Observations, slot, violations
 from partitions.fleet import Fleet, linked_centres
 from partitions.scenario import Scenario
@@ -72,7 +72,7 @@ class OldServers(unittest.TestCase):
         centre = Server(sandbox, "centre")
         centre.start()
         refused = centre.ctl(*self.SPLIT, "--keys=keys", check=False)
-        self.assertEqual(refused.returncode, 3)
+        self.assertEqual(refused.returncode, ExitCode.BLOCKED)
         self.assertRegex(refused.stderr, r"too old: \w+/sealed .*, \w+/shop ")
         self.assertFalse((sandbox.path / "tickets").exists())
 
@@ -286,7 +286,7 @@ class OneFleet(unittest.TestCase):
             eventually(
                 lambda centre=centre: f"{HIGH[1]}/" in centre.ctl("why", "orders", check=False).stdout, "the dark site"
             )
-        eventually(lambda: self.low.ctl("check", check=False).returncode == 0, "a healthy shop")
+        eventually(lambda: self.low.ctl("check", check=False).returncode == ExitCode.SUCCESS, "a healthy shop")
 
     def test_changes_of_groups_and_seeds_show_the_sites_of_every_partition(self):
         groups = json.loads(self.p1.ctl("group", "list", "north", "--output=json", check=False).stdout)["groups"]
@@ -301,7 +301,7 @@ class OneFleet(unittest.TestCase):
         try:
             self.assertIn("did not respond within 5 s", frozen.json()["missing"][0]["reason"])
             self.assertEqual(self.p1.admin("GET", "/v1/why/prices").status, 200)
-            self.assertNotEqual(self.p1.ctl("why", "orders", check=False).returncode, 0)
+            self.assertNotEqual(self.p1.ctl("why", "orders", check=False).returncode, ExitCode.SUCCESS)
             sites = self.p1.http("GET", "/v1/sites")
             self.assertEqual(
                 [(gap["range"], gap["partition"]) for gap in sites.json()["missing"]], [("8000-ffff", "p2")]
@@ -310,7 +310,7 @@ class OneFleet(unittest.TestCase):
             self.assertIn(LOW[0], self.sites(self.p1))
             for command in (["sites"], ["peers"], ["check", "--fleet"], ["partition", "list"]):
                 result = self.p1.ctl(*command, check=False)
-                self.assertEqual(result.returncode, 2, command)
+                self.assertEqual(result.returncode, ExitCode.DEGRADED, command)
                 self.assertRegex(result.stdout + result.stderr, r"p2 .*(unavailable|unreachable)")
             for path in (f"/v1/records/notes/a?site={HIGH[0]}", "/v1/certificates"):
                 self.assertEqual(self.p1.admin("GET", path).json()["code"], "partition_unavailable")
@@ -435,7 +435,7 @@ class LostPartition(unittest.TestCase):
         eventually(lambda: p1.admin("GET", "/v1/partitions").json()["uncovered"] == ["8000-ffff"], "the gap")
         for command in (["partition", "list"], ["check", "--fleet"]):
             result = p1.ctl(*command, check=False)
-            self.assertEqual(result.returncode, 2)
+            self.assertEqual(result.returncode, ExitCode.DEGRADED)
             self.assertIn("no partition covers the range 8000-ffff", result.stdout)
 
         p3 = Server(fleet.sandbox, "p3")

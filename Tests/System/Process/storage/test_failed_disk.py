@@ -21,7 +21,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from faults.disk import frozen
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 pytestmark = [
     pytest.mark.root,
@@ -226,7 +226,7 @@ class FailedDiskTests(unittest.TestCase):
         self.centre.start()
         eventually(lambda: self.centre.http("GET", "/v1/records/menu/unsent").status == 200, "the unsent record")
 
-        self.assertEqual(self.shop.stop(), 0)
+        self.assertEqual(self.shop.stop(), ExitCode.SUCCESS)
         run("umount", self.disk.path)
         self.disk.mount()
         self.start_shop()

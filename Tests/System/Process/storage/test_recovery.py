@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from damage.faults import FAULTS, PAGE, overwrite
 from damage.trial import Trial, contents, put, wait_for_checkpoint, warnings
-from harness import Mesh, Sandbox, Server, eventually
+from harness import ExitCode, Mesh, Sandbox, Server, eventually
 
 ORDERS = {f"orders/{index}": f"order number {index};" for index in range(20)}
 
@@ -45,7 +45,7 @@ class Storage(unittest.TestCase):
 
     def refusal(self) -> str:
         self.server.start(wait=False)
-        self.assertEqual(self.server.process.wait(30), 1)
+        self.assertEqual(self.server.process.wait(30), ExitCode.ERROR)
         return self.server.log.read_text()
 
     def mount_small_disk(self, name: str) -> Path:

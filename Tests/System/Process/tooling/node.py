@@ -5,14 +5,23 @@ import re
 import signal
 import subprocess
 from collections.abc import Mapping
+from enum import IntEnum
 from pathlib import Path
 
-from harness import Mesh, Response, Server, eventually
+from harness import ExitCode, Mesh, Response, Server, eventually
 
 Headers = Mapping[str, str] | None
 
 
-def refusal(result: subprocess.CompletedProcess[str], code: int = 1) -> str:
+class Verdict(IntEnum):
+    """The exit codes with which `meshctl check` fails. They follow Nagios, unlike those of the other commands."""
+
+    WARNING = 1
+    CRITICAL = 2
+    UNKNOWN = 3
+
+
+def refusal(result: subprocess.CompletedProcess[str], code: int = ExitCode.ERROR) -> str:
     """Return the error output of a program that must have exited with this code."""
     assert result.returncode == code, result
     return result.stderr

@@ -6,7 +6,7 @@ import socket
 import ssl
 
 import pytest
-from harness import eventually
+from harness import ExitCode, eventually
 
 from ..tooling.node import refusal
 
@@ -44,9 +44,11 @@ def test_meshctl_verifies_the_authority_and_the_host(sandbox, port):
         return sandbox.run("meshctl", "digest", f"--url=https://{host}:{port}", *flags, check=False)
 
     for host in ("127.0.0.1", "localhost"):
-        assert digest(host, "--authority=keys/tls.crt").returncode == 0
-    assert "not signed by a trusted CA" in refusal(digest("127.0.0.1"), 69)
-    assert "for a different host" in refusal(digest("[::ffff:127.0.0.1]", "--authority=keys/tls.crt"), 69)
+        assert digest(host, "--authority=keys/tls.crt").returncode == ExitCode.SUCCESS
+    assert "not signed by a trusted CA" in refusal(digest("127.0.0.1"), os.EX_UNAVAILABLE)
+    assert "for a different host" in refusal(
+        digest("[::ffff:127.0.0.1]", "--authority=keys/tls.crt"), os.EX_UNAVAILABLE
+    )
 
 
 def test_a_running_server_takes_a_new_certificate_but_not_a_broken_key(sandbox, mesh, port):
@@ -71,4 +73,4 @@ def test_a_server_does_not_start_without_its_certificate(sandbox, mesh):
         (["--http-tls-certificate=y"], "cannot read a PEM certificate from y"),
     ]:
         result = sandbox.run("meshd", *centre.flags, "--http-tls-key=x", *flags, check=False)
-        assert result.returncode != 0 and message in result.stderr
+        assert result.returncode != ExitCode.SUCCESS and message in result.stderr

@@ -2,6 +2,7 @@
 """A sealed shop that reaches no keeper is unlocked with a one-time code."""
 
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -9,7 +10,7 @@ import unittest
 from contextlib import suppress
 
 import pytest
-from harness import TOP, Sandbox, Server, eventually, find_bytes, free_port
+from harness import TOP, ExitCode, Sandbox, Server, eventually, find_bytes, free_port
 from partitions.fleet import Fleet
 
 ORDER = "/v1/records/orders/1"
@@ -52,7 +53,7 @@ class OfflineUnlock(unittest.TestCase):
         eventually(lambda: self.shop.http("PUT", ORDER + "?ack=central", b"soup").status < 300, "an order")
 
     def assert_refused(self, result, text):
-        self.assertEqual((result.returncode, result.stdout), (1, ""), result.stderr)
+        self.assertEqual((result.returncode, result.stdout), (ExitCode.ERROR, ""), result.stderr)
         self.assertIn(text, result.stderr)
 
     def assert_code_refused(self, code, text):
@@ -113,7 +114,7 @@ class OfflineUnlock(unittest.TestCase):
     def test_a_locked_server_says_so_and_serves_nothing(self):
         challenge = cut_power(self.shop)
         status = self.shop.ctl("status", check=False)
-        self.assertEqual(status.returncode, 69)
+        self.assertEqual(status.returncode, os.EX_UNAVAILABLE)
         self.assertIn(f"meshctl unlock shop/a --challenge {challenge}", status.stdout)
         self.assertTrue(json.loads(self.shop.ctl("status", "--output=json", check=False).stdout)["locked"])
         self.assertRegex(self.shop.ctl("check", check=False).stdout, "^CRITICAL .* locked")

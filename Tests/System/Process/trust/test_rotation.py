@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import UnixStreamServer
 
 import pytest
-from harness import eventually, old_programs
+from harness import ExitCode, eventually, old_programs
 
 from ..retention.test_retention import keys, policy
 from .test_key_directory import Keys
@@ -104,7 +104,7 @@ class FalseAnswers(Keys):
 
     def refusal(self, *words):
         result = self.centre.ctl(*words, check=False)
-        self.assertEqual(result.returncode, 1)
+        self.assertEqual(result.returncode, ExitCode.ERROR)
         self.assertIn("nothing was done", result.stderr)
         return result.stderr
 

@@ -7,7 +7,7 @@ import ssl
 import subprocess
 import unittest
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 from harness.clock import FAKETIME, start_shifted
 from partitions.fleet import Fleet
 
@@ -82,7 +82,7 @@ class OneCentre(Case):
         self.assertEqual(self.curl(a), 60)
         b.stop()
 
-        self.assertEqual(self.renew().returncode, 0)
+        self.assertEqual(self.renew().returncode, ExitCode.SUCCESS)
         self.wait_for_renewal(a)
         renewed, fields = presented(a), ("-pubkey", "-subject", "-ext", "subjectAltName")
         self.assertEqual(x509(renewed, *fields).stdout, x509(original, *fields).stdout)
@@ -108,7 +108,7 @@ class OneCentre(Case):
         self.ctl("site", "certificate", "s1", "--host=s1.example", "--days=10")
         self.serve(a, "s1")
         eventually(lambda: "such as --days 180" in self.renew().stderr, "the reason for skipping it")
-        self.assertEqual(self.renew().returncode, 0)
+        self.assertEqual(self.renew().returncode, ExitCode.SUCCESS)
         self.assertIn("renewed", self.renew("--days=180").stdout)
 
     def test_no_renewal_for_a_stolen_key_another_site_or_another_authority(self):
@@ -122,21 +122,21 @@ class OneCentre(Case):
         # This also discards the record in which b published its certificate.
         self.ctl("revoke", "s1/b", "--confirm=b", "--since=2020-01-01T00:00:00Z", "--erase")
         result = self.renew()
-        self.assertEqual(result.returncode, 2)
+        self.assertEqual(result.returncode, ExitCode.DEGRADED)
         for reason in ("s1: the revoked server s1/b", "s2: .* another site", "s3: .* another authority"):
             self.assertRegex(result.stderr, reason)
         exposed = self.renew("s1", "--within=1")
         self.assertRegex(exposed.stdout, "s1 +exposed")
         self.assertIn("s1: the revoked server s1/b", exposed.stderr)
-        self.assertEqual(exposed.returncode, 2)
-        self.assertEqual(self.renew("s1", "--within=1", "--ignore-revocations").returncode, 0)
+        self.assertEqual(exposed.returncode, ExitCode.DEGRADED)
+        self.assertEqual(self.renew("s1", "--within=1", "--ignore-revocations").returncode, ExitCode.SUCCESS)
         sites = self.centre.admin("GET", "/v1/tls-certificates").json()["sites"]
         self.assertEqual([site["renewals"] for site in sites], [[]] * 4)
 
         shutil.copy(self.mesh.keys / "tls.crt", self.sandbox.path / "other")
         self.assertIn("cannot sign with other/tls.key", self.renew("s1", "--ignore-revocations", "--keys=other").stderr)
         self.assertIn("no server of site 's9'", self.renew("s9").stderr)
-        self.assertEqual(self.renew("s1", "--ignore-revocations").returncode, 0)
+        self.assertEqual(self.renew("s1", "--ignore-revocations").returncode, ExitCode.SUCCESS)
         self.wait_for_renewal(a)
 
         # A new certificate is backdated to before the revocation, but its key is safe.
@@ -157,7 +157,7 @@ class OneCentre(Case):
         self.ctl("site", "export-authority", "keys", f"--passphrase-file={own}", env=env)
         self.wait_for_rows("s1 due a -")
         self.assertIn("tls.key is encrypted", self.renew().stderr)
-        self.assertEqual(self.renew(env={"MESH_PASSPHRASE_FILE": str(own)}).returncode, 0)
+        self.assertEqual(self.renew(env={"MESH_PASSPHRASE_FILE": str(own)}).returncode, ExitCode.SUCCESS)
         self.wait_for_renewal(shop)
 
     def test_the_options_and_the_authority_limit_a_renewal(self):
@@ -195,11 +195,11 @@ class Partitioned(Case):
 
         p1.stop()
         result = self.renew()
-        self.assertEqual(result.returncode, 2)
+        self.assertEqual(result.returncode, ExitCode.DEGRADED)
         self.assertIn("leaves out", result.stderr)
         self.serve(p1, "hq")
         eventually(lambda: self.renew("--dry-run").stdout.count(" due ") == 2, "p1 and its shop")
-        self.assertEqual(self.renew().returncode, 0)
+        self.assertEqual(self.renew().returncode, ExitCode.SUCCESS)
         for server in (*shops, p1):
             self.wait_for_renewal(server)
 

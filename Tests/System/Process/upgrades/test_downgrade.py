@@ -8,7 +8,7 @@ import subprocess
 import unittest
 from contextlib import closing
 
-from harness import Mesh, Sandbox, is_release_check, old_programs
+from harness import ExitCode, Mesh, Sandbox, is_release_check, old_programs
 
 
 class Downgrade(unittest.TestCase):
@@ -49,7 +49,7 @@ class Downgrade(unittest.TestCase):
                 self.first = len(self.tags)  # It recognises no key that 0.2.0 or later has stored.
             server.start()
             self.write_and_retry_all()
-            self.assertEqual(server.stop(), 0)
+            self.assertEqual(server.stop(), ExitCode.SUCCESS)
             self.assertNotIn("database_corrupt", server.log.read_text())
         self.assertEqual(self.version_and_index_count(), (13, 0))
 
@@ -77,5 +77,5 @@ class Downgrade(unittest.TestCase):
             filler.write_bytes(bytes(taken))
             server.start("--store-volatile")
             self.write_and_retry_all()
-            self.assertEqual(server.stop(), 0)
+            self.assertEqual(server.stop(), ExitCode.SUCCESS)
             self.assertEqual(self.version_and_index_count(), schema)

@@ -4,7 +4,7 @@
 import json
 import unittest
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
 
 
 class LegacyClients(unittest.TestCase):
@@ -34,6 +34,6 @@ class LegacyClients(unittest.TestCase):
         self.centre.start()
         self.mesh.join("till", "s1").start("--mesh-seeds", self.centre.address)
         eventually(lambda: "till" in self.centre.ctl("peers", check=False).stdout, "the link")
-        for name, code in (("till", 1), ("hq/centre", 1), ("s1/till", 0)):
+        for name, code in (("till", ExitCode.ERROR), ("hq/centre", ExitCode.ERROR), ("s1/till", ExitCode.SUCCESS)):
             self.assertEqual(self.centre.ctl("replace", name, "--out=ticket", check=False).returncode, code, name)
         self.assertIn("the last server of s1", self.centre.ctl("revoke", "till", "--dry-run").stderr)

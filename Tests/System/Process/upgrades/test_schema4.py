@@ -10,7 +10,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from harness import TOP, Sandbox, Server, eventually
+from harness import TOP, ExitCode, Sandbox, Server, eventually
 
 FIXTURE: Path = TOP / "Tests/Compatibility/Releases/bf53ad9"
 EXPECTED: dict[str, Any] = json.loads((FIXTURE / "expected.json").read_text())
@@ -100,7 +100,9 @@ class Schema4(unittest.TestCase):
 
         eventually(lambda: count() == 2, "both writes")
         self.centre.ctl("incidents", "ack", incident["id"])
-        eventually(lambda: all(s.ctl("check", check=False).returncode == 0 for s in everyone), "healthy servers")
+        eventually(
+            lambda: all(s.ctl("check", check=False).returncode == ExitCode.SUCCESS for s in everyone), "healthy servers"
+        )
         eventually(lambda: len({s.ctl("digest", "notes@all").stdout for s in everyone}) == 1, "equal digests")
         self.assertEqual(states(self.stale)["stolen"], "revoked")
         self.assertEqual(states(new)["till.schema4"], "left")
@@ -165,7 +167,7 @@ class Schema4(unittest.TestCase):
             (record,) = database.execute("SELECT bytes FROM record WHERE key = 'kept'").fetchone()
             database.execute("UPDATE record SET bytes = ? WHERE key = 'kept'", [record[:-2] + b"9\0"])
         refused = migrate(self.till, check=False)
-        self.assertEqual(refused.returncode, 1)
+        self.assertEqual(refused.returncode, ExitCode.ERROR)
         self.assertIn("menu@all: 1 of 6 records are corrupt", refused.stderr)
         migrate(self.till, "--skip-invalid")
         migrate(self.centre)
