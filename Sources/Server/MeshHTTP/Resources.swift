@@ -87,7 +87,7 @@ final class Resources: Sendable {
     var turns: SiteTurns { node.turns }
     var inquiries: InquiryResource { InquiryResource(remote: node.inquiries) }
     var incidents: IncidentService { node.records.incidents }
-    var backups: BackupResource { BackupResource(backups: node.backups) }
+    var backups: BackupResource { BackupResource(service: node.backups) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
     var metrics: MetricsResource {
         MetricsResource(fleet: node.fleet, queries: node.queries, meter: meter)
@@ -109,8 +109,8 @@ final class Resources: Sendable {
             statements: node.queries.sql, directory: shards.directory, notices: notices,
             allowsPartial: configuration.allowsPartialSQL)
     }
-    var schemas: SchemaResource { SchemaResource(schemas: node.records.schemas) }
-    var indexes: IndexResource { IndexResource(indexes: node.queries.indexes) }
+    var schemas: SchemaResource { SchemaResource(service: node.records.schemas) }
+    var indexes: IndexResource { IndexResource(service: node.queries.indexes) }
     var tokens: TokenResource { TokenResource(tokens: node.trust.tokens) }
     var pairings: PairingResource {
         PairingResource(

@@ -82,10 +82,9 @@ struct PairingResource: Sendable {
         try .json(SessionsView(sessions: try service.sessions(of: call.site, as: call.access)))
     }
 
-    func revoke(_ call: Call) async throws -> Response {
+    func revoke(_ call: Call) async throws {
         try call.refuseCookie()
         try await service.revoke(named: call.name, of: call.site, as: call.access)
-        return Response(status: .noContent)
     }
 }
 
@@ -112,7 +111,7 @@ extension PairingResource {
             permission: .authenticated, placement: .site,
             parameters: [.site],
             responses: [.done],
-            handler: .task { try await $0.pairings.revoke($1) }),
+            handler: .action { try await $0.pairings.revoke($1) }),
         Route(
             .POST, "/v1/pair",
             summary: "Exchange the code of a pairing link for a session.",

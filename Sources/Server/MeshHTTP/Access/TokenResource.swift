@@ -26,11 +26,10 @@ struct TokenResource: Sendable {
         return try .json(try await tokens.create(wanted, for: call.site), status: .created)
     }
 
-    func patch(_ call: Call) async throws -> Response {
+    func patch(_ call: Call) async throws {
         let change: TokenChange = try call.request.json(
             TokenChange.self, members: ["allow", "expires_ms"])
         try await tokens.amend(named: call.name, change, of: call.site)
-        return Response(status: .noContent)
     }
 
     func delegate(_ call: Call) throws -> Response {
@@ -43,9 +42,8 @@ struct TokenResource: Sendable {
         return try .json(try tokens.delegate(wanted, by: call.access), status: .created)
     }
 
-    func delete(_ call: Call) async throws -> Response {
+    func delete(_ call: Call) async throws {
         try await tokens.revoke(named: call.name, of: call.site)
-        return Response(status: .noContent)
     }
 
     /// A page cannot add a header when it displays content or follows events, so it needs a cookie.
@@ -122,13 +120,13 @@ extension TokenResource {
             parameters: [.site],
             body: .json(AppSchemas.tokenChange),
             responses: [.done],
-            handler: .task { try await $0.tokens.patch($1) }),
+            handler: .action { try await $0.tokens.patch($1) }),
         Route(
             .DELETE, "/v1/tokens/\(.name)",
             summary: "Revoke a token on all servers of its site.",
             permission: .adminSocket, placement: .site,
             parameters: [.site],
             responses: [.done],
-            handler: .task { try await $0.tokens.delete($1) }),
+            handler: .action { try await $0.tokens.delete($1) }),
     ]
 }

@@ -8,24 +8,19 @@ internal import NIOHTTP1
 
 /// `/v1/backup`: streams a backup of this server, and records that the caller has stored it.
 struct BackupResource: Sendable {
-    let backups: BackupService
+    let service: BackupService
 
     func get(_ call: Call) async throws -> Response {
         let content = call.request.parameter("content") ?? "false"
         guard let includesContent = Bool(content) else {
             throw Problem(.badQuery, "content must be true or false, not '\(content)'")
         }
-        let backup = try await backups.begin(includingContent: includesContent)
+        let backup = try await service.begin(includingContent: includesContent)
         return Response(
             status: .ok, headers: [.contentType: "application/x-tar"],
             body: .stream { writer in
                 try await backup.send { try await writer.write(ByteBuffer(bytes: $0)) }
             })
-    }
-
-    func confirm() throws -> Response {
-        try backups.confirm()
-        return Response(status: .noContent)
     }
 }
 
@@ -45,6 +40,6 @@ extension BackupResource {
             summary: "Record that a backup of this server has been stored.",
             permission: .adminSocket, placement: .local,
             responses: [.done],
-            handler: .task { api, _ in try api.backups.confirm() }),
+            handler: .action { api, _ in try api.backups.service.confirm() }),
     ]
 }

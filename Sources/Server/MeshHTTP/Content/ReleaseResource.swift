@@ -64,11 +64,10 @@ struct ReleaseResource {
         return try .json(PublicationView(missing: missing.map { [$0.lowerBound, $0.upperBound] }))
     }
 
-    func upload(_ call: Call) async throws -> Response {
+    func upload(_ call: Call) async throws {
         let (manifest, indexes) = try Self.chunkSelection(call)
         let bytes = try call.request.body(upTo: ContentService.transferBytesMax)
         try await content.insert(manifest, indexes, bytes: bytes)
-        return Response(status: .noContent)
     }
 
     func commit(_ call: Call) async throws -> Response {
@@ -154,7 +153,7 @@ extension ReleaseResource {
             parameters: [chunkRanges],
             body: .binary(limit: .publication),
             responses: [.done],
-            handler: .task { try await $0.releases.upload($1) }),
+            handler: .action { try await $0.releases.upload($1) }),
         Route(
             .POST, "/v1/content/commit",
             summary: "Publish an uploaded release.",

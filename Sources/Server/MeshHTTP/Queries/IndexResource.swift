@@ -8,24 +8,19 @@ internal import NIOHTTP1
 
 /// `/v1/indexes`: the definition of each namespace's query index.
 struct IndexResource: Sendable {
-    let indexes: Indexes
+    let service: Indexes
 
     func list(_ call: Call) throws -> Response {
-        try .json(IndexesView(indexes: try indexes.all(as: call.access)))
+        try .json(IndexesView(indexes: try service.all(as: call.access)))
     }
 
     func get(_ call: Call) async throws -> Response {
-        try .json(try await indexes.inspect(call.name, as: call.access))
+        try .json(try await service.inspect(call.name, as: call.access))
     }
 
     func put(_ call: Call) async throws -> Response {
-        try await indexes.define(call.request.body, for: call.name)
+        try await service.define(call.request.body, for: call.name)
         return try list(call)
-    }
-
-    func delete(_ call: Call) async throws -> Response {
-        try await indexes.remove(of: call.name)
-        return Response(status: .noContent)
     }
 }
 
@@ -55,6 +50,6 @@ extension IndexResource {
             summary: "Remove the index of a namespace.",
             permission: .adminSocket, placement: .replicated,
             responses: [.done],
-            handler: .task { try await $0.indexes.delete($1) }),
+            handler: .action { try await $0.indexes.service.remove(of: $1.name) }),
     ]
 }

@@ -43,16 +43,6 @@ struct SQLResource: Sendable {
         return try await respond(to: call, with: job)
     }
 
-    func put(_ call: Call) async throws -> Response {
-        try await statements.define(call.request.body, named: call.name)
-        return Response(status: .noContent)
-    }
-
-    func delete(_ call: Call) async throws -> Response {
-        try await statements.remove(named: call.name)
-        return Response(status: .noContent)
-    }
-
     private func respond(to call: Call, with job: SQLStatements.Job) async throws -> Response {
         var job: SQLStatements.Job = job
         if let omittedSites = call.omittedSites, !allowsPartial {
@@ -162,13 +152,15 @@ extension SQLResource {
             permission: .adminSocket, placement: .replicated,
             body: .json(QuerySchemas.namedStatement),
             responses: [.done],
-            handler: .task { try await $0.sql.put($1) }),
+            handler: .action {
+                try await $0.sql.statements.define($1.request.body, named: $1.name)
+            }),
         Route(
             .DELETE, "/v1/statements/\(.name)",
             summary: "Remove a saved statement.",
             permission: .adminSocket, placement: .replicated,
             responses: [.done],
-            handler: .task { try await $0.sql.delete($1) }),
+            handler: .action { try await $0.sql.statements.remove(named: $1.name) }),
     ]
 
     private static let rows: ResponseDescription = .status(

@@ -7,21 +7,11 @@ internal import NIOHTTP1
 
 /// `/v1/schemas`: the JSON Schema that a namespace's values must match.
 struct SchemaResource: Sendable {
-    let schemas: Schemas
+    let service: Schemas
 
     func get(_ call: Call) throws -> Response {
-        let document = try schemas.document(of: call.name, as: call.access)
+        let document = try service.document(of: call.name, as: call.access)
         return .binary(document, type: ValueSchema.contentType)
-    }
-
-    func put(_ call: Call) async throws -> Response {
-        try await schemas.define(call.request.body, for: call.name)
-        return Response(status: .noContent)
-    }
-
-    func delete(_ call: Call) async throws -> Response {
-        try await schemas.remove(of: call.name)
-        return Response(status: .noContent)
     }
 }
 
@@ -41,12 +31,14 @@ extension SchemaResource {
             permission: .adminSocket, placement: .replicated,
             body: .json(.anyObject),
             responses: [.done],
-            handler: .task { try await $0.schemas.put($1) }),
+            handler: .action {
+                try await $0.schemas.service.define($1.request.body, for: $1.name)
+            }),
         Route(
             .DELETE, "/v1/schemas/\(.namespace)",
             summary: "Remove the JSON Schema of a namespace.",
             permission: .adminSocket, placement: .replicated,
             responses: [.done],
-            handler: .task { try await $0.schemas.delete($1) }),
+            handler: .action { try await $0.schemas.service.remove(of: $1.name) }),
     ]
 }

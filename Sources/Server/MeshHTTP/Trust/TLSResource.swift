@@ -23,7 +23,7 @@ struct TLSResource: Sendable {
         return try .json(view)
     }
 
-    func post(_ call: Call) async throws -> Response {
+    func post(_ call: Call) async throws {
         let records: TLSRecords = try directory.records(of: call.site)
         let view = try call.request.json(TLSRenewalView.self, members: ["certificate", "renewal"])
         do {
@@ -33,7 +33,6 @@ struct TLSResource: Sendable {
         } catch let error as X509Error {
             throw Problem(.badBody, "\(error)")
         }
-        return Response(status: .noContent)
     }
 
     private func addingRenewals(to site: TLSCertificatesView.Site) throws
@@ -84,6 +83,6 @@ extension TLSResource {
                     "renewal": .text("The new certificate, then its authority's, likewise."),
                 ])),
             responses: [.done],
-            handler: .task { try await $0.tls.post($1) }),
+            handler: .action { try await $0.tls.post($1) }),
     ]
 }

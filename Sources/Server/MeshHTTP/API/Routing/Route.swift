@@ -67,6 +67,16 @@ final class Route: Sendable {
         ) -> Handler {
             Handler { api, call in .later { try await respond(api, call) } }
         }
+
+        /// Runs like `task`, and responds with 204 unless it throws.
+        static func action(
+            _ perform: @escaping @Sendable (Resources, Call) async throws -> Void
+        ) -> Handler {
+            Handler.task { api, call in
+                try await perform(api, call)
+                return Response(status: .noContent)
+            }
+        }
     }
 
     let method: HTTPMethod
