@@ -30,6 +30,12 @@ extension Response {
         Response(status: .ok, headers: [.contentType: type], body: .bytes(ByteBuffer(bytes: bytes)))
     }
 
+    static func stream(
+        type: String, _ produce: @escaping @Sendable (ResponseWriter) async throws -> Void
+    ) -> Response {
+        Response(status: .ok, headers: [.contentType: type], body: .stream(produce))
+    }
+
     static func json(
         _ value: some Encodable, status: HTTPResponseStatus = .ok, headers: Fields = [:]
     ) throws -> Response {

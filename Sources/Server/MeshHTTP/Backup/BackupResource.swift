@@ -16,11 +16,9 @@ struct BackupResource: Sendable {
             throw Problem(.badQuery, "content must be true or false, not '\(content)'")
         }
         let backup = try await service.begin(includingContent: includesContent)
-        return Response(
-            status: .ok, headers: [.contentType: "application/x-tar"],
-            body: .stream { writer in
-                try await backup.send { try await writer.write(ByteBuffer(bytes: $0)) }
-            })
+        return Response.stream(type: "application/x-tar") { writer in
+            try await backup.send { try await writer.write(ByteBuffer(bytes: $0)) }
+        }
     }
 }
 

@@ -55,12 +55,10 @@ extension Response {
         _ type: String, follows: Bool, claim: QuotaClaim, warning: String?,
         send: @escaping @Sendable (ResponseWriter) async throws -> Void
     ) -> Response {
-        var response = Response(
-            status: .ok, headers: [.contentType: type],
-            body: .stream { writer in
-                defer { claim.release() }
-                try await send(writer)
-            })
+        var response = Response.stream(type: type) { writer in
+            defer { claim.release() }
+            try await send(writer)
+        }
         response.isEndless = follows
         if let warning { response.addWarning(warning) }
         return response

@@ -24,12 +24,9 @@ enum DiscardResource {
                     .exportDiscarded(
                         call.request.parameter("incident") ?? "", namespace: call.name,
                         from: try call.subject())
-                return Response(
-                    status: .ok,
-                    headers: [.contentType: "application/x-ndjson"],
-                    body: .stream { writer in
-                        try await export { try await writer.write(ByteBuffer(bytes: $0)) }
-                    })
+                return Response.stream(type: "application/x-ndjson") { writer in
+                    try await export { try await writer.write(ByteBuffer(bytes: $0)) }
+                }
             })
     ]
 }

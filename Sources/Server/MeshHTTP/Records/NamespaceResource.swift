@@ -41,11 +41,9 @@ struct NamespaceResource: Sendable {
         warnings["partial"] = call.omittedSites?.ranges
         if stale.total > 0 { warnings["warning"] = stale.message }
         let export = try service.export(call.name, notes: warnings)
-        var response = Response(
-            status: .ok, headers: [.contentType: "application/x-ndjson"],
-            body: .stream { writer in
-                try await export { try await writer.write(ByteBuffer(bytes: $0)) }
-            })
+        var response = Response.stream(type: "application/x-ndjson") { writer in
+            try await export { try await writer.write(ByteBuffer(bytes: $0)) }
+        }
         try response.markStale(stale)
         return response
     }

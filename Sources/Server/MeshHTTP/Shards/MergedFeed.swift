@@ -78,10 +78,7 @@ struct MergedFeed: Sendable {
     }
 
     func pages() async throws -> Response {
-        var response = Response(
-            status: .ok,
-            headers: [.contentType: "application/x-ndjson"],
-            body: .stream { try await merge(into: $0) })
+        var response = Response.stream(type: "application/x-ndjson") { try await merge(into: $0) }
         response.isEndless = follows
         return try await forwarder.resources.notices.annotated(
             response, selection, spansShards: true, as: access)
