@@ -2,25 +2,23 @@
 
 /// The schemas of tokens and of a site's list of servers.
 enum AppSchemas {
-    static let token: Schema = .named(
+    static let token: Schema = .namedObject(
         "Token",
-        .object(
-            [
-                "name": .text("The name of the token."),
-                "allow": .texts("Permissions, such as `menu:r`, `orders:a` or `desk:w:till-4/`."),
-                "expires_ms": .count("The expiry time, in milliseconds since 1970."),
-                "made_at": .text("The server that created the token."),
-                "secret": .text("The bearer token. It is returned only once."),
-                "hash": .text("BLAKE2b-256 of a secret that the caller chose, in hexadecimal."),
-            ], required: ["name", "allow"]))
+        [
+            "name": .text("The name of the token."),
+            "allow": .texts("Permissions, such as `menu:r`, `orders:a` or `desk:w:till-4/`."),
+            "expires_ms": .count("The expiry time, in milliseconds since 1970."),
+            "made_at": .text("The server that created the token."),
+            "secret": .text("The bearer token. It is returned only once."),
+            "hash": .text("BLAKE2b-256 of a secret that the caller chose, in hexadecimal."),
+        ], required: ["name", "allow"])
 
-    static let tokenChange: Schema = .named(
+    static let tokenChange: Schema = .namedObject(
         "TokenChange",
-        .object(
-            [
-                "allow": .texts("The permissions that replace the present ones."),
-                "expires_ms": .count("The new expiry in milliseconds since 1970, or 0 for never."),
-            ], required: []))
+        [
+            "allow": .texts("The permissions that replace the present ones."),
+            "expires_ms": .count("The new expiry in milliseconds since 1970, or 0 for never."),
+        ], required: [])
 
     static let servers: Schema = {
         let server: Schema = .object(
@@ -30,13 +28,12 @@ enum AppSchemas {
                 "urls": .texts("The URLs of the server's API."),
                 "here": .flag("Whether this is the responding server."),
             ], required: ["server", "state", "urls", "here"])
-        return .named(
+        return .namedObject(
             "Servers",
-            .object(
-                [
-                    "v": .count("The version of the API."), "site": .text("The site."),
-                    "servers": .list(
-                        server, "The responding server, followed by the reachable ones."),
-                ], required: ["v", "site", "servers"]))
+            [
+                "v": .count("The version of the API."), "site": .text("The site."),
+                "servers": .list(
+                    server, "The responding server, followed by the reachable ones."),
+            ], required: ["v", "site", "servers"])
     }()
 }

@@ -58,19 +58,18 @@ enum QuerySchemas {
                 "counts": .list(count, "The values, most frequent first."),
             ],
             required: ["field", "counts"])
-        return .named(
+        return .namedObject(
             "Found",
-            .object(
-                [
-                    "v": .count("The version of the API."),
-                    "records": .list(record, "The records, in the requested order."),
-                    "page": .text(
-                        "Pass this as `page` to get the next page. Absent on the last page."),
-                    "total": .count("The total number of matches."), "scan": scan,
-                    "facets": .list(facet, "How often each value occurs."),
-                    "warnings": warnings,
-                    "missing": ShardSchemas.missing, "stale": ShardSchemas.stale,
-                ], required: ["v", "records"]))
+            [
+                "v": .count("The version of the API."),
+                "records": .list(record, "The records, in the requested order."),
+                "page": .text(
+                    "Pass this as `page` to get the next page. Absent on the last page."),
+                "total": .count("The total number of matches."), "scan": scan,
+                "facets": .list(facet, "How often each value occurs."),
+                "warnings": warnings,
+                "missing": ShardSchemas.missing, "stale": ShardSchemas.stale,
+            ], required: ["v", "records"])
     }()
 
     static let query: Schema = {
@@ -85,57 +84,53 @@ enum QuerySchemas {
             ],
             required: ["namespace", "key"], isClosed: true)
         let order: Schema = ["type": ["string", "object"]]
-        return .named(
+        return .namedObject(
             "Question",
-            .object(
-                [
-                    "selector": selector, "text": .text("Words to find with full-text search."),
-                    "join": join,
-                    "sort": [
-                        "type": "array", "items": order, "maxItems": .integer(Query.ordersMax),
-                    ],
-                    "fields": .texts(
-                        "The members of the value to return.", atMost: Query.fieldsMax),
-                    "facets": .texts(
-                        "Fields to count distinct values of.", atMost: Query.facetsMax),
-                    "limit": .integer(in: 1...Query.limitMax),
-                    "page": .text("The `page` of the previous response."),
-                    "total": ["type": "boolean"], "site": .text("A site, or * for all."),
-                    "values": .flag("Whether to include values."),
-                    "scan": ["type": ["boolean", "string"], "description": .string(scanSummary)],
-                ], required: [], isClosed: true))
+            [
+                "selector": selector, "text": .text("Words to find with full-text search."),
+                "join": join,
+                "sort": [
+                    "type": "array", "items": order, "maxItems": .integer(Query.ordersMax),
+                ],
+                "fields": .texts(
+                    "The members of the value to return.", atMost: Query.fieldsMax),
+                "facets": .texts(
+                    "Fields to count distinct values of.", atMost: Query.facetsMax),
+                "limit": .integer(in: 1...Query.limitMax),
+                "page": .text("The `page` of the previous response."),
+                "total": ["type": "boolean"], "site": .text("A site, or * for all."),
+                "values": .flag("Whether to include values."),
+                "scan": ["type": ["boolean", "string"], "description": .string(scanSummary)],
+            ], required: [], isClosed: true)
     }()
 
     static let statement: Schema = {
         let value: Schema = ["type": ["string", "number", "boolean", "null"]]
-        return .named(
+        return .namedObject(
             "Statement",
-            .object(
-                [
-                    "sql": .text("One SELECT."),
-                    "params": ["type": "array", "items": value, "maxItems": 200],
-                    "seconds": .integer(in: 1...Int(SQLRequest.secondsMax)),
-                ], required: ["sql"], isClosed: true))
-    }()
-
-    static let namedStatement: Schema = .named(
-        "NamedStatement",
-        .object(
             [
                 "sql": .text("One SELECT."),
-                "parameters": .texts("The names of the ? placeholders, in order.", atMost: 32),
-            ], required: ["sql"], isClosed: true))
+                "params": ["type": "array", "items": value, "maxItems": 200],
+                "seconds": .integer(in: 1...Int(SQLRequest.secondsMax)),
+            ], required: ["sql"], isClosed: true)
+    }()
 
-    static let index: Schema = .named(
+    static let namedStatement: Schema = .namedObject(
+        "NamedStatement",
+        [
+            "sql": .text("One SELECT."),
+            "parameters": .texts("The names of the ? placeholders, in order.", atMost: 32),
+        ], required: ["sql"], isClosed: true)
+
+    static let index: Schema = .namedObject(
         "Index",
-        .object(
-            [
-                "fields": .texts(
-                    "The indexed fields, such as price:number or variants[].colour.",
-                    atMost: IndexDefinition.fieldsMax),
-                "text": .texts(
-                    "The fields indexed for full-text search.", atMost: IndexDefinition.textsMax),
-                "parts": ["type": "string", "enum": ["words", "trigrams"]],
-                "locale": .text("The language whose order text has, such as sv or de-AT."),
-            ], required: [], isClosed: true))
+        [
+            "fields": .texts(
+                "The indexed fields, such as price:number or variants[].colour.",
+                atMost: IndexDefinition.fieldsMax),
+            "text": .texts(
+                "The fields indexed for full-text search.", atMost: IndexDefinition.textsMax),
+            "parts": ["type": "string", "enum": ["words", "trigrams"]],
+            "locale": .text("The language whose order text has, such as sv or de-AT."),
+        ], required: [], isClosed: true)
 }

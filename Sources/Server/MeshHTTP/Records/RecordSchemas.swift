@@ -18,53 +18,51 @@ enum RecordSchemas {
     /// Any JSON. Client generators fail on `{}`, on a list of all types and on a named schema.
     static let value: Schema = ["allOf": [.anything]]
 
-    static let record: Schema = .named(
+    static let record: Schema = .namedObject(
         "Record",
-        .object(
-            [
-                "scope": .text("The scope that holds the record."), "key": .text("The key."),
-                "content_type": .text("The media type that the value was written with."),
-                "text": .text("The value, if it is valid UTF-8."),
-                "base64": .text("The value in Base64, if it is not valid UTF-8."),
-                "etag": .text("The entity tag of the key, for If-Match."),
-                "deleted": ["type": "boolean"], "author": .text("The server that wrote it."),
-                "sequence": .count("The sequence number in that server's log."),
-                "written_ms": .count(
-                    "The time of the write by that server's clock, in milliseconds since 1970."),
-                "siblings": .count("The number of other concurrent versions of the key."),
-                // True for a log entry that shares its key with another entry.
-                "twin": ["type": "boolean"],
-                "field": .text(
-                    "The field that this version belongs to, if a field has concurrent versions."),
-                "cursor": .text("The position of this change in the feed, for `since`."),
-                "value": ["description": "The value, if it is JSON."],
-                "id": .text("In the feed: identifies the log entry or the state on every server."),
-                "life": .text("In the feed: the author's writer generation, in decimal digits."),
-                "merge": .text("In the feed: the merge kind."),
-                "numbers": numbers,
-                "origin": .text("In the feed: the `Mesh-Origin` of the write."),
-                "expires": .text("When the key expires by its writer's clock, in RFC 3339."),
-                "removal": .text(
-                    "In the feed: `expired` or `erased`, if no client deleted the key."),
-                "cause": .text("In the feed: the record that arrived, as AUTHOR/LIFE/SEQUENCE."),
-            ],
-            required: [
-                "scope", "key", "content_type", "etag", "deleted", "author", "sequence",
-                "written_ms", "siblings",
-            ]))
+        [
+            "scope": .text("The scope that holds the record."), "key": .text("The key."),
+            "content_type": .text("The media type that the value was written with."),
+            "text": .text("The value, if it is valid UTF-8."),
+            "base64": .text("The value in Base64, if it is not valid UTF-8."),
+            "etag": .text("The entity tag of the key, for If-Match."),
+            "deleted": ["type": "boolean"], "author": .text("The server that wrote it."),
+            "sequence": .count("The sequence number in that server's log."),
+            "written_ms": .count(
+                "The time of the write by that server's clock, in milliseconds since 1970."),
+            "siblings": .count("The number of other concurrent versions of the key."),
+            // True for a log entry that shares its key with another entry.
+            "twin": ["type": "boolean"],
+            "field": .text(
+                "The field that this version belongs to, if a field has concurrent versions."),
+            "cursor": .text("The position of this change in the feed, for `since`."),
+            "value": ["description": "The value, if it is JSON."],
+            "id": .text("In the feed: identifies the log entry or the state on every server."),
+            "life": .text("In the feed: the author's writer generation, in decimal digits."),
+            "merge": .text("In the feed: the merge kind."),
+            "numbers": numbers,
+            "origin": .text("In the feed: the `Mesh-Origin` of the write."),
+            "expires": .text("When the key expires by its writer's clock, in RFC 3339."),
+            "removal": .text(
+                "In the feed: `expired` or `erased`, if no client deleted the key."),
+            "cause": .text("In the feed: the record that arrived, as AUTHOR/LIFE/SEQUENCE."),
+        ],
+        required: [
+            "scope", "key", "content_type", "etag", "deleted", "author", "sequence",
+            "written_ms", "siblings",
+        ])
 
-    static let records: Schema = .named(
+    static let records: Schema = .namedObject(
         "Records",
-        .object(
-            [
-                "v": .count("The version of the API."),
-                "records": .list(record, "The records, in key order."),
-                "next": .text(
-                    "Pass this as `after` to get the next page. Absent on the last page."),
-                "cursor": .text(
-                    "The cursor for following the namespace. Use the one from the first page."),
-                "stale": ShardSchemas.stale,
-            ], required: ["v", "records"]))
+        [
+            "v": .count("The version of the API."),
+            "records": .list(record, "The records, in key order."),
+            "next": .text(
+                "Pass this as `after` to get the next page. Absent on the last page."),
+            "cursor": .text(
+                "The cursor for following the namespace. Use the one from the first page."),
+            "stale": ShardSchemas.stale,
+        ], required: ["v", "records"])
 
     static let conflicts: Schema = {
         let conflict: Schema = .object(
@@ -75,57 +73,53 @@ enum RecordSchemas {
                     record,
                     "All concurrent versions, starting with the one that reads return."),
             ], required: ["scope", "key", "etag", "versions"])
-        return .named(
+        return .namedObject(
             "Conflicts",
-            .object(
-                [
-                    "v": .count("The version of the API."),
-                    "conflicts": .list(
-                        conflict,
-                        "One page of conflicts. It may be empty even if more pages follow."),
-                    "next": .text(
-                        "Pass this as `after` to get the next page. Absent on the last page."),
-                    "stale": ShardSchemas.stale,
-                ], required: ["v", "conflicts"]))
+            [
+                "v": .count("The version of the API."),
+                "conflicts": .list(
+                    conflict,
+                    "One page of conflicts. It may be empty even if more pages follow."),
+                "next": .text(
+                    "Pass this as `after` to get the next page. Absent on the last page."),
+                "stale": ShardSchemas.stale,
+            ], required: ["v", "conflicts"])
     }()
 
-    private static let receiptNumber: Schema = .named(
+    private static let receiptNumber: Schema = .namedObject(
         "ReceiptNumber",
-        .object(
-            [
-                "series": .text("`NAME/SITE/SERVER/RUN`."),
-                "number": .count("Counts from 1, without gaps."),
-            ],
-            required: ["series", "number"]))
+        [
+            "series": .text("`NAME/SITE/SERVER/RUN`."),
+            "number": .count("Counts from 1, without gaps."),
+        ],
+        required: ["series", "number"])
 
     static let numbers: Schema = .list(
         receiptNumber, "The receipt numbers of a log entry: one for each server that applied it.")
 
-    static let written: Schema = .named(
+    static let written: Schema = .namedObject(
         "Written",
-        .object(
-            [
-                "v": .count("The version of the API."),
-                "etags": .texts("The new entity tag of each key."),
-                "sequences": .list(
-                    .count("0 if nothing had to be written."), "The sequence number of each write."),
-                "values": .list(
-                    ["type": ["integer", "null"]],
-                    "The value of each incremented counter on this server."),
-                "numbers": .list(
-                    ["oneOf": [receiptNumber, ["type": "null"]]],
-                    "The receipt number of each write that named a series."),
-                "ask": .text(
-                    "A URL to poll for the acknowledgement. Absent once the level is reached."),
-                "warning": .text("A probable mistake in the request, such as an unknown site."),
-            ].merging(durability) { $1 },
-            required: ["v", "etags", "sequences", "ack", "reached", "durable_on"]))
+        [
+            "v": .count("The version of the API."),
+            "etags": .texts("The new entity tag of each key."),
+            "sequences": .list(
+                .count("0 if nothing had to be written."), "The sequence number of each write."),
+            "values": .list(
+                ["type": ["integer", "null"]],
+                "The value of each incremented counter on this server."),
+            "numbers": .list(
+                ["oneOf": [receiptNumber, ["type": "null"]]],
+                "The receipt number of each write that named a series."),
+            "ask": .text(
+                "A URL to poll for the acknowledgement. Absent once the level is reached."),
+            "warning": .text("A probable mistake in the request, such as an unknown site."),
+        ].merging(durability) { $1 },
+        required: ["v", "etags", "sequences", "ack", "reached", "durable_on"])
 
-    static let acknowledgement: Schema = .named(
+    static let acknowledgement: Schema = .namedObject(
         "Acknowledgement",
-        .object(
-            ["v": .count("The version of the API.")].merging(durability) { $1 },
-            required: ["v", "ack", "reached", "durable_on"]))
+        ["v": .count("The version of the API.")].merging(durability) { $1 },
+        required: ["v", "ack", "reached", "durable_on"])
 
     private static let durability: [String: Schema] = [
         "ack": .text("The requested acknowledgement level."),
@@ -152,21 +146,20 @@ enum RecordSchemas {
                     ["op": .constant("patch"), "value": fields, "ttl": ttl], required: ["value"]),
             ]
         ]
-        return .named(
+        return .namedObject(
             "Batch",
-            .object(
-                [
-                    "namespace": [
-                        "type": ["string", "null"], "minLength": 1,
-                        "description": "The default for writes that have no namespace.",
-                    ],
-                    "site": ["type": ["string", "null"]],
-                    "writes": [
-                        "type": "array", "items": write,
-                        "description": "The writes, applied in order.",
-                        "minItems": 1, "maxItems": .integer(RecordWriter.batchWritesMax),
-                    ],
-                ], required: ["writes"], isClosed: true))
+            [
+                "namespace": [
+                    "type": ["string", "null"], "minLength": 1,
+                    "description": "The default for writes that have no namespace.",
+                ],
+                "site": ["type": ["string", "null"]],
+                "writes": [
+                    "type": "array", "items": write,
+                    "description": "The writes, applied in order.",
+                    "minItems": 1, "maxItems": .integer(RecordWriter.batchWritesMax),
+                ],
+            ], required: ["writes"], isClosed: true)
     }()
 
     /// An object whose members are fields. Their names are limited in bytes, but `maxLength` counts
@@ -184,9 +177,8 @@ enum RecordSchemas {
             "const": 0,
             "description": "Reject the increment if it could take the counter below this value.",
         ]
-        return .named(
-            "Increment",
-            .object(["by": amount, "floor": floor], required: ["by"], isClosed: true))
+        return .namedObject(
+            "Increment", ["by": amount, "floor": floor], required: ["by"], isClosed: true)
     }()
 
     private static let ttl: Schema = [

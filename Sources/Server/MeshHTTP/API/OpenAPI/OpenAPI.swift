@@ -128,6 +128,6 @@ enum OpenAPI {
             "key": .text("The key of that write."),
             "stale": ShardSchemas.stale,
         ]
-        return .named("Problem", .object(members, required: ["code", "title", "status", "detail"]))
+        return .namedObject("Problem", members, required: ["code", "title", "status", "detail"])
     }()
 }

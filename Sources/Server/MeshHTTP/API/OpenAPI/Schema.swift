@@ -18,6 +18,12 @@ extension Schema {
             to: [Component(name: name, schema: schema)] + schema.components)
     }
 
+    static func namedObject(
+        _ name: String, _ properties: [String: Schema], required: [String], isClosed: Bool = false
+    ) -> Schema {
+        .named(name, .object(properties, required: required, isClosed: isClosed))
+    }
+
     /// NDJSON, which OpenAPI can describe only in words. The document lists the line's schema too.
     static func lines(of line: Schema, _ description: String) -> Schema {
         // Generated clients pass binary content on, and fail on text of an unknown media type.
