@@ -15,7 +15,7 @@ from harness.brokers import KafkaMock
 from . import faults, suite
 
 PARTITIONS = 3
-PRODUCE, OFFSET_FETCH = 0, 9
+PRODUCE, OFFSET_COMMIT, OFFSET_FETCH = 0, 8, 9
 
 
 class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unittest.TestCase):
@@ -100,6 +100,20 @@ class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unit
     def refuse_large(self, sink):
         sink["options"] = {"message.max.bytes": 10_000}
         return lambda: sink.pop("options")
+
+    def test_source_reports_an_outage_that_begins_during_a_commit(self):
+        orders = self.namespace(self.name, "log", "site")
+        bridge = self.start_source(orders)
+        self.server.delay_response(OFFSET_COMMIT, seconds=600)
+        self.send(key="before")
+        eventually(lambda: self.records(orders), "the first record")
+        self.crash_target()
+        try:
+            eventually(lambda: bridge.metric("state", "in", 'state="retrying"'), "the outage to be reported", 30)
+        finally:
+            self.restart_target()
+        self.send(key="after")
+        self.assert_becomes(lambda: [key for key, _ in self.records(orders)], ["after", "before"])
 
     def test_tombstone_deletes_the_key(self):
         prices = self.namespace(self.name, "register")

@@ -33,6 +33,11 @@ class KafkaMock:
         count = ctypes.c_size_t(len(codes))
         self._library.rd_kafka_mock_push_request_errors_array(self._cluster, api_key, count, errors)
 
+    def delay_response(self, api_key: int, seconds: int) -> None:
+        """Delay the response to the next request of one kind."""
+        push = self._library.rd_kafka_mock_broker_push_request_error_rtts
+        push(self._cluster, 1, api_key, ctypes.c_size_t(1), 0, seconds * 1000)
+
     def start(self) -> None:
         self._library.rd_kafka_mock_broker_set_up(self._cluster, 1)
 

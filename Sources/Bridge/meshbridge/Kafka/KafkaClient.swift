@@ -25,6 +25,7 @@ final class KafkaClient {
     private let logLevel: Int
     /// The latest notice that a consumer's offset was out of range. The library only logs this.
     var offsetReset: String?
+    private var isCommitting: Bool = false
 
     /// - Parameter defaults: properties that the configuration's `options` can override.
     init(_ kind: rd_kafka_type_t, settings: KafkaSettings, defaults: [(String, String)]) throws {
@@ -46,9 +47,7 @@ final class KafkaClient {
         self.handle = handle
         events = rd_kafka_queue_get_main(handle)
         rd_kafka_set_log_queue(handle, events)
-        var metadata: UnsafePointer<rd_kafka_metadata>?
-        let status = rd_kafka_metadata(handle, 0, nil, &metadata, 5000)
-        if let metadata { rd_kafka_metadata_destroy(metadata) }
+        let status = askAnyBroker()
         // Errors of the attempts before a successful one no longer matter.
         try? poll(milliseconds: 0)
         guard status == RD_KAFKA_RESP_ERR_NO_ERROR else {
@@ -59,7 +58,8 @@ final class KafkaClient {
 
     deinit {
         rd_kafka_queue_destroy(events)
-        rd_kafka_destroy(handle)
+        // Leaving the group would wait for the unanswered commit.
+        rd_kafka_destroy_flags(handle, isCommitting ? RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE : 0)
     }
 
     private static func properties(of settings: KafkaSettings) throws -> [(String, String)] {
@@ -92,6 +92,7 @@ final class KafkaClient {
         milliseconds: Int32, report: (_ tag: Int, rd_kafka_resp_err_t) -> Void = { _, _ in }
     ) throws {
         var (timeout, hasFailed) = (milliseconds, false)
+        var hasError = false
         while let event = rd_kafka_queue_poll(events, timeout) {
             defer { rd_kafka_event_destroy(event) }
             timeout = 0
@@ -108,9 +109,36 @@ final class KafkaClient {
                 lastError = String(nullable: rd_kafka_event_error_string(event))?
                     .split(separator: " (after ").first.map(String.init)
                 hasFailed = hasFailed || rd_kafka_event_error_is_fatal(event) != 0
+                hasError = true
             }
         }
+        // The library does not always report that the last broker is down.
+        if hasError, !hasFailed { hasFailed = askAnyBroker() != RD_KAFKA_RESP_ERR_NO_ERROR }
         if hasFailed { throw BridgeError("Kafka: \(lastError ?? "all brokers are down")") }
+    }
+
+    /// Commits a consumer's offsets. `rd_kafka_commit` would not notice that the brokers are down.
+    func commit() throws -> rd_kafka_resp_err_t {
+        let responses = rd_kafka_queue_new(handle)
+        defer { rd_kafka_queue_destroy(responses) }
+        try Self.check(rd_kafka_commit_queue(handle, nil, responses, nil, nil))
+        isCommitting = true
+        let deadline = ContinuousClock.now + .seconds(60)
+        while ContinuousClock.now < deadline {
+            if let response = rd_kafka_queue_poll(responses, 100) {
+                defer { rd_kafka_event_destroy(response) }
+                isCommitting = false
+                return rd_kafka_event_error(response)
+            }
+            try poll(milliseconds: 0)
+        }
+        throw BridgeError("Kafka: the commit of the group's offsets got no response in 60 s")
+    }
+
+    private func askAnyBroker() -> rd_kafka_resp_err_t {
+        var metadata: UnsafePointer<rd_kafka_metadata>?
+        defer { if let metadata { rd_kafka_metadata_destroy(metadata) } }
+        return rd_kafka_metadata(handle, 0, nil, &metadata, 5000)
     }
 
     private func readLog(_ event: OpaquePointer) {

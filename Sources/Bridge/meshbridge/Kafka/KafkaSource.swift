@@ -85,7 +85,7 @@ actor KafkaSource: Source {
     }
 
     func acknowledge() throws {
-        let status = rd_kafka_commit(try client.requireOpen().handle, nil, 0)
+        let status = try client.requireOpen().commit()
         // A rebalance took the partitions. Their next owner receives the messages again.
         let rebalances = [RD_KAFKA_RESP_ERR__NO_OFFSET, RD_KAFKA_RESP_ERR_REBALANCE_IN_PROGRESS]
         if !rebalances.contains(status) { try KafkaClient.check(status) }
