@@ -179,6 +179,8 @@ class Progress(unittest.TestCase):
     def test_a_fast_clock_is_reported_as_ahead(self):
         self.centre.start()
         self.first.start("--mesh-seeds", self.centre.address)
+        # A server that has not heard the centre trusts its gateway's clock, and would report its own as wrong.
+        eventually(lambda: status(self.first).get("clock_offset_seconds") is not None, "the centre's time")
         # libfaketime hides the command line from a Swift program, so the settings go into the environment.
         flags = [*self.second.flags, f"--mesh-seeds={self.centre.address},{self.first.address}", "--gateway-priority=9"]
         for name, _, value in (flag.removeprefix("--").partition("=") for flag in flags):
