@@ -40,10 +40,6 @@ protocol CheckpointingSink: Sink {
     func releaseLocks() async throws
 }
 
-extension CheckpointingSink {
-    func releaseLocks() {}
-}
-
 protocol Source: Connector {
     /// Whether `open` has taken a lock that keeps other bridges on standby.
     var holdsLock: Bool { get async }

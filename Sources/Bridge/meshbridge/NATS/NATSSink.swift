@@ -93,6 +93,8 @@ actor NATSSink: CheckpointingSink {
         try saveCheckpoint()
     }
 
+    func releaseLocks() {}
+
     func loadProgress() -> FeedProgress { progress }
     func close() { (journal, stream) = (nil, nil) }
 
