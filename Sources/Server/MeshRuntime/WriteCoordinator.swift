@@ -35,6 +35,8 @@ package final class WriteCoordinator: Sendable {
         (self.writer, self.scheduler) = (writer, scheduler)
     }
 
+    package var confirmer: Confirmer { Confirmer(store: store, writes: self, scheduler: scheduler) }
+
     /// Stores a write. If a bounded counter lacks rights, it asks the neighbours for them first.
     package func write(_ request: WriteRequest, within wait: Duration, reply: @escaping Reply) {
         let deadline: Instant = scheduler.now.advanced(by: wait)

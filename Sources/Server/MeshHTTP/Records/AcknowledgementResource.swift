@@ -29,8 +29,10 @@ struct AcknowledgementResource: Sendable {
             }
             positions.insert(try position(String(parts[1]), in: String(parts[0])))
         }
+        let pending = PendingRequest(
+            positions: positions.sorted { ($0.scope, $0.dot) < ($1.scope, $1.dot) })
         let status = try await acknowledger.status(
-            of: positions, try MeshWriteOptions(call), as: call.access)
+            of: pending, try MeshWriteOptions(call), as: call.access)
         return try .json(view(status), status: status.isReached ? .ok : .accepted)
     }
 
@@ -42,8 +44,8 @@ struct AcknowledgementResource: Sendable {
 
     /// The URL to poll; nil if the level is reached or this server cannot track it.
     static func url(of acknowledgement: Acknowledgement) -> String? {
-        if acknowledgement.pending.isEmpty { return nil }
-        let items = acknowledgement.pending.prefix(positionsMax).map { position in
+        guard let pending = acknowledgement.pending else { return nil }
+        let items = pending.positions.prefix(positionsMax).map { position in
             let scope = position.scope.description.split(separator: "/").joined(separator: "%2F")
             return (
                 scope: scope, position: "\(position.dot.author.generation)-\(position.dot.sequence)"
