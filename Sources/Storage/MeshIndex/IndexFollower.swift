@@ -46,6 +46,7 @@ package final class IndexFollower: Sendable {
         var savedPosition: FeedPosition = .beginning
         var ticksSinceSave: Int = 0
         var hasLookedForFile: Bool = false
+        var isClosed: Bool = false
     }
 
     let store: any IndexSource
@@ -340,6 +341,7 @@ package final class IndexFollower: Sendable {
 
     private func open() throws -> DatabasePool {
         if let known = state.withLock({ $0.database }) { return known }
+        if state.withLock({ $0.isClosed }) { throw StoreError.closed }
         let epoch: [UInt8] = store.epoch
         let file: IndexFile = try IndexFile.open(at: path, of: store)
         state.withLock { state in
@@ -359,12 +361,18 @@ package final class IndexFollower: Sendable {
     func discard() { queue.sync { deleteDatabase() } }
 
     private func deleteDatabase() {
+        if state.withLock({ $0.isClosed }) { return }
         closeDatabase()
         if let path { IndexFile.delete(at: path) }
     }
 
-    /// Stops any build, and leaves the files for another follower.
-    func close() { queue.sync { closeDatabase() } }
+    /// Stops any build, and leaves the files for another follower. Later queries throw.
+    package func close() {
+        queue.sync {
+            state.withLock { $0.isClosed = true }
+            closeDatabase()
+        }
+    }
 
     /// Aborts the running statement, such as the drop of a large table.
     func interrupt() { state.withLock { $0.database?.interrupt() } }

@@ -135,6 +135,8 @@ package final class Store: Sendable {
     /// Closes the store and unlocks its directory, even if parts of the store stay in memory.
     package func release() {
         close()
+        // The observers refer to the store's owner, which would otherwise never be freed.
+        reader.observers = StoreObservers()
         reader.lock?.release()
     }
 }

@@ -112,6 +112,11 @@ private struct OwnThread: SuiteTrait, TestTrait, TestScoping {
         #expect(try await index.count(menu) == 80)
         #expect(try await index.count(prices) == 80)
     }
+
+    @Test func `do not resume when a query reaches a closed index`() async throws {
+        index.follower.close()
+        await #expect(throws: StoreError.closed) { _ = try await self.index.count(self.menu) }
+    }
 }
 
 extension FieldIndex {

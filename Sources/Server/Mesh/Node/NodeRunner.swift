@@ -240,6 +240,7 @@ struct NodeRunner: Sendable {
         await parts.scheduler.finish()
         await parts.files.finish()
         parts.changeHub.close()
+        parts.queryEngine.index.follower.close()
         store.release()
         // This fails only if the threads have already ended.
         try? await parts.group.shutdownGracefully()
