@@ -49,7 +49,7 @@ final class KafkaClient {
         rd_kafka_set_log_queue(handle, events)
         let status = askAnyBroker()
         // Errors of the attempts before a successful one no longer matter.
-        try? poll(milliseconds: 0)
+        _ = handleEvents(milliseconds: 0) { _, _ in }
         guard status == RD_KAFKA_RESP_ERR_NO_ERROR else {
             let warning = Self.library.loginWarning(for: settings).map { " (\($0))" } ?? ""
             throw BridgeError("Kafka: \(lastError ?? Self.text(of: status))\(warning)")
@@ -91,6 +91,18 @@ final class KafkaClient {
     func poll(
         milliseconds: Int32, report: (_ tag: Int, rd_kafka_resp_err_t) -> Void = { _, _ in }
     ) throws {
+        let (hasError, hasFailed) = handleEvents(milliseconds: milliseconds, report: report)
+        // The library does not always report that the last broker is down. A producer needs no
+        // probe, because its messages time out, and replacing it would duplicate those in flight.
+        let needsProbe: Bool = hasError && rd_kafka_type(handle) == RD_KAFKA_CONSUMER
+        if hasFailed || (needsProbe && askAnyBroker() != RD_KAFKA_RESP_ERR_NO_ERROR) {
+            throw BridgeError("Kafka: \(lastError ?? "all brokers are down")")
+        }
+    }
+
+    private func handleEvents(
+        milliseconds: Int32, report: (_ tag: Int, rd_kafka_resp_err_t) -> Void
+    ) -> (hasError: Bool, hasFailed: Bool) {
         var (timeout, hasFailed) = (milliseconds, false)
         var hasError = false
         while let event = rd_kafka_queue_poll(events, timeout) {
@@ -112,9 +124,7 @@ final class KafkaClient {
                 hasError = true
             }
         }
-        // The library does not always report that the last broker is down.
-        if hasError, !hasFailed { hasFailed = askAnyBroker() != RD_KAFKA_RESP_ERR_NO_ERROR }
-        if hasFailed { throw BridgeError("Kafka: \(lastError ?? "all brokers are down")") }
+        return (hasError, hasFailed)
     }
 
     /// Commits a consumer's offsets. `rd_kafka_commit` would not notice that the brokers are down.
