@@ -103,10 +103,10 @@ class KafkaTests(faults.SinkFaults, faults.SourceFaults, suite.SourceSuite, unit
 
     def test_source_reports_an_outage_that_begins_during_a_commit(self):
         orders = self.namespace(self.name, "log", "site")
-        bridge = self.start_source(orders)
+        bridge = self.start_source(orders, options=self.source()["options"] | {"debug": "protocol"})
         self.server.delay_response(OFFSET_COMMIT, seconds=600)
         self.send(key="before")
-        eventually(lambda: self.records(orders), "the first record")
+        eventually(lambda: "Sent OffsetCommitRequest" in bridge.logs[-1].read_text(), "the commit to be sent")
         self.crash_target()
         try:
             eventually(lambda: bridge.metric("state", "in", 'state="retrying"'), "the outage to be reported", 30)
