@@ -62,10 +62,11 @@ struct Departure: Sendable {
         // Jobs run in order, so every accepted write is stored once this one returns.
         do { _ = try await writer.ingest([]) } catch { if !isForced { throw error } }
         if !isForced { try await requireEscrowOwnersLinked() }
-        // No peer syncs a group that this site has left, so only its unsent records matter.
-        let unsent = await engine.snapshot().unsent ?? [:]
+        // No peer syncs a group that this site has left, so only its unsent records matter. If
+        // those are unknown, any of its records may be unsent.
+        let unsent = await engine.snapshot().unsent
         let scopes: [Scope] = try store.scopes().filter {
-            !store.fleetConfig.isWithdrawn($0) || unsent[$0] != nil
+            !store.fleetConfig.isWithdrawn($0) || unsent == nil || unsent?[$0] != nil
         }
         let request: Input = .handOver(scopes: scopes, isForced: isForced)
         switch await state.decision(after: { engine.post(request) }) {
