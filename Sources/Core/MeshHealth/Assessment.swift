@@ -103,7 +103,8 @@ package struct Assessment: Sendable {
         }
         // A centre whose sites are all offline is not at fault, but its operator should know.
         if facts.thisServer.isCentral, facts.hasMembers, !facts.hasLinks {
-            issues.append(HealthIssue(.noPeers, facts.thisServer.name))
+            let cause: HealthIssue.Value = .text(HealthIssue.siteOffline)
+            issues.append(HealthIssue(.noPeers, facts.thisServer.name, with: [.cause: cause]))
         }
         return issues + identityIssues + siteWideIssues[facts.thisServer.status.site, default: []]
     }

@@ -10,6 +10,7 @@ extension HealthText {
         case .unsent: ("\(subject) holds \(counted("record") ?? "records") that the centre has not received\(span("; the oldest has waited "))", "check the WAN link, and run 'meshctl check' at the centre")
         case .behind: ("\(subject) is missing \(counted("record") ?? "records that other servers have")\(span(" and has not caught up for "))\(catchUpEstimate)", "if the number does not fall, run 'meshctl peers' on \(subject)")
         case .centreUnreachable: ("the centre \(unreachable), so new writes stay at this site\(counted("record").map { "; \($0) unsent" } ?? "")", "check the WAN link, then run: meshctl why\(text(.servers, " "))")
+        case .noPeers where isSiteOffline: ("no peer is linked, so \(subject) replicates nothing", "check the centre's WAN link, firewall and load balancer, then run: meshctl sites")
         case .noPeers: ("no peer is linked, so \(subject) replicates nothing", "check that its ticket or mesh.seeds names a central server, then run: meshctl discovery")
         case .seedSilent where issue.text(.address) != nil: ("\(subject) cannot reach its seed\(text(.address, " "))\(reason)", "run: meshctl why\(text(.address, " "))")
         case .seedSilent: ("\(subject) cannot reach its seed\(text(.address, " "))\(reason)", "run: meshctl ask \(subject) discovery")
