@@ -70,7 +70,11 @@ struct LocalRules: Sendable {
     /// User records that are stuck on their way from or to this server, in one scope or in all.
     func stalls(in scope: Scope? = nil) -> [HealthIssue] {
         func stall(_ code: HealthIssue.Code, _ all: [Scope: PendingRecords]) -> [HealthIssue] {
-            let total = PendingRecords(sum: all.filter { scope == nil || $0.key == scope }.values)
+            // Records that are missing from an audience's total may belong to any of its scopes.
+            let parts = all.filter {
+                scope == nil || $0.key == scope || $0.key.totalledAudience == scope?.audience
+            }
+            let total = PendingRecords(sum: parts.values)
             return total.isStalled ? [HealthIssue(code, name, records: total)] : []
         }
         return stall(.unsent, facts.unsent ?? [:]) + stall(.behind, facts.missingRecords)

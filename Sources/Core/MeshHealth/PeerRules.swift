@@ -160,7 +160,8 @@ struct PeerRules: Sendable {
             let age: HealthIssue.Value? = status.reportAge.map { .seconds($0) }
             return HealthIssue(.silent, server.name, with: [.seconds: age])
         }
-        return status.lag == nil ? HealthIssue(.syncPending, server.name) : nil
+        let isPending: Bool = status.lag == nil && !status.healthCodes.contains(.behind)
+        return isPending ? HealthIssue(.syncPending, server.name) : nil
     }
 
     /// The issue of a server that does not respond. Its last reported problems may explain why.

@@ -74,6 +74,8 @@ package struct SiteHealth: Sendable {
     package var unsent: PendingRecords? {
         let all = servers.compactMap(\.unsent)
         guard let count = all.map(\.count).max(), let age = all.map(\.age).max() else { return nil }
+        // A server that has not reported may hold records of which the others know nothing.
+        guard count > 0 || all.count == servers.count else { return nil }
         return PendingRecords(count: count, age: age)
     }
 }

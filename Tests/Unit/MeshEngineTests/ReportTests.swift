@@ -58,12 +58,104 @@ import Testing
         return .storeCounted(counts)
     }
 
-    private func status(_ harness: EngineHarness) -> ObservedServer {
+    private func status(
+        _ harness: EngineHarness, delivered: [Scope: UInt64]? = nil
+    ) -> ObservedServer {
         let node = neighbour.certificate.node
         return ObservedServer(
             name: "b", site: "s1", harness.engine.membership.member(node),
             harness.engine.syncStates[node], peer: nil, reports: harness.engine.reports, node: node,
-            now: harness.now)
+            delivered: delivered, now: harness.now)
+    }
+
+    /// One record in each of 120 namespaces, except the last by name.
+    private func manyScopes(last: UInt64?) -> [Scope: UInt64] {
+        var counts: [Scope: UInt64] = [:]
+        for number in 100..<219 { counts[Scope(namespace: "n\(number)", audience: .all)] = 1 }
+        counts[Scope(namespace: "n219", audience: .all)] = last
+        return counts
+    }
+
+    /// What a server of the site reports when it has just started with these counts.
+    private func reported(_ counts: [Scope: UInt64]) throws -> ServerReport.Content {
+        var harness = EngineHarness(own)
+        _ = harness.link(centre, dialled: true)
+        return try #require(reports(harness.step(counted(counts))).first?.1.content)
+    }
+
+    /// A server with these counts, which has received this report from its linked neighbour.
+    private func observer(of content: ServerReport.Content, with counts: [Scope: UInt64])
+        -> EngineHarness
+    {
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(neighbour.certificate, dialled: true)
+        _ = harness.step(counted(counts))
+        _ = harness.step(.message(id, reportMessage(bytes { $0 = content })))
+        return harness
+    }
+
+    @Test(arguments: [(nil, 8000), (2000, 6000), (8000, 0)] as [(UInt64?, UInt64)])
+    func `give the lag in a scope that they have no room for`(held: UInt64?, lag: UInt64) throws {
+        let content = try reported(manyScopes(last: held))
+        #expect(content.recordCounts[Scope(namespace: "n219", audience: .all)] == nil)
+        let harness = observer(of: content, with: manyScopes(last: 8000))
+        #expect(harness.engine.reports.all.values.first?.lag == lag)
+    }
+
+    @Test func `show a server its own lag in a scope that they have no room for`() throws {
+        let content = try reported(manyScopes(last: 8000))
+        // Earlier releases would wait for the records of a made-up scope of the audience all.
+        #expect(!content.recordCounts.keys.contains { $0.isBuiltIn && $0.audience == .all })
+        var counts = manyScopes(last: 2000)
+        let first = Scope(namespace: "n100", audience: .all)
+        counts[first] = nil
+        var harness = observer(of: content, with: counts)
+        _ = harness.step(counted(counts))
+        #expect(harness.engine.missing.mapValues(\.count) == [first: 1, .total(of: .all): 6000])
+        _ = harness.step(counted(manyScopes(last: 8000)))
+        #expect(harness.engine.missing.isEmpty)
+    }
+
+    @Test func `leave the lag unknown if they are truncated and have no totals`() throws {
+        var content = ServerReport.Content()
+        content.isComplete = false
+        content.recordCounts = manyScopes(last: 1).filter { $0.key.namespace < "n157" }
+        let harness = observer(of: content, with: manyScopes(last: 8000))
+        #expect(try #require(harness.engine.reports.all.values.first).lag == nil)
+    }
+
+    @Test func `list the scope that changed last, and stay rare while nothing changes`() {
+        var harness = EngineHarness(own)
+        _ = harness.link(centre, dialled: true)
+        _ = harness.step(counted(manyScopes(last: 1)))
+        _ = harness.wait(10)
+        let busy = reports(harness.step(counted(manyScopes(last: 2)))).first?.1.content
+        #expect(busy?.recordCounts[Scope(namespace: "n219", audience: .all)] == 2)
+        _ = harness.wait(20)
+        #expect(reports(harness.step(counted(manyScopes(last: 2)))).isEmpty)
+    }
+
+    @Test(arguments: [(10, 9, 4), (10, 10, 0), (10, 11, 0), (20, 10, 0), (20, 11, 4)])
+    func `do not show records as unsent that have arrived since`(
+        seconds: Int, arrived: Int, shown: Int
+    ) {
+        var content = ServerReport.Content()
+        content.recordCounts = [orders: 10, menu: 3]
+        content.unsent = PendingRecords(count: 4, age: .seconds(seconds))
+        content.healthCodes = seconds > 15 ? [.unsent] : []
+        let harness = observer(of: content, with: [:])
+        let observed = status(harness, delivered: [orders: UInt64(arrived), menu: 3])
+        #expect(observed.unsent?.count == UInt64(shown))
+        #expect(observed.healthCodes == (shown > 0 ? content.healthCodes : []))
+        #expect(status(harness).unsent?.count == 4)
+    }
+
+    @Test func `never give a lag of zero for a server that says it is behind`() {
+        var content = ServerReport.Content()
+        content.recordCounts = [menu: 3]
+        #expect(status(observer(of: content, with: [menu: 3])).lag?.count == 0)
+        content.healthCodes = [.behind]
+        #expect(status(observer(of: content, with: [menu: 3])).lag == nil)
     }
 
     @Test func `are forwarded once to the centre, and not to other sites`() {

@@ -84,7 +84,7 @@ struct Sites: AsyncParsableCommand {
             return [
                 site.site, HealthLabel.of(site).text, "\(site.alive)/\(site.servers)",
                 Console.lag(site.behind, age: site.behindSeconds, responds: responds),
-                site.alive == 0 && site.unsent ?? 0 == 0
+                site.alive < site.servers && site.unsent ?? 0 == 0
                     ? "?" : Console.unsent(site.unsent, site.unsentSeconds),
                 site.versions.isEmpty ? "-" : site.versions.joined(separator: ","),
             ]

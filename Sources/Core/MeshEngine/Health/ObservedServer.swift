@@ -19,7 +19,7 @@ package struct ObservedServer: Sendable {
     /// How long it has been in `state`. For a server that was already unreachable when this process
     /// started, this is the age of its last report.
     package var inStateFor: Duration?
-    package let lag: RecordLag?
+    package private(set) var lag: RecordLag?
     /// The faults that it reports; empty if its report is stale.
     package let healthCodes: [ServerReport.HealthCode]
     /// Its latest report, however old.
@@ -33,10 +33,12 @@ package struct ObservedServer: Sendable {
     ///   - isRevoked: overrides `member`, which is nil if the server was never admitted.
     ///   - overdue: the linked nodes that leave a ping unanswered.
     ///   - unconfirmed: for a central server, this site's records that it has not confirmed.
+    ///   - delivered: this server's record counts, if the centre is known to have all of them.
     package init(
         name: String, site: String, _ member: Member?, _ syncState: PeerSyncState?,
         peer: PeerStatus?, reports: ReportTable, node: NodeID, isRevoked: Bool = false,
-        overdue: Set<NodeID> = [], unconfirmed: PendingRecords? = nil, now: Instant
+        overdue: Set<NodeID> = [], unconfirmed: PendingRecords? = nil,
+        delivered: [Scope: UInt64]? = nil, now: Instant
     ) {
         self.name = name
         self.site = site
@@ -45,11 +47,18 @@ package struct ObservedServer: Sendable {
         let isDoubtful = overdue.contains(node) || member?.areAllPathsSilent == true
         state = memberState == .alive && isDoubtful ? .suspect : memberState
         let entry = reports.all[node]
-        report = entry?.report.content
+        var content: ServerReport.Content? = entry?.report.content
+        if state == .alive, let delivered, let reported = content,
+            reports.isUnsentOutdated(in: reported, delivered: delivered)
+        {
+            content?.unsent = .zero
+            content?.healthCodes.removeAll { $0 == .unsent }
+        }
+        report = content
         reportAge = entry.map { max(.zero, now.since($0.issuedAt)) }
         let isFresh = entry?.isFresh(now: now) ?? false
         isReportFresh = isFresh
-        healthCodes = isFresh ? (entry?.report.content.healthCodes ?? []) : []
+        healthCodes = isFresh ? (content?.healthCodes ?? []) : []
         let since = member?.inStateSince ?? peer?.since
         let hasAnnouncedItself = member?.presence != nil
         let wasSeenSinceStart = hasAnnouncedItself || isLinked
@@ -66,7 +75,8 @@ package struct ObservedServer: Sendable {
             reported.count < minimumLag ? RecordLag(count: minimumLag, age: .zero) : reported
         }
         let lacksOwnCount = syncState?.behind == nil
-        if isLinked, reportsStall || (isFresh && lacksOwnCount),
+        let isReportOutdated: Bool = syncState?.wasInSync(after: entry?.issuedAt) == true
+        if isLinked, (reportsStall && !isReportOutdated) || (isFresh && lacksOwnCount),
             let reported = entry.flatMap({ Self.lag($0, now) })
         {
             // Linked, but it may have refused what we sent, or we have no count: trust its report.
@@ -90,6 +100,8 @@ package struct ObservedServer: Sendable {
                 atLeastMinimum(RecordLag(count: $0, age: reportAge ?? .zero))
             }
         }
+        // It lacks records that this server lacks too, so their number is unknown here.
+        if lag?.count == 0, healthCodes.contains(.behind) { lag = nil }
     }
 
     /// The records of the observed server's site that have not reached the centre; nil if unknown.
@@ -113,12 +125,16 @@ package struct ObservedServer: Sendable {
         isReportFresh = report != nil
     }
 
-    package init(own name: String, site: String, _ reports: ReportTable, unsent: PendingRecords?) {
+    /// - Parameter missing: the records that other servers report and this server lacks.
+    package init(
+        own name: String, site: String, _ reports: ReportTable, unsent: PendingRecords?,
+        missing: PendingRecords
+    ) {
         self.name = name
         self.site = site
         state = .alive
         inStateFor = nil
-        lag = RecordLag(count: 0, age: .zero)
+        lag = RecordLag(count: missing.isStalled ? missing.count : 0, age: .zero)
         var content = reports.own?.report.content
         content?.unsent = unsent
         report = content

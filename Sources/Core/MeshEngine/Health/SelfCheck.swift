@@ -33,6 +33,9 @@ struct SelfCheck {
     /// Whether a central server had more records than this server at the last `compareCounts`.
     private(set) var isBehindCentre: Bool = false
     private(set) var lag: LagWatch = LagWatch()
+    /// The lag in the totals of audiences, which also covers the scopes that reports omit.
+    private var totalLag: LagWatch = LagWatch()
+    private var reportedScopes: ReportedScopes = ReportedScopes()
     /// The store's latest counts, which a report repeats while the disk gives no newer ones.
     private var lastCount: (counts: StoreCounts, isCorrupt: Bool)?
     private var corruption: CorruptionWatch
@@ -43,8 +46,17 @@ struct SelfCheck {
         corruption = CorruptionWatch(rewriteInterval: tuning.rewriteInterval)
     }
 
-    /// User records that neighbours or the centre report and this server lacks, by scope.
-    var missing: [Scope: PendingRecords] { lag.missing.filter { !$0.key.isBuiltIn } }
+    /// User records that neighbours or the centre report and this server lacks, by scope. Those of
+    /// scopes that no report lists are under `Scope.total(of:)`.
+    var missing: [Scope: PendingRecords] {
+        var missing: [Scope: PendingRecords] = lag.missing.filter { !$0.key.isBuiltIn }
+        let listed: [Scope: UInt64] = missing.mapValues(\.count).audienceTotals
+        for (total, all) in totalLag.missing where all.count > listed[total, default: 0] {
+            missing[total] = PendingRecords(
+                count: all.count - listed[total, default: 0], age: all.age)
+        }
+        return missing
+    }
 
     func hasClone(now: Instant) -> Bool {
         cloneLastSeen.map { now.since($0) < Self.cloneTimeout } ?? false
@@ -94,13 +106,25 @@ struct SelfCheck {
                 counts.merge(entry.report.content.recordCounts) { max($0, $1) }
             }
             return counts.filter { scope, _ in
-                (!scope.isBuiltIn || scope.audience == .all) && links.own.allows(.read, scope)
+                if let audience = scope.totalledAudience { return links.own.readsAll(of: audience) }
+                return (!scope.isBuiltIn || scope.audience == .all)
+                    && links.own.allows(.read, scope)
             }
         }
         let central: [Scope: UInt64] = highestCounts(by: \.isCentral)
         let site: [Scope: UInt64] = highestCounts { $0.site == links.own.ticket.site }
-        isBehindCentre = central.contains { $0.value > (stored.records[$0.key] ?? 0) }
-        lag.observe(own: stored.records, reported: central.merging(site) { max($0, $1) }, now: now)
+        let reported: [Scope: UInt64] = central.merging(site) { max($0, $1) }
+        let totals: [Scope: UInt64] = reported.filter { $0.key.totalledAudience != nil }
+        let ownTotals: [Scope: UInt64] = totals.isEmpty ? [:] : stored.records.audienceTotals
+        isBehindCentre = central.contains {
+            $0.value > (stored.records[$0.key] ?? ownTotals[$0.key] ?? 0)
+        }
+        lag.observe(
+            own: stored.records, reported: reported.filter { totals[$0.key] == nil }, now: now)
+        totalLag.observe(own: ownTotals, reported: totals, now: now)
+        reportedScopes.observe(
+            Self.reportable(stored.records, links), after: lastCount?.counts.records ?? [:],
+            now: now)
         let isCorrupt: Bool = corruption.check(
             stored, links: links, progress: progress, membership: membership, now: now, &out)
         // The first report waits for `issues` only until this method is called a second time.
@@ -142,18 +166,34 @@ struct SelfCheck {
         }
         content.healthCodes = codes.sorted()
 
-        var recordCounts: [Scope: UInt64] = lastCount?.counts.records ?? [:]
-        // An older server never receives this scope, and would believe that it lags for ever.
-        recordCounts[FleetChange.laterScope] = nil
-        // Omit other sites' scopes, which those sites report, and groups that this site has left.
-        let listed = recordCounts.keys.filter { scope in
-            if case .site(let site) = scope.audience { return site == own.ticket.site }
-            return !links.fleet.withdraws(scope, from: own.ticket)
-        }.sorted().prefix(ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount)
-        content.recordCounts = recordCounts.filter { listed.contains($0.key) }
-        let scopeCount = recordCounts.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
-        content.isComplete = lastCount != nil && content.recordCounts.count == scopeCount
+        let stored: [Scope: UInt64] = lastCount?.counts.records ?? [:]
+        let counts: [Scope: UInt64] = Self.reportable(stored, links)
+        // An audience without records needs its total too, or the lack of them would not show.
+        var audiences: Set<Audience> = [.all, .site(own.ticket.site)]
+        audiences.formUnion(own.groups.map { Audience.group($0) })
+        audiences.formUnion(counts.keys.filter { !$0.isBuiltIn }.map(\.audience))
+        content.recordCounts = reportedScopes.select(
+            from: counts, totalling: audiences.filter { own.readsAll(of: $0) },
+            limit: content.countsMax)
+        content.isComplete =
+            lastCount != nil
+            && stored.keys.allSatisfy {
+                content.recordCounts[$0] != nil || $0 == FleetChange.laterScope
+                    || links.fleet.withdraws($0, from: own.ticket)
+            }
         return content
+    }
+
+    /// Omits other sites' scopes, which those sites report, and groups that this site has left.
+    private static func reportable(_ counts: [Scope: UInt64], _ links: LinkTable) -> [Scope: UInt64]
+    {
+        let ticket: Ticket = links.own.ticket
+        return counts.filter { scope, _ in
+            // An older server never receives this scope, and would believe that it lags for ever.
+            if scope == FleetChange.laterScope { return false }
+            if case .site(let site) = scope.audience { return site == ticket.site }
+            return !links.fleet.withdraws(scope, from: ticket)
+        }
     }
 
     private func hostCodes(clock: HostClock, now: Instant) -> [ServerReport.HealthCode] {
@@ -197,5 +237,13 @@ struct SelfCheck {
             // Match by address too: a seed's node ID is unknown if that node always dialled first.
             return failed.contains { $0.node == node || $0.address == member.address }
         }
+    }
+}
+
+extension Certificate {
+    /// Whether the node replicates every namespace of `audience`, so that totals are comparable.
+    fileprivate func readsAll(of audience: Audience) -> Bool {
+        // No grant names this made-up namespace, so only a grant for all namespaces covers it.
+        allows(.read, Scope(namespace: "_total", audience: audience))
     }
 }

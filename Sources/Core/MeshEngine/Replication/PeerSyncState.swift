@@ -73,6 +73,11 @@ package struct PeerSyncState: Sendable, Equatable {
         addMissing(unconfirmed)
     }
 
+    func wasInSync(after time: Instant?) -> Bool {
+        guard let lastInSync, let time else { return false }
+        return lastInSync > time
+    }
+
     func wasDisconnected(before time: Instant?) -> Bool {
         guard let disconnectedAt, let time else { return false }
         return disconnectedAt < time
@@ -140,12 +145,5 @@ struct ScopeTotals {
         let candidates: [Scope] =
             certificate.readableSites.map(directory.scopes(ofSites:)) ?? Array(totals.keys)
         return candidates.filter { certificate.allows(.read, $0) }
-    }
-}
-
-extension UInt64 {
-    func saturatingAdd(_ other: UInt64) -> UInt64 {
-        let (sum, overflow) = addingReportingOverflow(other)
-        return overflow ? .max : sum
     }
 }

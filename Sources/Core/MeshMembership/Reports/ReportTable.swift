@@ -61,19 +61,35 @@ package struct ReportTable: Sendable {
             }
         }
 
-        /// How many of these records a server lacks, according to its report.
-        func lag(of content: ServerReport.Content, in site: String) -> UInt64 {
-            var audiences: Set<Audience> = Set(content.recordCounts.keys.map(\.audience))
+        /// How many of these records a server lacks, according to its report. If the report says
+        /// nothing of some scopes, the result is a lower bound, and nil instead of zero.
+        func lag(of content: ServerReport.Content, in site: String) -> UInt64? {
+            let reported: [Scope: UInt64] = content.recordCounts
+            let listedTotals: [Scope: UInt64] = reported.audienceTotals
+            let isTruncated: Bool = content.isTruncated
             // The server's groups are unknown, so a group counts only if the report mentions it.
-            if content.isComplete { audiences.formUnion([.all, .site(site)]) }
+            let mentioned: [Audience] = reported.keys.map { $0.totalledAudience ?? $0.audience }
             var lag: UInt64 = 0
-            for (scope, count) in audiences.flatMap({ counts[$0] ?? [:] }) where !scope.isBuiltIn {
-                guard let reported = content.recordCounts[scope] ?? (content.isComplete ? 0 : nil)
-                else { continue }
-                let (sum, overflow) = lag.addingReportingOverflow(count - min(count, reported))
-                lag = overflow ? .max : sum
+            var isUnknown: Bool = false
+            for audience in Set(mentioned + [.all, .site(site)]) {
+                var omitted: UInt64 = 0
+                for (scope, count) in counts[audience] ?? [:] where !scope.isBuiltIn {
+                    if let theirs = reported[scope] {
+                        lag = lag.saturatingAdd(count - min(count, theirs))
+                    } else {
+                        omitted = omitted.saturatingAdd(count)
+                    }
+                }
+                if let total = reported[.total(of: audience)] {
+                    let theirs: UInt64 = total - min(total, listedTotals[.total(of: audience)] ?? 0)
+                    lag = lag.saturatingAdd(omitted - min(omitted, theirs))
+                } else if content.isComplete {
+                    lag = lag.saturatingAdd(omitted)
+                } else if isTruncated, omitted > 0 {
+                    isUnknown = true
+                }
             }
-            return lag
+            return isUnknown && lag == 0 ? nil : lag
         }
     }
 
@@ -198,10 +214,38 @@ package struct ReportTable: Sendable {
     package mutating func forget(_ node: NodeID) { entries[node] = nil }
 
     /// How many of the current local records a server lacked in its last report, which is its lag
-    /// while it is unreachable. Nil if there is no report or no sample.
+    /// while it is unreachable. Nil if the report or the sample is missing, or the report omits
+    /// too much to tell.
     package func lag(of node: NodeID, inSite site: String) -> UInt64? {
         guard let entry = entries[node], let newest else { return nil }
         return newest.lag(of: entry.report.content, in: site)
+    }
+
+    /// Whether the records that a report calls unsent have all arrived since it was issued.
+    ///
+    /// A higher count may be due to other servers' writes. It is therefore no evidence against a
+    /// report of a stall, or from a server that lacks records.
+    ///
+    /// - Parameter delivered: the current record counts, all of which the centre is known to have.
+    package func isUnsentOutdated(
+        in content: ServerReport.Content, delivered: [Scope: UInt64]
+    ) -> Bool {
+        guard let unsent = content.unsent, unsent.count > 0 else { return false }
+        let compared = content.recordCounts.filter {
+            !$0.key.isBuiltIn || $0.key.totalledAudience != nil
+        }
+        let hasTotals: Bool = compared.keys.contains(where: \.isBuiltIn)
+        guard !compared.isEmpty, content.isComplete || hasTotals else { return false }
+        let allowsHigher: Bool = !unsent.isStalled && !content.healthCodes.contains(.behind)
+        return compared.allSatisfy { scope, theirs in
+            var ours: UInt64 = delivered[scope] ?? 0
+            if let audience = scope.totalledAudience {
+                for part in (newest?.counts[audience] ?? [:]).keys where !part.isBuiltIn {
+                    ours = ours.saturatingAdd(delivered[part] ?? 0)
+                }
+            }
+            return ours == theirs || (allowsHigher && ours > theirs)
+        }
     }
 
     /// The newest sample that is old enough for its records to have reached the other servers. Just

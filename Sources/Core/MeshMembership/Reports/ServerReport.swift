@@ -69,7 +69,8 @@ package struct ServerReport: Hashable, Sendable {
         package var disk: Disk?
         /// Sorted and without duplicates.
         package var healthCodes: [HealthCode] = []
-        /// The number of records that it knows in each scope, including superseded ones.
+        /// The number of records that it knows in each scope, including superseded ones. A
+        /// truncated list also has the totals of audiences; see `Scope.total(of:)`.
         package var recordCounts: [Scope: UInt64] = [:]
         /// Whether `recordCounts` lists every scope in which it has records.
         package var isComplete = true
@@ -90,6 +91,16 @@ package struct ServerReport: Hashable, Sendable {
         package var issues: [ReportedIssue] = []
 
         package init() {}
+
+        /// How many entries `recordCounts` may have.
+        package var countsMax: Int {
+            ServerReport.scopesMax - ServerReport.reservedScopes - issues.entryCount
+        }
+
+        /// Whether `recordCounts` may omit scopes other than those of other sites.
+        package var isTruncated: Bool {
+            !isComplete && (recordCounts.isEmpty || recordCounts.count >= countsMax)
+        }
 
         package func hasSameHealth(as other: Content) -> Bool {
             healthCodes == other.healthCodes && isBackupOverdue == other.isBackupOverdue

@@ -28,17 +28,25 @@ struct FleetSnapshot {
     /// All servers, this one included, by site and name.
     private(set) var servers: [Server] = []
     private let names: [NodeID: String]
+    /// This server's record counts, if the centre has all of these records.
+    private var delivered: [Scope: UInt64]?
 
     /// Reads the database, so it must not run on an event loop.
     init(_ sources: FleetSources) async throws {
         await self.init(sources, certificates: try sources.store.certificates.latest())
     }
 
-    init(_ sources: FleetSources, certificates stored: [Certificate]) async {
+    init(
+        _ sources: FleetSources, certificates stored: [Certificate],
+        recordCounts: [Scope: UInt64]? = nil
+    ) async {
         self.sources = sources
         engineState = await sources.engine.snapshot()
         let certificates = stored.map(sources.store.fleetConfig.state.withCurrentGroups)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
+        if store.fleetConfig.certificate.ticket.isCentral || unsent?.count == 0 {
+            delivered = recordCounts
+        }
         // `PeerStatus` is costly to copy, so this maps each node to its index in `peers`.
         let links = Dictionary(
             zip(engineState.peers.lazy.map(\.certificate.node), 0...),
@@ -106,7 +114,8 @@ struct FleetSnapshot {
         var facts = ServerFacts(
             id: store.fleetConfig.certificate.node,
             status: ObservedServer(
-                own: ticket.node, site: ticket.site, engineState.reports, unsent: unsent))
+                own: ticket.node, site: ticket.site, engineState.reports, unsent: unsent,
+                missing: PendingRecords(sum: engineState.missing.values)))
         facts.isCentral = ticket.isCentral
         facts.linkPort = UInt16(exactly: sources.listenPort).flatMap { $0 > 0 ? $0 : nil }
         return facts
@@ -121,7 +130,7 @@ struct FleetSnapshot {
             isRevoked: store.revoked.contains(certificate),
             overdue: engineState.overdue,
             unconfirmed: ticket.isCentral && ticket.serves(site: store.site) ? unsent : nil,
-            now: now)
+            delivered: delivered, now: now)
         var facts = ServerFacts(id: id, status: observed)
         facts.isCentral = ticket.isCentral
         facts.isOfOtherShard = ticket.isCentral && !ticket.serves(site: store.site)

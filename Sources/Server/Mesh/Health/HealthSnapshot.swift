@@ -37,7 +37,8 @@ struct HealthSnapshot: Sendable {
         certificates: [Certificate]
     ) async {
         self.stored = stored
-        fleet = await FleetSnapshot(sources.fleet, certificates: certificates)
+        fleet = await FleetSnapshot(
+            sources.fleet, certificates: certificates, recordCounts: stored.recordCounts)
         content = contentState.overview
         var facts = Self.facts(of: sources, fleet, stored: stored)
         facts.content.rollouts = contentState.rollouts

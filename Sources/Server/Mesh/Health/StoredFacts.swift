@@ -12,6 +12,7 @@ struct StoredFacts: Sendable {
     private(set) var forked: [Author] = []
     private(set) var corruptRecords = 0
     private(set) var databaseBytes = 0
+    private(set) var recordCounts: [Scope: UInt64]?
     var backup: BackupStatus?
     private(set) var incidents: IncidentScan = IncidentScan()
     private(set) var conflicts: ChangeConflicts = ChangeConflicts()
@@ -42,6 +43,7 @@ struct StoredFacts: Sendable {
         }
         corruptRecords = try store.lostRecordCount(in: nil)
         databaseBytes = try store.diskBytes()
+        recordCounts = try store.knownCounts()
         standbys = try store.leasedStore?.standbys()
         // There may be thousands of revocations, so they are reread only if this count changes.
         revokedCount = certificates.count { store.revoked.contains($0) }
