@@ -20,7 +20,7 @@ package struct StreamChunk: Sendable {
 package struct CommitStreams: Sendable {
     let store: StoreReader
 
-    /// Reads about `SyncTuning.commitsBytes`. Corrupt records and commits are not sent.
+    /// Reads about `SizeLimits.commitsBytes`. Corrupt records and commits are not sent.
     package func next(_ request: StreamRequest) throws -> StreamChunk {
         switch request {
         case .tail(let scope, let author, let after), .history(let scope, let author, let after):
@@ -33,7 +33,7 @@ package struct CommitStreams: Sendable {
         }
         var missingRows: Set<CorruptItem> = []
         let chunk = try store.read { snapshot in
-            var reader = StreamReader(snapshot: snapshot)
+            var reader = StreamReader(snapshot: snapshot, limits: store.limits)
             defer { missingRows = reader.missingRows }
             switch request {
             case .tail(let scope, let author, let after):
@@ -99,6 +99,7 @@ struct StreamReader {
     }
 
     let snapshot: any RecordSnapshot
+    let limits: SizeLimits
     /// Rows that are absent although their commit's proof includes them.
     private(set) var missingRows: Set<CorruptItem> = []
 
@@ -108,10 +109,10 @@ struct StreamReader {
     mutating func tail(_ log: LogName, _ after: UInt64) throws -> StreamChunk {
         var chunk = StreamChunk()
         guard let end = try snapshot.end(of: log), end.frontier > after else { return chunk }
-        var page = try snapshot.commits(of: log, after: after, limit: StoreLimits.commitsPerRead)
+        var page = try snapshot.commits(of: log, after: after, limit: limits.commitsPerRead)
         // A page is empty if all its commits are corrupt, but intact ones may follow.
         while page.commits.isEmpty, let next = page.next {
-            page = try snapshot.commits(of: log, after: next, limit: StoreLimits.commitsPerRead)
+            page = try snapshot.commits(of: log, after: next, limit: limits.commitsPerRead)
         }
         let stored = page.commits.filter { $0.header.first <= end.frontier }
         let isLastPage = page.next == nil
@@ -122,7 +123,7 @@ struct StreamReader {
             let commit = try load(candidate, records: .all)
             // Sizes are estimated with 256 bytes of overhead per commit and 4 per record.
             let size = commit.records.reduce(256) { $0 + $1.count + 4 }
-            if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
+            if !commits.isEmpty, bytes + size > limits.commitsBytes { break }
             examined += 1
             // Skip commits without live records, unless the next chunk resumes after the commit, or
             // it links this chunk to the previous commit (in a new log, to the node's older logs).
@@ -166,7 +167,7 @@ struct StreamReader {
         var examined = 0
         while let sequence = wanted.first {
             examined += 1
-            guard bytes < SyncTuning.commitsBytes, examined <= StoreLimits.dotsPerRead else {
+            guard bytes < limits.commitsBytes, examined <= StoreLimits.dotsPerRead else {
                 chunk.rest = .dots(log.scope, log.author, SyncPart.entries(wanted))
                 break
             }
@@ -204,7 +205,7 @@ struct StreamReader {
         var (bytes, last) = (0, number)
         let page = try snapshot.losingCommits(
             of: node, after: number, limit: StoreLimits.losingCommitsPerRead)
-        for losingCommit in page where bytes < SyncTuning.commitsBytes {
+        for losingCommit in page where bytes < limits.commitsBytes {
             last = losingCommit.number
             guard let message = losingCommit.message else { continue }
             let forkHeaders = try headersShowingFork(before: message)

@@ -26,6 +26,7 @@ package final class StoreReader: Sendable {
 
     let records: any RecordStore
     let process: ProcessState
+    let limits: SizeLimits
     let caches: ReadCaches = ReadCaches()
 
     // The services below are stateless views of the reader, so their state is here.
@@ -45,7 +46,7 @@ package final class StoreReader: Sendable {
     init(
         records: any RecordStore, localState: any LocalStateStore, identity: DataDirectory.Identity,
         lock: DataDirectory.Lock?, cipher: StorageCipher?, lease: WriterLease,
-        process: ProcessState, queue: WriterQueue, statistics: StoreStatistics
+        process: ProcessState, queue: WriterQueue, statistics: StoreStatistics, limits: SizeLimits
     ) throws {
         revoked = try records.read {
             RevokedSet(try $0.revocations(), retired: try $0.retiredNodes())
@@ -59,6 +60,7 @@ package final class StoreReader: Sendable {
         self.process = process
         self.queue = queue
         self.statistics = statistics
+        self.limits = limits
         incarnation = lease.start.incarnation
         leasedStore = records as? any LeasedStore
         feedEnd = Mutex(FeedTail(at: lease.feedEnd))
