@@ -3,6 +3,7 @@
 internal import MeshCore
 package import MeshOracle
 internal import MeshRules
+internal import MeshStore
 
 /// Runs one scenario on the production runtime and store, with simulated time, disks and network.
 ///
@@ -50,6 +51,7 @@ package final class Simulation {
     private let cluster: Cluster
     private let history: History
     private let delayer: RequestDelayer
+    private let levels: AckClients
     private let meshOperator: MeshOperator
     private let adversary: Adversary
     private let actions: ActionRunner
@@ -64,16 +66,20 @@ package final class Simulation {
         let (fleet, network, servers) = (cluster.fleet, cluster.network, cluster.servers)
         history = History(stock: StockAudit(log: log, fleet: fleet))
         let model = ClientModel(history: history)
-        let acks = AckChecker(log: log, fleet: fleet, history: history)
+        let acks = AckChecker(log: log, history: history)
+        let confirmations = ConfirmationAudit(
+            log: log, fleet: fleet, history: history, model: model)
+        levels = AckClients(seed: seed, cluster: cluster, history: history, audit: confirmations)
         delayer = RequestDelayer(scheduler: scheduler, log: log)
         let clients = Clients(
             scheduler: scheduler, log: log, fleet: fleet, network: network, servers: servers,
-            history: history, model: model, acks: acks, delayer: delayer)
+            history: history, model: model, acks: acks, levels: levels, delayer: delayer)
         let counters = CounterClients(
             scheduler: scheduler, log: log, fleet: fleet, servers: servers, history: history,
-            delayer: delayer)
+            levels: levels, delayer: delayer)
         let workload = Workload(
-            scheduler: scheduler, fleet: fleet, clients: clients, counters: counters,
+            scheduler: scheduler, fleet: fleet, clients: clients, levels: levels,
+            counters: counters,
             ttlClients: TTLClients(scheduler: scheduler, log: log, fleet: fleet, servers: servers),
             receipts: ReceiptClients(log: log, servers: servers))
         let consumers = FeedConsumers(
@@ -105,14 +111,24 @@ package final class Simulation {
             meshOperator: meshOperator)
         audit = FinalAudit(
             fleet: fleet, history: history, model: model, workload: workload, consumers: consumers)
-        servers.observer = { [history, unowned consumers, unowned machines] event, node in
+        observeServers(
+            acks: acks, confirmations: confirmations, consumers: consumers, machines: machines)
+    }
+
+    private func observeServers(
+        acks: AckChecker, confirmations: ConfirmationAudit, consumers: FeedConsumers,
+        machines: MachineFaults
+    ) {
+        cluster.servers.observer = { [history, unowned consumers, unowned machines] event, node in
             switch event {
             case .started:
                 history.stock.read(node)
+                confirmations.checkDeferred(at: node)
                 consumers.disconnect(from: node)
             case .consumersReconnect: consumers.connect(to: node)
             case .storeChanged:
                 history.stock.read(node)
+                history.recordTrims(at: node)
                 consumers.feedChanged(at: node)
             case .lostSyncedWrites: history.recordLoss(at: node)
             case .sentAck(let bytes): acks.record(encodedAck: bytes, from: node)
@@ -152,6 +168,8 @@ package final class Simulation {
 
     private func startMesh() throws {
         let scheduler: Scheduler = cluster.scheduler
+        cluster.fleet.limits = scenario.limits.limits(seed: report.seed)
+        cluster.log.debug("\(cluster.fleet.limits)")
         var sites: [(name: String, size: Int)] = [("centre", scheduler.draw(in: scenario.centres))]
         for number in 1...scheduler.draw(in: scenario.sites) {
             sites.append(("s\(number)", scheduler.draw(in: scenario.servers)))
@@ -176,6 +194,7 @@ package final class Simulation {
         }
         let end: Instant = scheduler.now.advanced(by: scenario.end)
         delayer.deadline = end
+        levels.deadline = end
         scheduler.run(until: end, while: cluster.log.mayContinue)
         actions.healEverything()
         guard let duration = try convergence.wait() else { return }
@@ -183,5 +202,7 @@ package final class Simulation {
         report.incidents = Set(
             try IncidentAudit.published(at: cluster.fleet.centre).map(\.kind.rawValue))
         try audit.run()
+        try levels.resolveAll()
+        try HoleAudit(scheduler: scheduler, log: cluster.log, fleet: cluster.fleet).wait()
     }
 }

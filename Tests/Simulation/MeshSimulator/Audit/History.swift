@@ -23,7 +23,9 @@ final class History {
     /// The high-traffic counter of each site, which tests retries.
     var busyCounter = CounterLedger()
     private var retriable: [Oracle.DiskID: [Retriable]] = [:]
-    private var disksWithLoss: Set<Oracle.DiskID> = []
+    private var lossCounts: [Oracle.DiskID: Int] = [:]
+    /// How many superseded records each process had trimmed when it was last seen.
+    private var trimCounts: [Oracle.DiskID: Int] = [:]
     private var heldWhenCorrupted: [Oracle.DiskID: Set<Oracle.WriteID>] = [:]
 
     init(stock: StockAudit) { self.stock = stock }
@@ -50,7 +52,7 @@ final class History {
         at node: SimulatedNode, keeping kept: Set<Oracle.WriteID> = [],
         because reason: Exemption = .lostDisk, fault: StockLedger.Fault = .silent
     ) {
-        disksWithLoss.insert(node.index)
+        lossCounts[node.index, default: 0] += 1
         retriable[node.index] = nil
         oracle.recordLoss(node.index, keeping: kept, because: reason)
         stock.record(fault, at: node)
@@ -68,7 +70,16 @@ final class History {
         unfencedSites.insert(node.site)
     }
 
-    func hasLostData(_ node: SimulatedNode) -> Bool { disksWithLoss.contains(node.index) }
+    func hasLostData(_ node: SimulatedNode) -> Bool { lossCount(of: node) > 0 }
+
+    func lossCount(of node: SimulatedNode) -> Int { lossCounts[node.index] ?? 0 }
+
+    /// Tells the oracle if a server has trimmed superseded records since the last call.
+    func recordTrims(at node: SimulatedNode) {
+        let count: Int = node.store?.reader.statistics.counts.supersededTrimmed ?? 0
+        let last: Int? = trimCounts.updateValue(count, forKey: node.index)
+        if count > 0, count != last { oracle.recordTrim(on: node.index) }
+    }
 
     /// Any write on the disk may have been hit, so all count as lost.
     func recordCorruption(at node: SimulatedNode) {

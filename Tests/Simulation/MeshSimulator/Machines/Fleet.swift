@@ -14,6 +14,8 @@ final class Fleet {
     private(set) var revocations: [Revocation] = []
     /// The servers that were excluded by a rotation of the enrolment key.
     private var excluded: Set<NodeID> = []
+    /// The limits of the machines that are added from now on.
+    var limits: SizeLimits = SizeLimits()
     private let scheduler: Scheduler
 
     init(scheduler: Scheduler) { self.scheduler = scheduler }
@@ -29,6 +31,7 @@ final class Fleet {
         let node = SimulatedNode(
             index: nodes.count, name: name, identity: identity,
             clock: scheduler.makeWallClock(at: wall))
+        node.limits = limits
         nodes.append(node)
         return node
     }
