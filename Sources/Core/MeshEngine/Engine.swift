@@ -83,7 +83,7 @@ package struct Engine {
         enrolment = Enrolment(own: own, limits: limits, tuning: tuning)
         credentials = CredentialExchange(secretChanges: secrets, limits: limits)
         replicator = Replicator(limits: limits, tuning: tuning)
-        acks = AckExchange(own: own, identity: membership.identity)
+        acks = AckExchange(own: own, identity: membership.identity, seed: ~seed)
         negotiator = WriteNegotiator(own: own, limits: limits)
         selfCheck = SelfCheck(tuning: tuning)
         reportGossip = ReportGossip(own: own.node, now: now)
@@ -122,16 +122,14 @@ package struct Engine {
         case .syncComputed(let id, let session, let result):
             didComputeSync(session, result, on: id, now: now)
         case .streamRead(let id, let page, let rest):
+            acks.requester.didStream(page)
             if let link = links[id] { replicator.send(page: page, rest: rest, to: link, &out) }
         case .syncNow: replicator.syncNow()
         case .hasLosingCommits(let authors): replicator.restoreLosingCommits(of: authors)
-        case .acknowledge(let write): acks.requester.wait(for: write, links: links, now: now, &out)
-        // A lookup without a link was for a local write, and one with a link for a peer's request.
-        case .commitFound(nil, let log, let sequence, let result):
-            acks.requester.commitFound(result, at: sequence, of: log, links: links, &out)
-        case .commitFound(let id?, let log, let sequence, let result):
-            acks.responder.commitFound(
-                result, at: sequence, of: log, for: id, isDraining: departure.isDraining, &out)
+        case .acknowledge, .commitFound, .pageRead, .listingChecked:
+            acks.handle(input, links: links, isDraining: departure.isDraining, now: now, &out)
+        case .awaitScopes(let scopes):
+            replicator.inclusions.wait(for: scopes, as: .host, links: links, now: now)
         case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping:
             negotiator.handle(input, routes: routes, shards: shards, now: now, &out)
         case .writeTimerFired: expireWrites(now)
@@ -190,14 +188,16 @@ package struct Engine {
         keepAlive.received(message, on: id, now: now)
         switch message {
         case .commits, .credit, .window, .backfill, .have, .prune, .graft, .syncPlease, .syncTurn,
-            .syncAnswer, .syncEnd:
+            .syncAnswer, .syncEnd, .barrierPassed:
             let action = try replicator.receive(message, on: link, own: links.own, now: now, &out)
             performSync(action, on: link, now)
-        case .ackRequest, .ack, .wantCommit:
+        case .ackRequest, .ack, .wantCommit, .probe, .probeReply, .barrierWanted:
+            let standing = AckExchange.Standing(
+                roster: roster, membership: membership, isDraining: departure.isDraining)
             try acks.receive(
-                message, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
-                roster: roster, links: links, membership: membership, credentials: &credentials,
-                replicator: &replicator, now: now, &out)
+                message, on: link, links: links, standing: standing,
+                isStoring: !replicator.receiver.isIdle(id), credentials: &credentials, now: now,
+                &out)
         case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp,
             .centreConfirmed:
             try negotiator.receive(
@@ -277,6 +277,7 @@ package struct Engine {
         if selfCheck.isReportDue || (isCounting && selfCheck.host.diskCondition != .working) {
             publishReport(now)
         }
+        replicator.inclusions.tick(now: now, &out)
         delivery.poll(
             links: links, gateway: membership.gateway, isRevoked: { roster.isRevoked($0) },
             replicator: &replicator, keepAlive: &keepAlive, now: now, &out)
@@ -315,9 +316,7 @@ package struct Engine {
         let (message, link) = (request.message, links[id])
         gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.didStore(message, outcome: outcome, from: id, links: links, now: now, &out)
-        acks.didStore(
-            message, outcome: outcome, from: link, isDraining: departure.isDraining, links: links,
-            replicator: &replicator, &out)
+        acks.responder.didStore(message, outcome: outcome, isDraining: departure.isDraining, &out)
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
         delivery.didStore(message.log, outcome, from: id, links: links, now: now)
         let isFinished: Bool = replicator.finishIngest(
@@ -427,7 +426,6 @@ package struct Engine {
     private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         enrolment.closed(id)
         guard let link = links.remove(id) else { return }
-        acks.responder.linkDown(id)
         replicator.linkDown(link, keepAlive: keepAlive, links: links, now: now, &out)
         out.emit(.log(.linkEnded(with: link.certificate, reason), id))
         keepAlive.linkDown(link, reason: reason, now: now, &out)
@@ -438,6 +436,7 @@ package struct Engine {
 
     private mutating func discardState(of id: LinkID) {
         keepAlive.remove(id)
+        acks.remove(id)
         dialler.remove(id)
         credentials.remove(id)
         escrow.remove(id)
@@ -591,7 +590,7 @@ package struct Engine {
 
     private mutating func apply(_ changes: FleetState, _ now: Instant) {
         guard let previous = links.merge(changes) else { return }
-        replicator.fleetChanged(since: previous, links: &links)
+        replicator.fleetChanged(since: previous, links: &links, now: now)
         dialler.fleetChanged(since: previous, links: links, membership: membership, now: now, &out)
     }
 
@@ -654,6 +653,7 @@ extension Engine {
     package var addresses: [DialPlan.Target] { dialler.plan.known }
     /// What anti-entropy has shown of every node that was ever linked.
     package var syncStates: [NodeID: PeerSyncState] { replicator.progress.all }
+    package var inclusions: Inclusions { replicator.inclusions }
     package var partitions: ShardMap { shards.map }
     /// Whether this server is revoked, in which case it keeps no links.
     package var isRevoked: Bool { roster.isSelfRevoked }

@@ -298,6 +298,7 @@ package struct RecordTransaction: Sendable {
         {
             return wait(.archivingForkLosses, reads)
         }
+        for change in work.revisions.changes(at: input.wallMilliseconds) { work.change(change) }
         result.findings = IncidentDetector.saveFindings(&work, input: input)
         result.committed = writer.committed
         result.generation = writer.author.current.generation

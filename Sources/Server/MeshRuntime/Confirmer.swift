@@ -11,46 +11,51 @@ internal import Synchronization
 package struct Confirmer: Sendable {
     /// It is called once, on any thread.
     package typealias Reply = @Sendable (Confirmation) -> Void
-    private typealias AckStatus = AckTracker.Status
 
     let store: StoreReader
     let writes: WriteCoordinator
     let scheduler: any RuntimeScheduler
-
-    private var own: Certificate { store.identity.certificate }
 
     /// Waits for a request that this server has just stored or replayed. This never blocks.
     package func confirm(
         _ receipts: [Receipt], of request: WriteRequest, at level: AckLevel, within wait: Duration,
         reply: @escaping Reply
     ) {
-        var positions: [LogPosition] = []
-        var rest = receipts[...]
+        var parts: [PendingRequest.Part] = []
+        var ownCommits: [Scope: Dot] = [:]
+        var rest: ArraySlice<Receipt> = receipts[...]
         for part in [request.first] + request.others {
-            let dots = rest.prefix(part.writes.count).flatMap { $0.dot.map { [$0] } ?? $0.live }
+            let share: ArraySlice<Receipt> = rest.prefix(part.writes.count)
             rest = rest.dropFirst(part.writes.count)
-            var last: [Author: Dot] = [:]
-            for dot in dots { last[dot.author] = max(last[dot.author] ?? dot, dot) }
-            positions += last.values.sorted().map { LogPosition(scope: part.scope, dot: $0) }
+            if share.allSatisfy(\.isSelfContained), let dot = share.last?.dot {
+                ownCommits[part.scope] = dot
+                parts.append(PendingRequest.Part(scope: part.scope, dots: [dot]))
+                continue
+            }
+            let dots: [Dot] = Self.dots(of: share)
+            // Deleting an unknown key leaves nothing to store, but the addressee may have that key.
+            if dots.isEmpty, level != .delivered, !share.contains(where: \.isReplayed) { continue }
+            parts.append(PendingRequest.Part(scope: part.scope, dots: dots))
         }
-        // The site may have a key that this server found absent, and is told nothing.
-        if positions.isEmpty, level == .delivered, !isOwn(request.first.scope) {
-            return reply(Confirmation(holders: [own.node], isMet: false, pending: nil))
-        }
-        guard request.skipsUnchanged, receipts.contains(where: { $0.dot == nil }) else {
-            return self.wait(for: positions, at: level, within: wait, reply: reply)
-        }
-        // Replicas acknowledge only whole commits, and a skipped put's may have been trimmed.
-        scheduler.runStoreWork(mayBlock: true) { [positions] in
-            self.wait(for: positions.map(logEnd), at: level, within: wait, reply: reply)
-        }
+        let pending = PendingRequest(parts: parts, time: scheduler.now)
+        self.wait(for: pending, ownCommits: ownCommits, at: level, within: wait, reply: reply)
     }
 
-    /// Whether this server can still vouch for an earlier request. This reads the database.
+    private static func dots(of receipts: ArraySlice<Receipt>) -> [Dot] {
+        var last: [Author: Dot] = [:]
+        for dot in receipts.flatMap({ $0.dot.map { [$0] } ?? $0.live }) {
+            last[dot.author] = max(last[dot.author] ?? dot, dot)
+        }
+        return last.values.sorted()
+    }
+
+    /// Whether this server still has an earlier request's records, or their successors. This reads
+    /// the database.
     package func knows(_ pending: PendingRequest) throws -> Bool {
-        try pending.positions.allSatisfy {
-            try store.logs.holds(
-                $0.dot.sequence, of: LogName(scope: $0.scope, author: $0.dot.author))
+        try pending.parts.allSatisfy { part in
+            try part.dots.allSatisfy {
+                try store.logs.holds($0.sequence, of: LogName(scope: part.scope, author: $0.author))
+            }
         }
     }
 
@@ -58,88 +63,64 @@ package struct Confirmer: Sendable {
     package func confirm(
         _ pending: PendingRequest, at level: AckLevel, within wait: Duration, reply: @escaping Reply
     ) {
-        self.wait(for: pending.positions, at: level, within: wait, reply: reply)
-    }
-
-    private func isOwn(_ scope: Scope) -> Bool {
-        [.site(own.ticket.site), .site(own.ticket.defaultSite)].contains(scope.audience)
-    }
-
-    private func logEnd(of position: LogPosition) -> LogPosition {
-        let log = LogName(scope: position.scope, author: position.dot.author)
-        // If the log is unreadable, the position itself can still be acknowledged or time out.
-        guard let end = try? store.logs.end(of: log), end.through > position.dot.sequence else {
-            return position
-        }
-        return LogPosition(scope: log.scope, dot: Dot(author: log.author, sequence: end.through))
+        self.wait(for: pending, ownCommits: [:], at: level, within: wait, reply: reply)
     }
 
     private func wait(
-        for positions: [LogPosition], at level: AckLevel, within wait: Duration,
-        reply: @escaping Reply
+        for pending: PendingRequest, ownCommits: [Scope: Dot], at level: AckLevel,
+        within wait: Duration, reply: @escaping Reply
     ) {
-        let node: NodeID = own.node
-        guard level != .local, let first = positions.first else {
-            return reply(Confirmation(holders: [node], isMet: true, pending: nil))
+        let own: Certificate = store.identity.certificate
+        let ownSites: [Audience] = [.site(own.ticket.site), .site(own.ticket.defaultSite)]
+        let awaited: [PendingRequest.Part] = pending.parts.filter {
+            level != .local && (level != .delivered || !ownSites.contains($0.scope.audience))
         }
-        let results = Results()
-        for position in positions {
-            self.wait(for: position, at: level, within: wait) { result in
-                guard let all = results.add(result, at: position, of: positions.count) else {
-                    return
-                }
-                let missing = positions.filter { all[$0]?.isMet == false }
-                let holders = (all[first]?.holders ?? [node]).filter { holder in
-                    all.values.allSatisfy { $0.holders.contains(holder) }
-                }
-                let mine = missing.filter { $0.dot.author.node == node }
-                let canPoll = !mine.isEmpty && (level != .delivered || mine.count == missing.count)
-                reply(
-                    Confirmation(
-                        holders: holders, isMet: missing.isEmpty,
-                        pending: canPoll ? PendingRequest(positions: mine) : nil))
+        guard !awaited.isEmpty else {
+            return reply(Confirmation(holders: [own.node], isMet: true, pending: nil))
+        }
+        let now: Instant = scheduler.now
+        // A time in the future is from before a restart, and so is older than every barrier.
+        let since: Instant = pending.time.map { $0 <= now ? $0 : Instant(nanoseconds: .min) } ?? now
+        let results = Results(count: awaited.count)
+        let isFresh: Bool = ownCommits.count == pending.parts.count
+        for part in awaited {
+            writes.acknowledge(
+                part.scope, since: since, ownCommit: ownCommits[part.scope], level, within: wait
+            ) { status in
+                guard let all = results.add(status) else { return }
+                conclude(pending, from: all, at: level, isFresh: isFresh, reply: reply)
             }
         }
     }
 
-    private func wait(
-        for position: LogPosition, at level: AckLevel, within wait: Duration,
-        done: @escaping @Sendable (AckStatus) -> Void
+    private func conclude(
+        _ pending: PendingRequest, from statuses: [AckTracker.Status], at level: AckLevel,
+        isFresh: Bool, reply: @escaping Reply
     ) {
-        let author: NodeID = position.dot.author.node
-        if level == .delivered, isOwn(position.scope) {
-            return done(AckStatus(holders: [own.node], isMet: true))
+        let holders: [NodeID] = statuses[0].holders.filter { holder in
+            statuses.allSatisfy { $0.holders.contains(holder) }
         }
-        let ticket: Ticket? =
-            author == own.node
-            ? nil
-            : store.attempt("read a certificate") { try store.certificates.latest(of: author) }??
-                .ticket
-        let isAddressee: Bool = ticket.map { Audience.site($0.site) } == position.scope.audience
-        if author == own.node || (level == .delivered && !isAddressee) {
-            return writes.acknowledge(
-                position.dot, in: position.scope, level, within: wait, reply: done)
+        let isMet: Bool = statuses.allSatisfy(\.isMet)
+        let result = Confirmation(holders: holders, isMet: isMet, pending: isMet ? nil : pending)
+        // A barrier covers what this server has, which corruption may have made less than the request.
+        if !isMet || (isFresh && store.repairs.isIdle) { return reply(result) }
+        scheduler.runStoreWork(mayBlock: true) {
+            let isKnown: Bool? = store.attempt("read a log's position") { try knows(pending) }
+            let lost = Confirmation(holders: [holders[0]], isMet: false, pending: pending)
+            reply(isKnown == true ? result : lost)
         }
-        // The write is another server's, and only its author can collect acknowledgements. So just
-        // two copies are known: the author's and this one.
-        let isMet: Bool =
-            switch level {
-            case .local, .delivered: true
-            case .site(let count): count <= (ticket?.site == own.ticket.site ? 2 : 1)
-            case .central: own.ticket.isCentral || ticket?.isCentral == true
-            }
-        done(AckStatus(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
     }
 
     private final class Results: Sendable {
-        private let all = Mutex<[LogPosition: AckTracker.Status]>([:])
+        private let count: Int
+        private let all: Mutex<[AckTracker.Status]> = Mutex([])
 
-        /// - Returns: all results, once there are `count` of them.
-        func add(
-            _ result: AckTracker.Status, at position: LogPosition, of count: Int
-        ) -> [LogPosition: AckTracker.Status]? {
+        init(count: Int) { self.count = count }
+
+        /// Returns all statuses once the last has arrived.
+        func add(_ status: AckTracker.Status) -> [AckTracker.Status]? {
             all.withLock { all in
-                all[position] = result
+                all.append(status)
                 return all.count == count ? all : nil
             }
         }

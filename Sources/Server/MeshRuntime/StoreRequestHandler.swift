@@ -49,11 +49,17 @@ package struct StoreRequestHandler {
             return .escrowedKeyFound(link, key ?? nil)
         case .findCommit(let link, let log, let sequence):
             let result: CommitLookup? = store.attempt("read a log's position") {
-                try link == nil
-                    ? store.logs.commit(at: sequence, of: log)
-                    : store.logs.completeCommit(at: sequence, of: log)
+                try store.logs.completeCommit(at: sequence, of: log)
             }
             return .commitFound(link, log, sequence, result ?? .unavailable)
+        case .readPage(let barrier, let request):
+            let page = store.attempt("list a scope's records") { try store.barriers.page(request) }
+            return .pageRead(barrier, page ?? nil)
+        case .checkListing(let link, let listing):
+            let check = store.attempt("check a peer's records") {
+                try store.barriers.check(listing)
+            }
+            return .listingChecked(link, listing, check)
         case .countRecords:
             return store.attempt("count the records", recordCounts).map(Input.storeCounted)
         case .saveAddress(let node, let address):
@@ -83,6 +89,13 @@ package struct StoreRequestHandler {
             do {
                 if let peerMessage {
                     var outcome: SyncSession.Outcome = try store.answer(peerMessage, in: &session)
+                    if let agreement = outcome.scopeAgreement, !session.awaitedScopes.isEmpty {
+                        outcome.equalScopes = try store.readDigests { [session] index in
+                            try session.awaitedScopes.filter {
+                                try agreement.isEqual($0, in: index) == true
+                            }
+                        }
+                    }
                     // A restored server may decrement bounded counters only once it has caught up.
                     outcome.counters = try store.rights.compare(outcome.scopeAgreement, of: session)
                     return .outcome(outcome)

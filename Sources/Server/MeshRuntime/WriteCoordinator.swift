@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 internal import MeshEngine
-package import MeshReplication
+internal import MeshReplication
 package import MeshRules
 package import MeshStore
 internal import MeshTrust
@@ -45,11 +45,10 @@ package final class WriteCoordinator: Sendable {
         }
     }
 
-    /// Waits until enough servers have made a stored write durable, or until `wait` has passed.
-    ///
-    /// - Parameter dot: the last dot of the write.
-    package func acknowledge(
-        _ dot: Dot, in scope: Scope, _ level: AckLevel, within wait: Duration,
+    /// Waits until enough servers include this one's state of a scope, or until `wait` has passed.
+    /// `AckTracker.PendingWrite` explains the parameters.
+    func acknowledge(
+        _ scope: Scope, since: Instant, ownCommit: Dot?, _ level: AckLevel, within wait: Duration,
         reply: @escaping @Sendable (AckTracker.Status) -> Void
     ) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
@@ -57,8 +56,8 @@ package final class WriteCoordinator: Sendable {
             return reply(localOnly)
         }
         let waiting = AckTracker.PendingWrite(
-            number: number, log: LogName(scope: scope, author: dot.author), through: dot.sequence,
-            level: level, deadline: deadline)
+            number: number, scope: scope, since: since, ownCommit: ownCommit, level: level,
+            deadline: deadline)
         if !scheduler.post(.acknowledge(waiting)) { acknowledged(number, localOnly) }
     }
 

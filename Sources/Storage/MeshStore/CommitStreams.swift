@@ -29,7 +29,7 @@ package struct CommitStreams: Sendable {
             guard author.node == store.identity.certificate.node else { break }
             let log = LogName(scope: scope, author: author)
             try store.recovery.withLock { $0 }?.peerLacks(log, after: after)
-        case .backfill, .wholeCommit, .dots, .commits, .evidence, .losers: break
+        case .backfill, .dots, .commits, .evidence, .losers: break
         }
         var missingRows: Set<CorruptItem> = []
         let chunk = try store.read { snapshot in
@@ -56,10 +56,6 @@ package struct CommitStreams: Sendable {
                         ? .backfill(scope, author, after: next, through: through) : nil
                 }
                 return chunk
-            case .wholeCommit(let scope, let author, let sequence):
-                let log = LogName(scope: scope, author: author)
-                return try reader.addingForkEvidence(
-                    try reader.commits(log, [sequence], records: .withSuperseded), of: log)
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
                 return try reader.addingForkEvidence(
@@ -87,10 +83,9 @@ package struct CommitStreams: Sendable {
 /// A log *forks* if its author signs two commits for one sequence number, and the higher hash
 /// loses. Signed headers that show a fork, or the length of a log, are stored as *evidence*.
 struct StreamReader {
-    /// Which of a commit's records to send. Only `withSuperseded` goes beyond the live ones.
+    /// Which of a commit's records to send.
     enum Selection: Equatable {
         case all
-        case withSuperseded
         case only(Set<UInt64>)
 
         func contains(_ sequence: UInt64) -> Bool {
@@ -159,10 +154,7 @@ struct StreamReader {
         _ log: LogName, _ entries: [SyncPart.LeafEntry]
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
-        var wanted = entries.flatMap { entry in
-            // Bounded: the decoder rejects any leaf beyond the highest valid sequence number.
-            entry.bits.offsets.map { entry.leaf * DigestTree.leafSpan + 1 + UInt64($0) }
-        }[...]
+        var wanted = entries.flatMap(\.sequences)[...]
         var bytes = 0
         var examined = 0
         while let sequence = wanted.first {
@@ -331,7 +323,7 @@ struct StreamReader {
             let offset = header.offset(of: row.sequence)
             guard missingOffsets.remove(offset) != nil else { continue }
             let maySend =
-                row.isLive || wanted == .withSuperseded
+                row.isLive
                 || (includesSuperseded
                     && (try? Record(decoding: row.bytes))?.carriesIdempotencyKeys == true)
             if maySend, wanted.contains(row.sequence) {

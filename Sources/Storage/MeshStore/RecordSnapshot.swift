@@ -88,6 +88,11 @@ package protocol RecordSnapshot: RecordIndex {
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> [(version: RecordVersion, position: FeedPosition)]
 
+    /// Like `liveRecords`, but it reads no value, and omits the records that are in no digest.
+    func liveIDs(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> [(sequence: UInt64, id: Digest)]
+
     /// The last sequence number of each log that the scope's lineage summaries list.
     func summarisedLogs(in scope: Scope) throws -> [Author: UInt64]
 

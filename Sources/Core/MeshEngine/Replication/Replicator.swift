@@ -28,6 +28,8 @@ struct Replicator {
     private(set) var progress: PeerProgress = PeerProgress()
     /// Finds out from the rounds when this server has caught up enough to decrement counters.
     var counterSync: CounterSyncTracker = CounterSyncTracker()
+    /// Finds out in which scopes this server has caught up with its peers.
+    var inclusions: Inclusions = Inclusions()
     private var storeBackOff: StoreBackOff
     private var losingCommits: LosingCommitSender
 
@@ -53,6 +55,7 @@ struct Replicator {
         receiver.add(link.id)
         losingCommits.add(link.id)
         progress.linkUp(link.peer)
+        inclusions.add(link, now: now)
         divideWindow(among: links, newLink: link.id, &out)
     }
 
@@ -72,6 +75,7 @@ struct Replicator {
         sender.remove(id)
         receiver.remove(id)
         losingCommits.remove(id)
+        inclusions.remove(id)
         counterSync.abandon(id)
     }
 
@@ -111,6 +115,9 @@ struct Replicator {
         case .have: break
         case .prune: broadcast.receivePrune(on: link, &out)
         case .graft: broadcast.receiveGraft(on: id)
+        case .barrierPassed(let number, let scope, let isFilled, let hasHoles):
+            let condition = CopyCondition(isFilled: isFilled, hasHoles: hasHoles)
+            inclusions.receive(passed: number, of: scope, condition, on: link, now: now)
         case .syncPlease: antiEntropy.requestRound(id)
         case .syncTurn(let bytes): return try antiEntropy.receive(request: bytes, on: link, &out)
         case .syncAnswer(let bytes): try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
@@ -292,6 +299,7 @@ struct Replicator {
         counterSync.begin(on: link, skipping: skipped)
         antiEntropy.begin(
             on: link, answering: opening, skipping: skipped,
+            awaiting: inclusions.beginRound(on: link, now: now),
             comparesCounters: counterSync.isEnabled, links: links, now: now, &out)
     }
 
@@ -301,6 +309,7 @@ struct Replicator {
     ) -> Bool {
         counterSync.compared(result, on: link.id)
         guard let outcome = result.findings(in: session) else { return false }
+        inclusions.roundFound(equal: outcome.equalScopes, on: link)
         switch antiEntropy.evaluate(outcome, on: link.id) {
         case .inSync:
             progress.provenInSync(link.node, now: now)
@@ -340,10 +349,11 @@ struct Replicator {
     }
 
     /// Applies fleet changes to the links, and requests rounds where other scopes may be shared.
-    mutating func fleetChanged(since previous: FleetState, links: inout LinkTable) {
+    mutating func fleetChanged(since previous: FleetState, links: inout LinkTable, now: Instant) {
         progress.updateGroups(by: links.fleet)
         let isUnblocked: Bool = receiver.resumeGroupLogs()
         for id in links.updateGroups(since: previous, onAllLinks: isUnblocked) {
+            if let link = links[id] { inclusions.add(link, now: now) }
             antiEntropy.requestRound(id)
         }
     }

@@ -2,20 +2,27 @@
 
 package import MeshCore
 
-/// The position of a write in the log of a scope.
-package struct LogPosition: Hashable, Sendable {
-    package let scope: Scope
-    package let dot: Dot
-
-    package init(scope: Scope, dot: Dot) {
-        self.scope = scope
-        self.dot = dot
-    }
-}
-
 /// What a client presents to learn the outcome of a request that has not reached its level.
 package struct PendingRequest: Hashable, Sendable {
-    package let positions: [LogPosition]
+    /// The request's share of one scope.
+    package struct Part: Hashable, Sendable {
+        package let scope: Scope
+        /// Each author's last version that the request wrote or relied on. Replicas are asked for
+        /// the whole scope, so these only show whether this server has lost the request.
+        package var dots: [Dot]
 
-    package init(positions: [LogPosition]) { self.positions = positions }
+        package init(scope: Scope, dots: [Dot]) {
+            self.scope = scope
+            self.dots = dots
+        }
+    }
+
+    package let parts: [Part]
+    /// When the request was stored, on this server's monotonic clock; nil if that is unknown.
+    package let time: Instant?
+
+    package init(parts: [Part], time: Instant?) {
+        self.parts = parts
+        self.time = time
+    }
 }

@@ -71,7 +71,7 @@ package struct Acknowledger: Sendable {
     package func status(
         of pending: PendingRequest, _ options: MeshWriteOptions, as access: Access
     ) async throws -> Acknowledgement {
-        let scopes: [Scope] = pending.positions.map(\.scope)
+        let scopes: [Scope] = pending.parts.map(\.scope)
         for scope in scopes where !access.hasAnyGrant(scope.namespace) {
             throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
         }

@@ -193,6 +193,18 @@ final class PostgresSnapshot: RecordSnapshot {
         return rows.map(\.withPosition)
     }
 
+    func liveIDs(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> [(sequence: UInt64, id: Digest)] {
+        try session.rows(
+            """
+            SELECT sequence, id FROM holdfast.record
+            WHERE sequence NOT IN (SELECT sequence FROM holdfast.hole WHERE \(session.within(log)))
+            AND \(live(in: log, after: sequence, limit: limit))
+            """
+        ).map { ($0["sequence"].unsigned, $0["id"].digest) }
+    }
+
     func firstFeedPosition(
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> (position: FeedPosition?, count: Int) {

@@ -160,7 +160,8 @@ struct AntiEntropy {
     ///   - comparesCounters: whether to also check that this server has the peer's counter data.
     mutating func begin(
         on link: Link, answering message: SyncMessage?, skipping logs: Set<LogName>,
-        comparesCounters: Bool, links: LinkTable, now: Instant, _ out: inout Output
+        awaiting scopes: Set<Scope>, comparesCounters: Bool, links: LinkTable, now: Instant,
+        _ out: inout Output
     ) {
         guard var state = states[link.id] else { return }
         (state.pushed, state.isRoundStale) = (PushedRanges(), false)
@@ -178,6 +179,7 @@ struct AntiEntropy {
             role: role, salt: peer.salt, round: state.initiator?.roundsBegun ?? 0, paused: logs,
             wasShared: links.everShared(on: link),
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
+        session.awaitedScopes = scopes
         session.comparesCounters = comparesCounters
         session.peerSites = peer.certificate.readableSites
         session.frontierOnlyScopes = state.descentPauses.scopes(at: now)
