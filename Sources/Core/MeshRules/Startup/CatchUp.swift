@@ -26,6 +26,7 @@ package struct CatchUp: Sendable {
     package var isNewOrRestored = false
     /// Whether the database began without replicated data, so that it holds nothing outdated.
     package var startedEmpty = false
+    package var firstFill: FirstFill = .over
     private var findings: [Scope: Finding] = [:]
 
     package init() {}

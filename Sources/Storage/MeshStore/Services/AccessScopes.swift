@@ -122,6 +122,9 @@ package struct AccessScopes {
 }
 
 extension StoreReader {
+    /// Does no I/O.
+    package var firstFill: FirstFill { accessState.withLock { $0.catchUp.firstFill } }
+
     /// Responds to a peer's anti-entropy message, and records which scopes it proves complete here.
     package func answer(_ message: SyncMessage, in session: inout SyncSession) throws
         -> SyncSession.Outcome
