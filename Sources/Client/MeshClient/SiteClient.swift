@@ -147,8 +147,8 @@ public actor SiteClient {
                         throw error
                     }
                     isRetryable = isRetryable || advice == .later
-                    // An outdated server does not know delegated tokens.
-                    if error.isUnauthorised { refuser = url }
+                    // An outdated server lacks delegated tokens, and a new one lacks records.
+                    if error.isUnauthorised || error.isNotFilled { refuser = url }
                     if error.supersedes(failure) { failure = error }
                     demote(url)
                 }
@@ -273,6 +273,16 @@ public actor SiteClient {
                 return lastRefresh = nil
             }
             learn(found)
+            if found.filled == false { await preferFilled(among: found.servers) }
+        }
+    }
+
+    private func preferFilled(among servers: [ServerView]) async {
+        let alive: [String] = servers.filter { !$0.here && $0.state == "alive" }.flatMap(\.urls)
+        for url in urls where alive.contains(url) {
+            // A neighbour that does not respond is no better than the present server.
+            let found: ServersView? = try? await client(url, backgroundTimeout, key: nil)?.servers()
+            if found?.filled == true { return promote(url) }
         }
     }
 
@@ -299,6 +309,8 @@ extension Error {
     fileprivate var isUnauthorised: Bool {
         (self as? Problem)?.code == ErrorCode.unauthorised.rawValue
     }
+
+    fileprivate var isNotFilled: Bool { (self as? Problem)?.code == ErrorCode.notFilled.rawValue }
 
     /// A round reports its last failure. However, a server that is off must not hide a wrong token,
     /// nor must one that does not know the token hide the response of one that does.

@@ -60,11 +60,12 @@ class Session:
             log.warning("%s%s", context, text)
 
     def discover(self) -> Call[None]:
-        """Learn the site's servers from the first that responds, and prefer that one."""
+        """Learn the site's servers from the first that responds, and prefer that one or a filled neighbour."""
         for server in self.servers:
             try:
                 yield Send("GET", server, "/v1/servers", {})
-                urls = [url for one in json.loads((yield from _read_body()))["servers"] for url in one["urls"]]
+                site = json.loads((yield from _read_body()))
+                urls = [url for one in site["servers"] for url in one["urls"]]
             except (httpx.RequestError, ValueError, LookupError, TypeError) as error:
                 log.debug("%s does not list the servers: %r", server, error)
                 continue
@@ -73,7 +74,20 @@ class Session:
             urls = [url.rstrip("/") for url in urls if _is_url(url) and url.startswith(schemes)][:_DISCOVERED_MAX]
             self.servers = list(dict.fromkeys([server, *urls, *self._seeds]))
             self._discovered_at = time.monotonic()
+            if site.get("filled") is False:
+                alive = [one for one in site["servers"] if one.get("state") == "alive" and not one.get("here")]
+                yield from self._prefer_filled([url for url in urls if any(url in one["urls"] for one in alive)])
             return
+
+    def _prefer_filled(self, neighbours: list[str]) -> Call[None]:
+        for server in neighbours:
+            try:
+                yield Send("GET", server, "/v1/servers", {})
+                if json.loads((yield from _read_body()))["filled"] is True:
+                    self.servers = sorted(self.servers, key=server.__ne__)
+                    return
+            except (httpx.RequestError, ValueError, LookupError, TypeError) as error:
+                log.debug("%s does not say whether it is filled: %r", server, error)
 
     def send(self, request: Request, streams: bool = False) -> Call[Response]:
         """Return the first successful response. With `streams`, the caller reads its body."""
