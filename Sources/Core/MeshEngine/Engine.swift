@@ -130,7 +130,8 @@ package struct Engine {
             acks.handle(input, links: links, isDraining: departure.isDraining, now: now, &out)
         case .awaitScopes(let scopes):
             replicator.inclusions.wait(for: scopes, as: .host, links: links, now: now)
-        case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping:
+        case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping,
+            .counterScopesListed:
             negotiator.handle(input, routes: routes, shards: shards, now: now, &out)
         case .writeTimerFired: expireWrites(now)
         case .restoredConfirmations(let logs): delivery.restore(logs, now: now)
@@ -202,7 +203,7 @@ package struct Engine {
             .centreConfirmed:
             try negotiator.receive(
                 message, on: link, routes: routes, roster: roster, selfCheck: selfCheck,
-                tracker: &replicator.counterSync, now: now, &out)
+                inclusions: &replicator.inclusions, now: now, &out)
         // `delivered` says how far the centre has stored some logs. The gateway sends an empty one
         // to signal that its WAN link is busy but working.
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
@@ -614,6 +615,7 @@ package struct Engine {
     private mutating func didCountRecords(_ counts: StoreCounts, _ now: Instant) {
         reportGossip.didCountRecords(counts, now: now)
         acks.responder.didCount(corruptionEvents: counts.corruptionEvents)
+        replicator.proveForPurging(counts.purgedScopes, links: links, now: now)
         if let request = takeUnsaved(now: now) { out.request(request) }
         selfCheck.compareCounts(
             counts, reports: reports, progress: replicator.progress, links: links,
@@ -712,7 +714,7 @@ extension Engine {
     /// What this server knows of its clock and its peers, for deciding what to purge.
     package func purgeConditions(now: Instant) -> PurgeConditions {
         PurgeConditions(
-            clock: clock.host, links: links, keepAlive: keepAlive, progress: replicator.progress,
+            clock: clock.host, links: links, keepAlive: keepAlive, replicator: replicator,
             membership: membership, reports: reports, at: now)
     }
 }

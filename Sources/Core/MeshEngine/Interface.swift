@@ -84,6 +84,7 @@ package enum Input: Sendable {
     /// The check is nil if the store has failed.
     case listingChecked(LinkID, ScopeListing, ListingCheck?)
     case storeCounted(StoreCounts)
+    case counterScopesListed(CounterListing)
     /// A peer's request for counter rights was granted, or there were none to give.
     case rightsTransferred(LinkID)
     /// The digest names the peer's key; nil if it could not be saved.

@@ -35,6 +35,8 @@ package enum StoreRequest: Sendable {
     case checkListing(LinkID, ScopeListing)
     /// Counts the records of each scope: `storeCounted`.
     case countRecords
+    /// Lists the counter scopes of these sites and of those in the store: `counterScopesListed`.
+    case listCounterScopes(UInt64, sites: Set<String>)
     /// Rewrites live records whose signatures are corrupt, if no linked server has an intact copy.
     /// It skips the given sites, where an unreachable server may have an intact or newer copy.
     case rewriteUnsigned(exceptOf: Set<String>)
@@ -50,7 +52,7 @@ package enum StoreRequest: Sendable {
             .findCommit(let link, _, _), .checkListing(let link, _):
             link
         case .saveAddress, .saveDeparture, .restoreRights, .countRecords, .rewriteUnsigned,
-            .saveReports, .readPage:
+            .saveReports, .readPage, .listCounterScopes:
             nil
         }
     }
@@ -58,7 +60,7 @@ package enum StoreRequest: Sendable {
     /// Whether the engine repeats the request on a timer, so that dropping one loses nothing.
     package var isPeriodic: Bool {
         switch self {
-        case .countRecords, .rewriteUnsigned, .saveReports, .restoreRights: true
+        case .countRecords, .rewriteUnsigned, .saveReports, .restoreRights, .listCounterScopes: true
         default: false
         }
     }

@@ -62,6 +62,13 @@ package struct StoreRequestHandler {
             return .listingChecked(link, listing, check)
         case .countRecords:
             return store.attempt("count the records", recordCounts).map(Input.storeCounted)
+        case .listCounterScopes(let number, let sites):
+            let scopes: [Scope]? = store.attempt("list the counter scopes") {
+                try store.rights.allCounterScopes(including: sites)
+            }
+            guard let scopes else { return nil }
+            return .counterScopesListed(
+                CounterListing(number: number, counters: scopes, rights: store.rights.rightsScope))
         case .saveAddress(let node, let address):
             store.attempt("save a peer's address") { try store.peers.remember(node, at: address) }
         case .saveDeparture(let node, let message):
@@ -96,8 +103,6 @@ package struct StoreRequestHandler {
                             }
                         }
                     }
-                    // A restored server may decrement bounded counters only once it has caught up.
-                    outcome.counters = try store.rights.compare(outcome.scopeAgreement, of: session)
                     return .outcome(outcome)
                 }
                 var outcome = SyncSession.Outcome()
@@ -143,7 +148,18 @@ package struct StoreRequestHandler {
         counts.corruptRecords = try store.lostRecordCount(in: nil)
         counts.corruptionEvents = store.corruptionEvents
         counts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
+        // Unreadable policies must not keep the engine from learning of the corruption.
+        counts.purgedScopes = store.attempt("list the scopes to purge", purgedScopes) ?? []
         return counts
+    }
+
+    private func purgedScopes() throws -> [Scope] {
+        guard store.identity.certificate.ticket.isCentral else { return [] }
+        let withTombstones: [KnownPolicy] = try store.policies.all().filter {
+            $0.document.retention.period != nil && [.register, .fields].contains($0.policy.merge)
+        }
+        let namespaces: Set<String> = Set(withTombstones.map(\.namespace))
+        return try store.scopes().filter { namespaces.contains($0.namespace) }
     }
 }
 

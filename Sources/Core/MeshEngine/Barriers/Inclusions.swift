@@ -17,7 +17,7 @@ package struct Inclusion: Sendable {
 }
 
 /// Collects from each linked peer the proof that this server has caught up with it, in the scopes
-/// that something waits for. A first fill, a refill, tokens and counters all rest on these proofs.
+/// that something waits for. A first fill, a refill, tokens, counters and purges rest on them.
 ///
 /// It asks with `barrierWanted`. Equal digests in an anti-entropy round count too: they need no
 /// message, and older releases offer nothing else.
@@ -42,6 +42,8 @@ package struct Inclusions: Sendable {
     /// How soon a peer is asked again whose own copy was incomplete.
     private static let neighbourRetry: Duration = .seconds(1)
     private static let remoteRetry: Duration = .seconds(30)
+    /// How long a request is repeated if nothing waits for its scope.
+    private static let refreshTimeout: Duration = .seconds(30)
 
     private var lists: [Waiter: [Scope: Instant]] = [:]
     /// For each scope that is awaited, the earliest time whose state is good enough.
@@ -52,8 +54,10 @@ package struct Inclusions: Sendable {
     private var lastNumber: UInt64 = 0
     private var nextScan: Instant = Instant(nanoseconds: 0)
 
-    /// The proofs for an awaited scope, one for each peer. They outlast the peer's link.
+    /// The proofs for a scope, one for each peer. They outlast the peer's link.
     package subscript(scope: Scope) -> [NodeID: Inclusion] { proofs[scope] ?? [:] }
+
+    var provenScopes: [Scope] { Array(proofs.keys) }
 
     /// Replaces a waiter's scopes. Proofs from before a scope's time are discarded.
     mutating func wait(
@@ -81,6 +85,11 @@ package struct Inclusions: Sendable {
         for link in links.filter({ isOutdated($0.certificate) }) { add(link, now: now) }
     }
 
+    /// Asks one peer for a newer proof, whether or not the scope is awaited, and keeps the old one.
+    mutating func refresh(_ scope: Scope, on link: Link, now: Instant) {
+        if requests[link.id]?[scope] == nil { ask(link, for: scope, at: now) }
+    }
+
     mutating func add(_ link: Link, now: Instant) {
         remove(link.id)
         for scope in awaited.keys { ask(link, for: scope, at: now) }
@@ -98,8 +107,14 @@ package struct Inclusions: Sendable {
 
     /// Sends the requests that have waited longest.
     mutating func tick(now: Instant, _ out: inout Output) {
-        guard !awaited.isEmpty, nextScan <= now else { return }
+        guard !requests.isEmpty, nextScan <= now else { return }
         nextScan = now.advanced(by: Self.scanInterval)
+        requests = requests.compactMapValues { scopes in
+            let kept: [Scope: Request] = scopes.filter { scope, request in
+                awaited[scope] != nil || now.since(request.since ?? now) < Self.refreshTimeout
+            }
+            return kept.isEmpty ? nil : kept
+        }
         for (id, scopes) in requests.sorted(by: { $0.key < $1.key }) {
             let due = scopes.filter { $0.value.due <= now }
                 .sorted { ($0.value.due, $0.key) < ($1.value.due, $1.key) }
@@ -124,7 +139,7 @@ package struct Inclusions: Sendable {
         proofs[scope, default: [:]][link.node] = Inclusion(
             peer: link.certificate, since: since, condition: condition, hasBarriers: true)
         requests[link.id]?[scope] = nil
-        if condition.isFilled, !condition.hasHoles { return }
+        guard awaited[scope] != nil, !condition.isFilled || condition.hasHoles else { return }
         // A fill ends soon, whereas a hole may last for ever.
         let isSoon: Bool = link.isSameSite && !condition.isFilled
         ask(link, for: scope, at: now.advanced(by: isSoon ? Self.neighbourRetry : Self.remoteRetry))

@@ -26,10 +26,9 @@ struct Replicator {
     private(set) var sender: CommitSender
     private(set) var receiver: CommitReceiver
     private(set) var progress: PeerProgress = PeerProgress()
-    /// Finds out from the rounds when this server has caught up enough to decrement counters.
-    var counterSync: CounterSyncTracker = CounterSyncTracker()
     /// Finds out in which scopes this server has caught up with its peers.
     var inclusions: Inclusions = Inclusions()
+    private var purgeBarriers: PurgeBarriers = PurgeBarriers()
     private var storeBackOff: StoreBackOff
     private var losingCommits: LosingCommitSender
 
@@ -76,7 +75,6 @@ struct Replicator {
         receiver.remove(id)
         losingCommits.remove(id)
         inclusions.remove(id)
-        counterSync.abandon(id)
     }
 
     private mutating func divideWindow(
@@ -123,7 +121,6 @@ struct Replicator {
         case .syncAnswer(let bytes): try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
         case .syncEnd:
             guard try antiEntropy.receiveEnd(on: id, &out) else { break }
-            counterSync.peerEnded(id)
             progress.endRound(with: link.node)
             if sender.hasSentQueued(id) { antiEntropy.streamsSent(on: id, &out) }
             return finishRound(id, &out)
@@ -196,7 +193,6 @@ struct Replicator {
         _ message: CommitsMessage, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
         now: Instant, _ out: inout Output
     ) {
-        counterSync.received(message, outcome: outcome, on: id)
         if outcome.madeProgress {
             antiEntropy.receivedNewRecords(on: id)
             antiEntropy.stored(in: message.scope, from: id, links: links)
@@ -296,18 +292,15 @@ struct Replicator {
     ) {
         let skipped: Set<LogName> = receiver.pausedLogs.paused(now: now).union(storeBackOff.logs)
         progress.beginRound(with: link.node)
-        counterSync.begin(on: link, skipping: skipped)
         antiEntropy.begin(
             on: link, answering: opening, skipping: skipped,
-            awaiting: inclusions.beginRound(on: link, now: now),
-            comparesCounters: counterSync.isEnabled, links: links, now: now, &out)
+            awaiting: inclusions.beginRound(on: link, now: now), links: links, now: now, &out)
     }
 
     /// Records what the store found in one step, and returns whether both ends are proven in sync.
     mutating func evaluate(
         _ result: SyncStepResult, of session: SyncSession, on link: Link, now: Instant
     ) -> Bool {
-        counterSync.compared(result, on: link.id)
         guard let outcome = result.findings(in: session) else { return false }
         inclusions.roundFound(equal: outcome.equalScopes, on: link)
         switch antiEntropy.evaluate(outcome, on: link.id) {
@@ -339,7 +332,6 @@ struct Replicator {
     /// Ends a round if the store has processed everything that the peer sent in it.
     mutating func finishRound(_ id: LinkID, _ out: inout Output) -> AntiEntropy.Action? {
         guard receiver.isIdle(id) else { return nil }
-        counterSync.drained(id)
         return antiEntropy.finishRound(on: id, &out)
     }
 
@@ -359,6 +351,11 @@ struct Replicator {
     }
 
     // MARK: Timers
+
+    mutating func proveForPurging(_ scopes: [Scope], links: LinkTable, now: Instant) {
+        purgeBarriers.request(
+            scopes, links: links, progress: progress, inclusions: &inclusions, now: now)
+    }
 
     /// Requests the logs that the store has failed to write, once their pause is over.
     ///
@@ -381,7 +378,6 @@ struct Replicator {
         if broadcast.graftIfOverdue(id, now: now, &out) { antiEntropy.requestRound(id) }
         let hasDropped: Bool = receiver.dropExpired(
             on: id, liveness: liveness, credentials: &credentials, now: now, &out)
-        if hasDropped { counterSync.abandon(id) }
         return hasDropped ? finishRound(id, &out) : nil
     }
 

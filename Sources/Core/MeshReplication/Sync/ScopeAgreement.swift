@@ -19,7 +19,7 @@ package struct ScopeAgreement: Sendable {
 
     private let finding: Finding
     private let salt: Salt
-    package let isCompared: @Sendable (Scope) -> Bool
+    private let isCompared: @Sendable (Scope) -> Bool
 
     /// Returns nil for a message that does not compare scopes.
     ///
