@@ -147,6 +147,9 @@ package protocol RecordSnapshot: RecordIndex {
     /// The number of lost records that must be fetched again. A nil scope means all scopes.
     func lostRecordCount(in scope: Scope?) throws -> Int
 
+    /// The first lost records of a log that are absent, and not merely unsigned, ascending.
+    func holes(in log: LogName, limit: Int) throws -> [UInt64]
+
     /// The logs for which `evidence(of:)` has headers. A nil scope means all scopes.
     func logsWithEvidence(in scope: Scope?) throws -> [LogName]
 

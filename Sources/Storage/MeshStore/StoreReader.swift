@@ -33,7 +33,7 @@ package final class StoreReader: Sendable {
     let certificateCache: CertificateDirectory.Cache
     let fleetCache: FleetChanges.Cache = FleetChanges.Cache()
     let recovery: Mutex<(any RecoveryStatus)?> = Mutex(nil)
-    let accessState: Mutex<AccessScopes.State> = Mutex(AccessScopes.State())
+    let catchUp: Mutex<CatchUp> = Mutex(CatchUp())
     let permanentSet: Mutex<PermanentSet> = Mutex(PermanentSet())
     let rightsDirectory: Mutex<RightsDirectory>
 

@@ -20,6 +20,10 @@ extension DictionarySnapshot {
             .prefix(limit).map { ($0.version.dot.sequence, $0.version.id) }
     }
 
+    func holes(in log: LogName, limit: Int) -> [UInt64] {
+        Array((state.logs[log]?.holes ?? []).sorted().prefix(limit))
+    }
+
     func liveRecords(
         of log: LogName, after sequence: UInt64, limit: Int
     ) -> [(version: RecordVersion, position: FeedPosition)] {

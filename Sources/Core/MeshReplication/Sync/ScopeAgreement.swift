@@ -44,11 +44,6 @@ package struct ScopeAgreement: Sendable {
         self.isCompared = isCompared
     }
 
-    /// Whether `isEqual` can be asked again later, to see if the missing records have arrived.
-    package var canRecheck: Bool {
-        if case .roots = finding { true } else { false }
-    }
-
     /// Whether this server's copy of a scope equals the peer's; nil if the message cannot tell.
     package func isEqual(_ scope: Scope, in index: some RecordIndex) throws -> Bool? {
         guard isCompared(scope) else { return nil }

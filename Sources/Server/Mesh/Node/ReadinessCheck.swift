@@ -2,14 +2,12 @@
 
 internal import MeshCore
 internal import MeshEngine
+internal import MeshRules
 internal import MeshStore
 internal import Synchronization
 
 /// Decides whether applications should use this server.
 struct ReadinessCheck: Sendable {
-    /// After this uptime a server serves what it has, even if it is not in sync with a neighbour.
-    private static let catchUpTimeout: Duration = .seconds(60)
-
     let storage: any StorageMaintenance
     let store: StoreReader
     let disk: DiskMonitor
@@ -35,24 +33,22 @@ struct ReadinessCheck: Sendable {
         if store.statistics.isDiskFull.load(ordering: .relaxed) {
             return "the disk is full, so writes fail"
         }
+        let firstFill: FirstFill = store.firstFill
+        guard firstFill.isOver else {
+            return firstFill.hasMetCentre
+                ? "the server is still receiving its records for the first time"
+                : "the server has never reached the centre"
+        }
         guard store.accessScopes.mayAcceptTokens(uptime: clock.uptime) else {
             return "the server is still catching up on tokens and revocations"
         }
         if await health.hasExpiredCertificate() {
             return "the TLS certificate has expired, so clients reject it"
         }
-        return await isCatchingUp()
-            ? "the server is still catching up with the other servers of its site" : nil
-    }
-
-    /// Whether this server has yet to be in sync with any linked neighbour. The timeout does not
-    /// apply while peers may still supply records that a database rebuild lost (`awaitsRefill`).
-    private func isCatchingUp() async -> Bool {
-        let neighbours: Set<NodeID> = await engine.neighbours().linked
-        guard clock.uptime < Self.catchUpTimeout || storage.recoveryStatus.awaitsRefill,
-            !neighbours.isEmpty
-        else { return false }
-        let states: [NodeID: PeerSyncState] = await engine.snapshot().syncStates
-        return neighbours.allSatisfy { states[$0]?.lastInSync == nil }
+        // A rebuilt server that is cut off serves what it has.
+        if storage.recoveryStatus.awaitsRefill, await !engine.neighbours().linked.isEmpty {
+            return "the server is still catching up with the other servers of its site"
+        }
+        return nil
     }
 }

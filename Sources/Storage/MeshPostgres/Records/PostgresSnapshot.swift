@@ -282,6 +282,17 @@ final class PostgresSnapshot: RecordSnapshot {
         try session.rows("SELECT count(*) FROM holdfast.hole WHERE \(within(scope))")[0].only.int
     }
 
+    func holes(in log: LogName, limit: Int) throws -> [UInt64] {
+        try session.rows(
+            """
+            SELECT sequence FROM holdfast.hole AS lost WHERE \(session.within(log)) AND sequence > 0
+            AND NOT EXISTS (SELECT FROM holdfast.record
+            WHERE \(session.within(log)) AND sequence = lost.sequence)
+            ORDER BY sequence LIMIT \(limit)
+            """
+        ).map { $0["sequence"].unsigned }
+    }
+
     /// The size of the tables, which all stores of the database share.
     func byteCount() throws -> Int {
         try session.rows(

@@ -16,7 +16,7 @@ package struct BarrierReader: Sendable {
     package func page(_ request: PageRequest) throws -> StatePage? {
         let scope: Scope = request.scope
         // A fill that ends during the read must not vouch for the earlier snapshot.
-        let isFilled: Bool = !store.accessScopes.missingRecords.mayAffect(scope)
+        let isFilled: Bool = store.accessScopes.isFilled(scope)
         let read: StatePage? = try store.read { snapshot in
             let heads = try snapshot.heads(in: scope, limit: .max)
             let hasHoles: Bool = heads.contains { $0.head.firstCorrupt != nil }
