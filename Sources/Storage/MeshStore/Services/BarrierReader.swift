@@ -77,12 +77,16 @@ package struct BarrierReader: Sendable {
 
     package func check(_ listing: ScopeListing) throws -> ListingCheck {
         var coverage = Coverage()
+        // The revision is read first, so that a later loss cannot hide under the one in the reply.
         if let root = listing.root {
+            let current: [UInt8] = try store.read { try revision(of: listing.scope, in: $0) }
             coverage.isEqual = try store.readDigests { try $0.trie(of: listing.scope).root } == root
+            if coverage.isEqual { return ListingCheck(coverage, revision: current) }
         }
         return try store.read { snapshot in
+            let current: [UInt8] = try revision(of: listing.scope, in: snapshot)
             var budget: Int = Self.supersededMax
-            for listed in listing.logs where !coverage.isEqual {
+            for listed in listing.logs {
                 let log = LogName(scope: listing.scope, author: listed.author)
                 let hasArrived: Bool =
                     try snapshot.head(of: log).frontier >= listed.sequences.last ?? 0
@@ -91,7 +95,7 @@ package struct BarrierReader: Sendable {
                 coverage.covered.append(isCovered)
                 if hasArrived, !isCovered { coverage.isBehind = false }
             }
-            return ListingCheck(coverage, revision: try revision(of: listing.scope, in: snapshot))
+            return ListingCheck(coverage, revision: current)
         }
     }
 
