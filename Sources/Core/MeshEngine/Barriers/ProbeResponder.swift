@@ -57,8 +57,12 @@ struct ProbeResponder {
     }
 
     /// Passes a reply on, if this server has relayed its probe.
-    func relay(_ reply: ProbeReply, from link: Link, links: LinkTable, _ out: inout Output) {
+    func relay(
+        _ reply: ProbeReply, from link: Link, links: LinkTable, _ out: inout Output
+    ) throws(PeerFault) {
         guard let id = relayed[reply.listing], id != link.id, links[id] != nil else { return }
+        // The source would blame this server for a forgery.
+        try PeerFault.requireAuthentic(reply.isAuthentic(in: identity.mesh), &out)
         out.send(.probeReply(reply.encoded), to: id)
     }
 }

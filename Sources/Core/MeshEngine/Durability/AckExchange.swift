@@ -90,7 +90,7 @@ struct AckExchange {
             let reply: ProbeReply
             do { reply = try ProbeReply(decoding: bytes) } catch { throw .malformed(error) }
             guard let id = requester.barriers.barrier(awaiting: reply, on: link.id) else {
-                return probes.relay(reply, from: link, links: links, &out)
+                return try probes.relay(reply, from: link, links: links, &out)
             }
             guard id.target == .remote || reply.holder == link.node,
                 let role = try Self.role(
