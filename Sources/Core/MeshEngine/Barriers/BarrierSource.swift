@@ -56,7 +56,9 @@ struct BarrierSource {
             wanted[id] != nil
                 || wanted.count(where: { $0.key.link == link }) < Self.wantedPerLinkMax
         else { return out.count(.ackRequestsOverLimit) }
-        let since: Instant = wanted[id].flatMap { $0.number == number ? $0.since : nil } ?? now
+        // An inactive barrier has read nothing yet, so the read that starts now is late enough.
+        let arrival: Instant = active.contains(id) ? now : now.advanced(by: .nanoseconds(-1))
+        let since: Instant = wanted[id].flatMap { $0.number == number ? $0.since : nil } ?? arrival
         wanted[id] = (number, since)
         request(id, since: since, isUrgent: false, now: now, &out)
     }
