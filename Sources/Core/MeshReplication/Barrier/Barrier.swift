@@ -94,8 +94,8 @@ package struct Barrier: Sendable {
             phase = .reading(since: now)
             return .read(PageRequest(scope, after: cursors, content: content))
         }
+        if attempts > 0, attempts.isMultiple(of: Self.attemptsPerLane) { lane &+= 1 }
         attempts += 1
-        if attempts.isMultiple(of: Self.attemptsPerLane) { lane &+= 1 }
         due = now.advanced(by: longestPause(for: sent, now: now))
         return .send(Probe(sent.page.listing, target: target, lane: lane))
     }
@@ -162,7 +162,7 @@ package struct Barrier: Sendable {
         return Pass(holder: holder, asOf: sent.readAt, condition: sent.page.condition)
     }
 
-    private var backOff: Duration { Self.pauseMin * (1 << min(attempts, 12)) }
+    private var backOff: Duration { Self.pauseMin * (1 << min(max(attempts - 1, 0), 12)) }
 
     /// This is also the timeout of a probe. It keeps repeats below a kilobyte a second.
     private func longestPause(for sent: Sent, now: Instant) -> Duration {
