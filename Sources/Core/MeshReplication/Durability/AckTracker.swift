@@ -120,6 +120,8 @@ package struct AckTracker: Sendable {
         guard message.author.node == own, message.commits.count == 1,
             let commit = message.commits.first, commit.records.count < commit.header.count
         else { return }
+        // The commit's request may not be waiting yet.
+        commits.didStreamInPart(commit.header)
         for (index, write) in (waiting[message.scope] ?? []).enumerated() {
             guard let dot = write.ownCommit, dot.author == message.author,
                 commit.header.range.contains(dot.sequence)
@@ -139,7 +141,7 @@ package struct AckTracker: Sendable {
         var write: PendingWrite = write
         let commit: RecentCommits.Entry? = write.ownCommit.flatMap {
             commits.commit(of: LogName(scope: write.scope, author: $0.author), at: $0.sequence)
-        }
+        }.flatMap { $0.wasStreamedInPart ? nil : $0 }
         // Replicas acknowledge only whole commits.
         write.ownCommit = commit.map { Dot(author: $0.header.author, sequence: $0.header.last) }
         let current: Status = status(of: write)
