@@ -35,7 +35,7 @@ package enum CorruptionTarget: Sendable, Equatable {
     case value(key: String)
     /// The record that replicates the first revocation.
     case revocation
-    /// A superseded record of the namespace `notes`.
+    /// The whole page of a superseded record of the namespace `notes`.
     case superseded
     /// Rows of commits, whose pages keep valid checksums.
     case commits
@@ -111,7 +111,9 @@ struct DiskFaults {
         }
         guard let rows, !rows.isEmpty else { return }
         let bytes: [UInt8] = scheduler.pick(rows).bytes
-        corruptStopped(node) { node.disk.corrupt($0, in: bytes) }
+        let seed: UInt64 = scheduler.random.next()
+        // After a mere bit flip, the rebuild would still read that the record was superseded.
+        corruptStopped(node) { node.disk.destroyPages(of: $0, with: bytes, seed: seed) }
     }
 
     /// The server stops for this, because pages in its write-ahead log would hide the damage.
