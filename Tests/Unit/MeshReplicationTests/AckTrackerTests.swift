@@ -37,11 +37,11 @@ private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: millise
         tracker = AckTracker(own: writer.author.node, isCentral: false, mesh: .zero)
     }
 
-    private func track(isFresh: Bool, deadline: Int64 = 5000) -> [AckTracker.Effect]? {
+    private func track(isFresh: Bool, now: Int64 = 10, deadline: Int64 = 5000) -> [AckTracker.Effect]? {
         let write = AckTracker.PendingWrite(
             number: 1, scope: prices, since: at(10), ownCommit: isFresh ? writer.dot(2) : nil,
             level: .central, deadline: at(deadline))
-        return tracker.track(write, now: at(10))
+        return tracker.track(write, now: at(now))
     }
 
     private func acknowledge() -> [AckTracker.Effect] {
@@ -122,9 +122,9 @@ private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: millise
         #expect(track(isFresh: false) == [barrier])
     }
 
-    @Test func `does not keep a pass that has skipped lost records`() {
+    @Test func `does not answer a later poll with a pass that has skipped lost records`() {
         _ = track(isFresh: false)
         #expect(pass(asOf: 11, hasHoles: true) == [completion(isMet: true)])
-        #expect(track(isFresh: false) == [barrier])
+        #expect(track(isFresh: false, now: 12) == [barrier])
     }
 }

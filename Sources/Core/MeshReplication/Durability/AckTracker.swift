@@ -26,6 +26,7 @@ package struct AckTracker: Sendable {
         package fileprivate(set) var ownCommit: Dot?
         package let level: AckLevel
         package let deadline: Instant
+        fileprivate var trackedAt: Instant = Instant(nanoseconds: .max)
 
         package init(
             number: UInt64, scope: Scope, since: Instant, ownCommit: Dot?, level: AckLevel,
@@ -80,6 +81,14 @@ package struct AckTracker: Sendable {
         let asOf: Instant
         let role: ReplicaRole
         let link: UInt64
+        /// Whether this server lacked records, which the barrier has therefore skipped.
+        let wasIncomplete: Bool
+
+        /// A poll checks that this server has the request's records, which may have returned only
+        /// after an incomplete pass.
+        func covers(_ write: PendingWrite) -> Bool {
+            asOf > write.since && (!wasIncomplete || asOf >= write.trackedAt)
+        }
     }
 
     /// The writes that share their requests.
@@ -139,6 +148,7 @@ package struct AckTracker: Sendable {
     /// Starts waiting for a write. Returns nil if too many writes are waiting already.
     package mutating func track(_ write: PendingWrite, now: Instant) -> [Effect]? {
         var write: PendingWrite = write
+        write.trackedAt = now
         let commit: RecentCommits.Entry? = write.ownCommit.flatMap {
             commits.commit(of: LogName(scope: write.scope, author: $0.author), at: $0.sequence)
         }.flatMap { $0.wasStreamedInPart ? nil : $0 }
@@ -171,7 +181,7 @@ package struct AckTracker: Sendable {
                 replicas[node] = ack.role
             }
         }
-        for (node, pass) in passes[write.scope] ?? [:] where pass.asOf > write.since {
+        for (node, pass) in passes[write.scope] ?? [:] where pass.covers(write) {
             replicas[node] = pass.role
         }
         let isMet: Bool =
@@ -241,11 +251,10 @@ package struct AckTracker: Sendable {
             passes = passes.filter { waiting[$0.key] != nil }
         }
         if passes[scope]?[pass.holder].map({ $0.asOf > pass.asOf }) == true { return [] }
-        passes[scope, default: [:]][pass.holder] = Pass(asOf: pass.asOf, role: role, link: link)
-        let effects: [Effect] = completeWrites(in: scope) { $0.since < pass.asOf }
-        // The pass has skipped this server's lost records, which may be back by the next poll.
-        if pass.condition.hasHoles, waiting[scope] == nil { passes[scope] = nil }
-        return effects
+        passes[scope, default: [:]][pass.holder] = Pass(
+            asOf: pass.asOf, role: role, link: link,
+            wasIncomplete: pass.condition.hasHoles || !pass.condition.isFilled)
+        return completeWrites(in: scope) { $0.since < pass.asOf }
     }
 
     /// Discards the acks of a server that has returned, perhaps with another disk.
