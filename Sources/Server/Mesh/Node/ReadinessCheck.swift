@@ -8,6 +8,9 @@ internal import Synchronization
 
 /// Decides whether applications should use this server.
 struct ReadinessCheck: Sendable {
+    /// After this uptime a server serves what it has, even if it is not in sync with a neighbour.
+    private static let catchUpTimeout: Duration = .seconds(60)
+
     let storage: any StorageMaintenance
     let store: StoreReader
     let disk: DiskMonitor
@@ -45,10 +48,19 @@ struct ReadinessCheck: Sendable {
         if await health.hasExpiredCertificate() {
             return "the TLS certificate has expired, so clients reject it"
         }
-        // A rebuilt server that is cut off serves what it has.
-        if storage.recoveryStatus.awaitsRefill, await !engine.neighbours().linked.isEmpty {
-            return "the server is still catching up with the other servers of its site"
-        }
-        return nil
+        return await isCatchingUp()
+            ? "the server is still catching up with the other servers of its site" : nil
+    }
+
+    /// Whether a linked neighbour may have records that this server has lost, or missed while it
+    /// was off. A server that is cut off serves what it has.
+    private func isCatchingUp() async -> Bool {
+        let neighbours: Neighbours = await engine.neighbours()
+        if neighbours.linked.isEmpty { return false }
+        if storage.recoveryStatus.awaitsRefill { return true }
+        // The gateway does not wait, or a backlog after a power cut would leave no server ready.
+        guard clock.uptime < Self.catchUpTimeout, !neighbours.isOwnGateway else { return false }
+        let states: [NodeID: PeerSyncState] = await engine.snapshot().syncStates
+        return neighbours.linked.allSatisfy { states[$0]?.lastInSync == nil }
     }
 }
