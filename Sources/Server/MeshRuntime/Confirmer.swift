@@ -5,7 +5,6 @@ package import MeshReplication
 package import MeshRules
 internal import MeshStore
 internal import MeshTrust
-internal import Synchronization
 
 /// Decides what a request has to wait for, and when it has reached its acknowledgement level.
 package struct Confirmer: Sendable {
@@ -81,26 +80,20 @@ package struct Confirmer: Sendable {
         let now: Instant = scheduler.now
         // A time in the future is from before a restart, and so is older than every barrier.
         let since: Instant = pending.time.map { $0 <= now ? $0 : Instant(nanoseconds: .min) } ?? now
-        let results = Results(count: awaited.count)
+        let parts: [AckTracker.Part] = awaited.map {
+            AckTracker.Part(scope: $0.scope, ownCommit: ownCommits[$0.scope])
+        }
         let isFresh: Bool = ownCommits.count == pending.parts.count
-        for part in awaited {
-            writes.acknowledge(
-                part.scope, since: since, ownCommit: ownCommits[part.scope], level, within: wait
-            ) { status in
-                guard let all = results.add(status) else { return }
-                conclude(pending, from: all, at: level, isFresh: isFresh, reply: reply)
-            }
+        writes.acknowledge(parts, since: since, level, within: wait) {
+            conclude(pending, from: $0, isFresh: isFresh, reply: reply)
         }
     }
 
     private func conclude(
-        _ pending: PendingRequest, from statuses: [AckTracker.Status], at level: AckLevel,
-        isFresh: Bool, reply: @escaping Reply
+        _ pending: PendingRequest, from status: AckTracker.Status, isFresh: Bool,
+        reply: @escaping Reply
     ) {
-        let holders: [NodeID] = statuses[0].holders.filter { holder in
-            statuses.allSatisfy { $0.holders.contains(holder) }
-        }
-        let isMet: Bool = statuses.allSatisfy(\.isMet)
+        let (holders, isMet) = (status.holders, status.isMet)
         let result = Confirmation(holders: holders, isMet: isMet, pending: isMet ? nil : pending)
         // A barrier covers what this server has, which corruption may have made less than the request.
         if !isMet || (isFresh && store.repairs.isIdle) { return reply(result) }
@@ -108,21 +101,6 @@ package struct Confirmer: Sendable {
             let isKnown: Bool? = store.attempt("read a log's position") { try knows(pending) }
             let lost = Confirmation(holders: [holders[0]], isMet: false, pending: pending)
             reply(isKnown == true ? result : lost)
-        }
-    }
-
-    private final class Results: Sendable {
-        private let count: Int
-        private let all: Mutex<[AckTracker.Status]> = Mutex([])
-
-        init(count: Int) { self.count = count }
-
-        /// Returns all statuses once the last has arrived.
-        func add(_ status: AckTracker.Status) -> [AckTracker.Status]? {
-            all.withLock { all in
-                all.append(status)
-                return all.count == count ? all : nil
-            }
         }
     }
 }

@@ -45,10 +45,10 @@ package final class WriteCoordinator: Sendable {
         }
     }
 
-    /// Waits until enough servers include this one's state of a scope, or until `wait` has passed.
+    /// Waits until enough servers include this one's state of some scopes, or until `wait` has passed.
     /// `AckTracker.PendingWrite` explains the parameters.
     func acknowledge(
-        _ scope: Scope, since: Instant, ownCommit: Dot?, _ level: AckLevel, within wait: Duration,
+        _ parts: [AckTracker.Part], since: Instant, _ level: AckLevel, within wait: Duration,
         reply: @escaping @Sendable (AckTracker.Status) -> Void
     ) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
@@ -56,7 +56,7 @@ package final class WriteCoordinator: Sendable {
             return reply(localOnly)
         }
         let waiting = AckTracker.PendingWrite(
-            number: number, scope: scope, since: since, ownCommit: ownCommit, level: level,
+            number: number, parts: parts, since: since, level: level,
             deadline: deadline)
         if !scheduler.post(.acknowledge(waiting)) { acknowledged(number, localOnly) }
     }

@@ -73,8 +73,12 @@ extension [Effect] {
     ) -> Input {
         .acknowledge(
             AckTracker.PendingWrite(
-                number: number, scope: ownCommit.scope, since: harness.now,
-                ownCommit: Dot(author: ownCommit.author, sequence: through), level: level,
+                number: number,
+                parts: [
+                    .init(
+                        scope: ownCommit.scope,
+                        ownCommit: Dot(author: ownCommit.author, sequence: through))
+                ], since: harness.now, level: level,
                 deadline: harness.now.advanced(by: within)))
     }
 

@@ -68,7 +68,8 @@ extension [Effect] {
     /// Makes a retry wait, which only a barrier can confirm.
     private func wait(for level: AckLevel) -> [Effect] {
         let write = AckTracker.PendingWrite(
-            number: 1, scope: prices, since: harness.now, ownCommit: nil, level: level,
+            number: 1, parts: [.init(scope: prices, ownCommit: nil)], since: harness.now,
+            level: level,
             deadline: harness.now.advanced(by: .seconds(1)))
         harness.now = harness.now.advanced(by: .milliseconds(1))
         return step(.acknowledge(write))
@@ -118,8 +119,8 @@ extension [Effect] {
         let holders: [NodeID] = [shop, gateway].map(\.certificate.node)
         #expect(status == AckTracker.Status(holders: holders, isMet: true))
         let poll = AckTracker.PendingWrite(
-            number: 2, scope: prices, since: Instant(nanoseconds: 0), ownCommit: nil,
-            level: .site(2), deadline: harness.now)
+            number: 2, parts: [.init(scope: prices, ownCommit: nil)],
+            since: Instant(nanoseconds: 0), level: .site(2), deadline: harness.now)
         #expect(step(.acknowledge(poll)).acknowledged.map(\.reached.isMet) == [true])
         _ = step(.linkDown(id, reason: .transport("closed")))
         #expect(step(.acknowledge(poll)).acknowledged.map(\.reached.isMet) == [false])

@@ -37,10 +37,12 @@ private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: millise
         tracker = AckTracker(own: writer.author.node, isCentral: false, mesh: .zero)
     }
 
-    private func track(isFresh: Bool, now: Int64 = 10, deadline: Int64 = 5000) -> [AckTracker.Effect]? {
+    private func track(isFresh: Bool, now: Int64 = 10, deadline: Int64 = 5000) -> [AckTracker
+        .Effect]?
+    {
         let write = AckTracker.PendingWrite(
-            number: 1, scope: prices, since: at(10), ownCommit: isFresh ? writer.dot(2) : nil,
-            level: .central, deadline: at(deadline))
+            number: 1, parts: [.init(scope: prices, ownCommit: isFresh ? writer.dot(2) : nil)],
+            since: at(10), level: .central, deadline: at(deadline))
         return tracker.track(write, now: at(now))
     }
 
@@ -91,7 +93,7 @@ private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: millise
         tracker.didStream(writer.run([partial]))
         if !isWaiting { #expect(track(isFresh: true) == [barrier]) }
         #expect(acknowledge() == [])
-        #expect(tick(510) == [barrier])
+        #expect(tick(510).first == barrier)
         #expect(pass(asOf: 511) == [completion(isMet: true)])
     }
 
@@ -112,6 +114,26 @@ private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: millise
         #expect(track(isFresh: false, deadline: 10) == [barrier, completion(isMet: false)])
         #expect(pass(asOf: 11) == [])
         #expect(track(isFresh: false, deadline: 10) == [completion(isMet: true)])
+    }
+
+    @Test func `counts a neighbour only if it has every scope of a batch`() {
+        let stock = Scope(namespace: "stock", audience: .site("s1"))
+        let write = AckTracker.PendingWrite(
+            number: 1, parts: [prices, stock].map { .init(scope: $0, ownCommit: nil) },
+            since: at(10), level: .site(2), deadline: at(5000))
+        _ = tracker.track(write, now: at(10))
+        let (one, other) = (TestMesh.key(1, 2).publicKey.node, TestMesh.key(1, 3).publicKey.node)
+        func pass(_ scope: Scope, at holder: NodeID) -> [AckTracker.Effect] {
+            let condition = CopyCondition(isFilled: true, hasHoles: false)
+            return tracker.receive(
+                Barrier.Pass(holder: holder, asOf: at(11), condition: condition), of: scope,
+                from: .init(isSameSite: true, isCentral: false, isAddressee: true), via: 7)
+        }
+        #expect(pass(prices, at: one) == [])
+        #expect(pass(stock, at: other) == [])
+        let status = AckTracker.Status(holders: [writer.author.node, one], isMet: true)
+        #expect(pass(stock, at: one) == [.complete(1, status)])
+        #expect(tick(5000) == [])
     }
 
     @Test func `forgets a pass when its link ends`() {

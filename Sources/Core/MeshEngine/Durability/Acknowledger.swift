@@ -47,7 +47,7 @@ struct Acknowledger {
     ) {
         guard let effects = tracker.track(write, now: now) else {
             out.count(.ackOverLimit)
-            return out.emit(.acknowledged(write.number, tracker.status(of: write)))
+            return out.emit(.acknowledged(write.number, tracker.status(of: write, askedAt: now)))
         }
         perform(effects, links: links, mayHedge: true, now: now, &out)
         if case .complete? = effects.last { return }

@@ -13,34 +13,39 @@ package struct AckTracker: Sendable {
     /// Once this many logs are tracked, the acks of logs without waiting writes are discarded.
     package static let logsMax = 256
     package static let retryInterval = Duration.milliseconds(500)
-    /// Once this many scopes have passes, those of scopes without waiting writes are discarded.
-    private static let scopesMax: Int = 4096
 
-    /// A request's part in one scope.
+    /// A request's share of one scope.
+    package struct Part: Sendable {
+        package let scope: Scope
+        /// The last record of the request's commit, if an ack of that commit is enough.
+        package let ownCommit: Dot?
+
+        package init(scope: Scope, ownCommit: Dot?) {
+            self.scope = scope
+            self.ownCommit = ownCommit
+        }
+
+        var log: LogName? { ownCommit.map { LogName(scope: scope, author: $0.author) } }
+    }
+
     package struct PendingWrite: Sendable {
         package let number: UInt64
-        package let scope: Scope
+        /// There is at least one.
+        package fileprivate(set) var parts: [Part]
         /// Replicas must include the state that this server had at this time.
         package let since: Instant
-        /// The last record of the request's commit, if an ack of that commit is enough.
-        package fileprivate(set) var ownCommit: Dot?
         package let level: AckLevel
         package let deadline: Instant
-        fileprivate var trackedAt: Instant = Instant(nanoseconds: .max)
 
         package init(
-            number: UInt64, scope: Scope, since: Instant, ownCommit: Dot?, level: AckLevel,
-            deadline: Instant
+            number: UInt64, parts: [Part], since: Instant, level: AckLevel, deadline: Instant
         ) {
             self.number = number
-            self.scope = scope
+            self.parts = parts
             self.since = since
-            self.ownCommit = ownCommit
             self.level = level
             self.deadline = deadline
         }
-
-        fileprivate var log: LogName? { ownCommit.map { LogName(scope: scope, author: $0.author) } }
     }
 
     /// Which levels a replica counts towards, according to its certificate.
@@ -77,18 +82,11 @@ package struct AckTracker: Sendable {
         case complete(UInt64, Status)
     }
 
-    private struct Pass {
-        let asOf: Instant
-        let role: ReplicaRole
-        let link: UInt64
-        /// Whether this server lacked records, which the barrier has therefore skipped.
-        let wasIncomplete: Bool
-
-        /// A poll checks that this server has the request's records, which may have returned only
-        /// after an incomplete pass.
-        func covers(_ write: PendingWrite) -> Bool {
-            asOf > write.since && (!wasIncomplete || asOf >= write.trackedAt)
-        }
+    /// A write waits in each of its scopes.
+    private struct Waiter {
+        let write: PendingWrite
+        let part: Part
+        let askedAt: Instant
     }
 
     /// The writes that share their requests.
@@ -101,18 +99,14 @@ package struct AckTracker: Sendable {
         }
     }
 
-    private typealias AcksByReplica = [NodeID: (range: StoredRange, role: ReplicaRole)]
-
     private let own: NodeID
     private let isCentral: Bool
     private let mesh: MeshID
-    private var waiting: [Scope: [PendingWrite]] = [:]
+    private var waiting: [Scope: [Waiter]] = [:]
     private var waitingCount = 0
     /// When each group's requests are repeated, and the last commit whose ack it has requested.
     private var requested: [Group: (repeatAt: Instant, commit: Dot?)] = [:]
-    private var acksByLog: [LogName: AcksByReplica] = [:]
-    private var passes: [Scope: [NodeID: Pass]] = [:]
-    private var commits: RecentCommits = RecentCommits()
+    private var evidence: ReplicaEvidence = ReplicaEvidence()
 
     package init(own: NodeID, isCentral: Bool, mesh: MeshID) {
         self.own = own
@@ -121,7 +115,7 @@ package struct AckTracker: Sendable {
     }
 
     /// Records a local commit that has become durable, as it is broadcast.
-    package mutating func didCommit(_ commit: Commit) { commits.add(commit) }
+    package mutating func didCommit(_ commit: Commit) { evidence.commits.add(commit) }
 
     /// Stops trusting acks of a commit that a stream has sent without some of its records. A
     /// replica of 0.4.0 or earlier mistakes it for a broadcast, although a successor may be missing.
@@ -129,115 +123,97 @@ package struct AckTracker: Sendable {
         guard message.author.node == own, message.commits.count == 1,
             let commit = message.commits.first, commit.records.count < commit.header.count
         else { return }
-        // The commit's request may not be waiting yet.
-        commits.didStreamInPart(commit.header)
-        for (index, write) in (waiting[message.scope] ?? []).enumerated() {
-            guard let dot = write.ownCommit, dot.author == message.author,
-                commit.header.range.contains(dot.sequence)
-            else { continue }
-            waiting[message.scope]?[index].ownCommit = nil
-        }
+        evidence.commits.didStreamInPart(commit.header)
     }
 
     /// The hash of a recent local commit; nil if none is remembered that ends there.
     package func commitID(of log: LogName, endingAt sequence: UInt64) -> Digest? {
-        let header: CommitHeader? = commits.commit(of: log, at: sequence)?.header
+        let header: CommitHeader? = evidence.commits.commit(of: log, at: sequence)?.header
         return header?.last == sequence ? header?.id(in: mesh) : nil
     }
 
     /// Starts waiting for a write. Returns nil if too many writes are waiting already.
     package mutating func track(_ write: PendingWrite, now: Instant) -> [Effect]? {
         var write: PendingWrite = write
-        write.trackedAt = now
-        let commit: RecentCommits.Entry? = write.ownCommit.flatMap {
-            commits.commit(of: LogName(scope: write.scope, author: $0.author), at: $0.sequence)
-        }.flatMap { $0.wasStreamedInPart ? nil : $0 }
-        // Replicas acknowledge only whole commits.
-        write.ownCommit = commit.map { Dot(author: $0.header.author, sequence: $0.header.last) }
-        let current: Status = status(of: write)
-        if current.isMet { return [.complete(write.number, current)] }
         var effects: [Effect] = []
-        if commit?.isWhole != true {
-            effects.append(.requestBarrier(write.scope, since: write.since, write.level))
+        for (index, part) in write.parts.enumerated() {
+            let commit: RecentCommits.Entry? = part.ownCommit.flatMap {
+                evidence.commits.commit(
+                    of: LogName(scope: part.scope, author: $0.author), at: $0.sequence)
+            }.flatMap { $0.wasStreamedInPart ? nil : $0 }
+            // Replicas acknowledge only whole commits.
+            let end: Dot? = commit.map { Dot(author: $0.header.author, sequence: $0.header.last) }
+            write.parts[index] = Part(scope: part.scope, ownCommit: end)
+            if commit?.isWhole == true { continue }
+            effects.append(.requestBarrier(part.scope, since: write.since, write.level))
         }
+        let current: Status = status(of: write, askedAt: now)
+        if current.isMet { return [.complete(write.number, current)] }
         // The barrier runs on after the deadline, so that the client's next poll finds its result.
         if write.deadline <= now { return effects + [.complete(write.number, current)] }
         guard waitingCount < Self.waitingMax else { return nil }
         waitingCount += 1
-        waiting[write.scope, default: []].append(write)
-        let group = Group(scope: write.scope, level: write.level)
-        let last = requested[group] ?? (repeatAt: now.advanced(by: Self.retryInterval), commit: nil)
-        requested[group] = (last.repeatAt, write.ownCommit ?? last.commit)
-        if let log = write.log, let dot = write.ownCommit, dot != last.commit {
-            effects.append(.requestAck(log, through: dot.sequence, write.level))
+        for part in write.parts {
+            waiting[part.scope, default: []].append(Waiter(write: write, part: part, askedAt: now))
+            let group = Group(scope: part.scope, level: write.level)
+            let last = requested[group] ?? (now.advanced(by: Self.retryInterval), nil)
+            requested[group] = (last.repeatAt, part.ownCommit ?? last.commit)
+            if let log = part.log, let dot = part.ownCommit, dot != last.commit {
+                effects.append(.requestAck(log, through: dot.sequence, write.level))
+            }
         }
         return effects
     }
 
-    package func status(of write: PendingWrite) -> Status {
-        var replicas: [NodeID: ReplicaRole] = [:]
-        if let log = write.log, let dot = write.ownCommit {
-            for (node, ack) in acksByLog[log] ?? [:] where ack.range.contains(dot.sequence) {
-                replicas[node] = ack.role
-            }
+    /// Within a site, only a server with every part of a write counts as a copy. Across the WAN,
+    /// the route of each scope may lead to another server.
+    package func status(of write: PendingWrite, askedAt: Instant) -> Status {
+        let byPart: [[NodeID: ReplicaRole]] = write.parts.map {
+            evidence.replicas(of: $0, since: write.since, askedAt: askedAt)
         }
-        for (node, pass) in passes[write.scope] ?? [:] where pass.covers(write) {
-            replicas[node] = pass.role
+        let common: [NodeID: ReplicaRole] = byPart.dropFirst().reduce(byPart.first ?? [:]) {
+            common, next in common.filter { next[$0.key] != nil }
         }
         let isMet: Bool =
             switch write.level {
             case .local: true
-            case .site(let count): replicas.values.count(where: \.isSameSite) + 1 >= count
-            case .central: isCentral || replicas.values.contains(where: \.isCentral)
-            case .delivered: replicas.values.contains(where: \.isAddressee)
+            case .site(let count): common.values.count(where: \.isSameSite) + 1 >= count
+            case .central: isCentral || byPart.allSatisfy { $0.values.contains(where: \.isCentral) }
+            case .delivered: byPart.allSatisfy { $0.values.contains(where: \.isAddressee) }
             }
-        return Status(holders: [own] + replicas.keys.sorted(), isMet: isMet)
+        return Status(holders: [own] + common.keys.sorted(), isMet: isMet)
     }
 
     /// When the first waiting write times out. This visits all of them.
-    package var nextDeadline: Instant? { waiting.values.joined().lazy.map(\.deadline).min() }
+    package var nextDeadline: Instant? { waiting.values.joined().lazy.map(\.write.deadline).min() }
 
     /// Whether a write waits for an ack of a log.
-    package func isWaiting(
-        _ log: LogName, through: UInt64 = .max, for level: AckLevel? = nil
-    ) -> Bool {
-        waiting[log.scope]?.contains { write in
-            guard let dot = write.ownCommit else { return false }
+    package func isWaiting(_ log: LogName, through: UInt64 = .max, for level: AckLevel? = nil)
+        -> Bool
+    {
+        waiting[log.scope]?.contains { waiter in
+            guard let dot = waiter.part.ownCommit else { return false }
             return dot.author == log.author && dot.sequence <= through
-                && write.level == level ?? write.level
+                && waiter.write.level == level ?? waiter.write.level
         } ?? false
     }
 
     /// Whether earlier acks of the same replica already cover this one.
-    package func isRedundant(_ ack: ReplicaAck) -> Bool {
-        guard let earlier = acksByLog[ack.log]?[ack.holder]?.range else { return false }
-        return earlier.through >= ack.range.through && earlier.after <= ack.range.after
-    }
+    package func isRedundant(_ ack: ReplicaAck) -> Bool { evidence.isRedundant(ack) }
 
     /// Records an ack. The caller must have verified its signature and commit hash.
     package mutating func receive(_ ack: ReplicaAck, from role: ReplicaRole) -> [Effect] {
-        let (log, range) = (ack.log, ack.range)
         if isRedundant(ack) { return [] }
-        if acksByLog[log] == nil, acksByLog.count >= Self.logsMax {
-            acksByLog = acksByLog.filter { isWaiting($0.key) }
+        let range: StoredRange = evidence.add(ack, from: role) { [waiting] in waiting[$0] != nil }
+        func isBefore(_ end: UInt64, _ waiter: Waiter) -> Bool {
+            guard let dot = waiter.part.ownCommit else { return false }
+            return dot.author == ack.log.author && dot.sequence <= end
         }
-        // Extend the replica's earlier range if no gap separates it from this one.
-        var merged: StoredRange = range
-        if let earlier = acksByLog[log]?[ack.holder]?.range, earlier.through >= range.after,
-            range.through >= earlier.after
-        {
-            let last: StoredRange = earlier.through > range.through ? earlier : range
-            merged = StoredRange(
-                after: min(earlier.after, range.after), through: last.through, commit: last.commit)
-        }
-        acksByLog[log, default: [:]][ack.holder] = (merged, role)
-        let completions: [Effect] = completeWrites(in: log.scope) { write in
-            write.ownCommit.map { $0.sequence <= merged.through } ?? false
+        let completions: [Effect] = completeWrites(in: ack.log.scope) {
+            isBefore(range.through, $0)
         }
         // The replica has passed these writes without getting their commits whole.
-        let skipped: [PendingWrite] = (waiting[log.scope] ?? []).filter { write in
-            write.log == log && write.ownCommit.map { $0.sequence <= merged.after } == true
-        }
+        let skipped: [Waiter] = (waiting[ack.log.scope] ?? []).filter { isBefore(range.after, $0) }
         return Self.barriers(for: skipped) + completions
     }
 
@@ -247,48 +223,39 @@ package struct AckTracker: Sendable {
     package mutating func receive(
         _ pass: Barrier.Pass, of scope: Scope, from role: ReplicaRole, via link: UInt64
     ) -> [Effect] {
-        if passes[scope] == nil, passes.count >= Self.scopesMax {
-            passes = passes.filter { waiting[$0.key] != nil }
-        }
-        if passes[scope]?[pass.holder].map({ $0.asOf > pass.asOf }) == true { return [] }
-        passes[scope, default: [:]][pass.holder] = Pass(
-            asOf: pass.asOf, role: role, link: link,
-            wasIncomplete: pass.condition.hasHoles || !pass.condition.isFilled)
-        return completeWrites(in: scope) { $0.since < pass.asOf }
+        evidence.add(pass, of: scope, from: role, via: link) { [waiting] in waiting[$0] != nil }
+        return completeWrites(in: scope) { $0.write.since < pass.asOf }
     }
 
     /// Discards the acks of a server that has returned, perhaps with another disk.
-    package mutating func forget(_ node: NodeID) {
-        for log in acksByLog.keys { acksByLog[log]?[node] = nil }
-    }
+    package mutating func forget(_ node: NodeID) { evidence.forgetAcks(of: node) }
 
     /// Discards the passes of a link that has ended, because their replica may be gone.
-    package mutating func forgetPasses(via link: UInt64) {
-        for (scope, all) in passes where all.values.contains(where: { $0.link == link }) {
-            passes[scope] = all.filter { $0.value.link != link }
-        }
-    }
+    package mutating func forgetPasses(via link: UInt64) { evidence.forgetPasses(via: link) }
 
     /// Completes those of the candidates that have reached their level, or have timed out by `now`.
     private mutating func completeWrites(
-        in scope: Scope, now: Instant? = nil, isCandidate: (PendingWrite) -> Bool
+        in scope: Scope, now: Instant? = nil, isCandidate: (Waiter) -> Bool
     ) -> [Effect] {
-        guard var writes = waiting.removeValue(forKey: scope) else { return [] }
         var effects: [Effect] = []
-        var levels: Set<AckLevel> = []
-        writes.removeAll { write in
-            guard isCandidate(write) else { return false }
-            let current: Status = status(of: write)
-            guard current.isMet || now.map({ write.deadline <= $0 }) == true else { return false }
+        var numbers: Set<UInt64> = []
+        var groups: Set<Group> = []
+        for waiter in waiting[scope] ?? [] where isCandidate(waiter) {
+            let write: PendingWrite = waiter.write
+            let current: Status = status(of: write, askedAt: waiter.askedAt)
+            guard current.isMet || now.map({ write.deadline <= $0 }) == true else { continue }
             effects.append(.complete(write.number, current))
-            levels.insert(write.level)
-            return true
+            numbers.insert(write.number)
+            for part in write.parts { groups.insert(Group(scope: part.scope, level: write.level)) }
         }
         waitingCount -= effects.count
-        for level in levels where !writes.contains(where: { $0.level == level }) {
-            requested[Group(scope: scope, level: level)] = nil
+        for group in groups {
+            waiting[group.scope]?.removeAll { numbers.contains($0.write.number) }
+            if waiting[group.scope]?.contains(where: { $0.write.level == group.level }) != true {
+                requested[group] = nil
+            }
+            if waiting[group.scope]?.isEmpty == true { waiting[group.scope] = nil }
         }
-        if !writes.isEmpty { waiting[scope] = writes }
         return effects
     }
 
@@ -297,16 +264,15 @@ package struct AckTracker: Sendable {
         if waiting.isEmpty { return [] }
         var effects: [Effect] = []
         for scope in waiting.keys.sorted() {
-            effects += completeWrites(in: scope, now: now) { $0.deadline <= now }
+            effects += completeWrites(in: scope, now: now) { $0.write.deadline <= now }
         }
         for group in requested.filter({ $0.value.repeatAt <= now }).keys.sorted() {
             requested[group]?.repeatAt = now.advanced(by: Self.retryInterval)
-            let slow: [PendingWrite] = (waiting[group.scope] ?? []).filter {
-                $0.level == group.level
-                    && ($0.ownCommit == nil || $0.since.advanced(by: Self.retryInterval) <= now)
+            let slow: [Waiter] = (waiting[group.scope] ?? []).filter {
+                $0.write.level == group.level && now.since($0.askedAt) >= Self.retryInterval
             }
             effects += Self.barriers(for: slow)
-            if let last = slow.last(where: { $0.ownCommit != nil }), let log = last.log,
+            if let last = slow.last(where: { $0.part.ownCommit != nil })?.part, let log = last.log,
                 let dot = last.ownCommit
             {
                 effects.append(.requestAck(log, through: dot.sequence, group.level))
@@ -315,10 +281,11 @@ package struct AckTracker: Sendable {
         return effects
     }
 
-    /// Returns one request for each level among some writes of one scope.
-    private static func barriers(for writes: [PendingWrite]) -> [Effect] {
-        guard let scope = writes.first?.scope else { return [] }
-        let latest = Dictionary(writes.map { ($0.level, $0.since) }, uniquingKeysWith: max)
+    /// Returns one request for each level among some waiters of one scope.
+    private static func barriers(for waiters: [Waiter]) -> [Effect] {
+        guard let scope = waiters.first?.part.scope else { return [] }
+        let latest = Dictionary(
+            waiters.map { ($0.write.level, $0.write.since) }, uniquingKeysWith: max)
         return latest.sorted { $0.key < $1.key }.map { .requestBarrier(scope, since: $1, $0) }
     }
 }

@@ -26,8 +26,10 @@ import Testing
         var acknowledger = Acknowledger(own: f.own, mesh: EngineHarness.mesh, seed: 1)
         acknowledger.didCommit(message)
         let write = AckTracker.PendingWrite(
-            number: 1, scope: message.scope, since: f.now,
-            ownCommit: Dot(author: message.author, sequence: 1), level: .central,
+            number: 1,
+            parts: [
+                .init(scope: message.scope, ownCommit: Dot(author: message.author, sequence: 1))
+            ], since: f.now, level: .central,
             deadline: f.now.advanced(by: .seconds(5)))
         acknowledger.wait(for: write, links: f.links, now: f.now, &f.out)
         let sent = f.effects().sent
