@@ -36,12 +36,14 @@ package struct Inclusions: Sendable {
     }
 
     private static let requestsPerScan: Int = 8
+    /// A new central server asks its neighbour about thousands of scopes.
+    private static let localRequestsPerScan: Int = 128
     private static let scanInterval: Duration = .milliseconds(500)
     /// A peer gives up a barrier that is not requested again within `Barrier.lingerTime`.
     private static let repeatInterval: Duration = .seconds(4)
-    /// How soon a peer is asked again whose own copy was incomplete.
-    private static let neighbourRetry: Duration = .seconds(1)
-    private static let remoteRetry: Duration = .seconds(30)
+    /// How soon a peer is asked again whose own copy was incomplete. A hole may last for ever.
+    private static let unfilledRetry: Duration = .seconds(1)
+    private static let holeRetry: Duration = .seconds(30)
     /// How long a request is repeated if nothing waits for its scope.
     private static let refreshTimeout: Duration = .seconds(30)
 
@@ -50,6 +52,7 @@ package struct Inclusions: Sendable {
     private var awaited: [Scope: Instant] = [:]
     private var proofs: [Scope: [NodeID: Inclusion]] = [:]
     private var requests: [LinkID: [Scope: Request]] = [:]
+    private var localLinks: Set<LinkID> = []
     private var roundStarts: [LinkID: Instant] = [:]
     private var lastNumber: UInt64 = 0
     private var nextScan: Instant = Instant(nanoseconds: 0)
@@ -65,6 +68,7 @@ package struct Inclusions: Sendable {
     ) {
         guard lists[waiter] ?? [:] != scopes else { return }
         lists[waiter] = scopes
+        if scopes.keys.contains(where: { awaited[$0] == nil }) { nextScan = now }
         let before: [Scope: Instant] = awaited
         awaited = lists.values.reduce(into: [:]) { $0.merge($1, uniquingKeysWith: max) }
         for scope in before.keys where awaited[scope] == nil {
@@ -92,12 +96,15 @@ package struct Inclusions: Sendable {
 
     mutating func add(_ link: Link, now: Instant) {
         remove(link.id)
+        if link.isSameSite { localLinks.insert(link.id) }
+        nextScan = now
         for scope in awaited.keys { ask(link, for: scope, at: now) }
     }
 
     mutating func remove(_ id: LinkID) {
         requests[id] = nil
         roundStarts[id] = nil
+        localLinks.remove(id)
     }
 
     private mutating func ask(_ link: Link, for scope: Scope, at time: Instant) {
@@ -118,7 +125,9 @@ package struct Inclusions: Sendable {
         for (id, scopes) in requests.sorted(by: { $0.key < $1.key }) {
             let due = scopes.filter { $0.value.due <= now }
                 .sorted { ($0.value.due, $0.key) < ($1.value.due, $1.key) }
-            for (scope, request) in due.prefix(Self.requestsPerScan) {
+            let limit: Int =
+                localLinks.contains(id) ? Self.localRequestsPerScan : Self.requestsPerScan
+            for (scope, request) in due.prefix(limit) {
                 if request.number == nil { lastNumber += 1 }
                 let number: UInt64 = request.number ?? lastNumber
                 requests[id]?[scope] = Request(
@@ -140,9 +149,8 @@ package struct Inclusions: Sendable {
             peer: link.certificate, since: since, condition: condition, hasBarriers: true)
         requests[link.id]?[scope] = nil
         guard awaited[scope] != nil, !condition.isFilled || condition.hasHoles else { return }
-        // A fill ends soon, whereas a hole may last for ever.
-        let isSoon: Bool = link.isSameSite && !condition.isFilled
-        ask(link, for: scope, at: now.advanced(by: isSoon ? Self.neighbourRetry : Self.remoteRetry))
+        let pause: Duration = condition.isFilled ? Self.holeRetry : Self.unfilledRetry
+        ask(link, for: scope, at: now.advanced(by: pause))
     }
 
     /// Returns the scopes whose equality the round should report.
