@@ -193,12 +193,10 @@ package struct Engine {
             let action = try replicator.receive(message, on: link, own: links.own, now: now, &out)
             performSync(action, on: link, now)
         case .ackRequest, .ack, .wantCommit, .probe, .probeReply, .barrierWanted:
-            let standing = AckExchange.Standing(
-                roster: roster, membership: membership, isDraining: departure.isDraining)
             try acks.receive(
-                message, on: link, links: links, standing: standing,
-                isStoring: !replicator.receiver.isIdle(id), credentials: &credentials, now: now,
-                &out)
+                message, on: link, links: links, roster: roster, membership: membership,
+                isDraining: departure.isDraining, isStoring: !replicator.receiver.isIdle(id),
+                credentials: &credentials, now: now, &out)
         case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp,
             .centreConfirmed:
             try negotiator.receive(
@@ -265,7 +263,7 @@ package struct Engine {
             return membership.tick(now)
         }
         // Replication pauses after a store error, and the store counts as failed until it resumes.
-        let isPaused: Bool = replicator.pollStore(isDiskFailing: selfCheck.isDiskFailing, now: now)
+        let isPaused: Bool = replicator.tick(isDiskFailing: selfCheck.isDiskFailing, now: now, &out)
         if isPaused || selfCheck.isDiskFull { gateway.storeFailed(now: now) }
         maintainTopology(now)
         if let counter = beacons.due(siteSize: membership.siteSize, tuning, &random, now: now) {
@@ -278,7 +276,6 @@ package struct Engine {
         if selfCheck.isReportDue || (isCounting && selfCheck.host.diskCondition != .working) {
             publishReport(now)
         }
-        replicator.inclusions.tick(now: now, &out)
         delivery.poll(
             links: links, gateway: membership.gateway, isRevoked: { roster.isRevoked($0) },
             replicator: &replicator, keepAlive: &keepAlive, now: now, &out)

@@ -31,7 +31,7 @@ final class CatchUpMonitor: Sendable {
         var caughtUpAt: Instant?
     }
 
-    /// Counters and holes may wait days for an absent server, so they are not checked on every tick.
+    /// Counters and holes may wait days for an absent server, so most ticks skip them.
     private static let ticksPerSlowCheck: Int = 25
     /// How long anti-entropy gets to show that gaps in this server's logs are not lost writes.
     private static let lossReportDelay: Duration = .seconds(3)

@@ -95,7 +95,7 @@ package struct Confirmer: Sendable {
     ) {
         let (holders, isMet) = (status.holders, status.isMet)
         let result = Confirmation(holders: holders, isMet: isMet, pending: isMet ? nil : pending)
-        // A barrier covers what this server has, which corruption may have made less than the request.
+        // A barrier covers only what this server has, and corruption may have taken the request.
         if !isMet || (isFresh && store.repairs.isIdle) { return reply(result) }
         scheduler.runStoreWork(mayBlock: true) {
             let isKnown: Bool? = store.attempt("read a log's position") { try knows(pending) }

@@ -45,7 +45,7 @@ package final class WriteCoordinator: Sendable {
         }
     }
 
-    /// Waits until enough servers include this one's state of some scopes, or until `wait` has passed.
+    /// Waits for at most `wait` until enough servers include this one's state of some scopes.
     /// `AckTracker.PendingWrite` explains the parameters.
     func acknowledge(
         _ parts: [AckTracker.Part], since: Instant, _ level: AckLevel, within wait: Duration,

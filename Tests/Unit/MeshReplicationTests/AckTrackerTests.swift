@@ -11,12 +11,14 @@ import Testing
 
 private let prices = Scope(namespace: "prices", audience: .site("s1"))
 
-private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
+private func at(_ milliseconds: Int64) -> Instant {
+    Instant(nanoseconds: milliseconds * 1_000_000)
+}
 
 /// The server has written `whole`, a commit of two records, at 10 ms. The level is `central`.
 @Suite final class `The tracker of waiting writes` {
     private let centre: SigningKey
-    private let role: AckTracker.ReplicaRole = .init(
+    private let role = AckTracker.ReplicaRole(
         isSameSite: false, isCentral: true, isAddressee: false)
     private let writer: PeerWriter
     private let whole: Commit

@@ -63,6 +63,12 @@ extension Vector {
 
     init() throws { mesh = try TestMesh() }
 
+    func reencodeProbeReply(_ bytes: [UInt8]) throws -> [UInt8] {
+        let reply = try ProbeReply(decoding: bytes)
+        guard reply.isAuthentic(in: .zero) else { throw Refusal.badSignature }
+        return reply.encoded
+    }
+
     func reencode(_ vector: Vector) throws -> [UInt8] {
         let bytes = vector.bytes
         switch vector.format {
@@ -98,10 +104,7 @@ extension Vector {
         case "rights": return try RightsMessage(decoding: bytes).encoded
         case "holding": return try AckVectors.reencode(bytes, in: mesh.root.meshID)
         case "barrier-probe": return try Probe(decoding: bytes).encoded
-        case "barrier-reply":
-            let reply = try ProbeReply(decoding: bytes)
-            guard reply.isAuthentic(in: .zero) else { throw Refusal.badSignature }
-            return reply.encoded
+        case "barrier-reply": return try reencodeProbeReply(bytes)
         case "report": return try ReportVectors.reencode(bytes, in: mesh.root.meshID)
         case "link-message": return try LinkMessage(decoding: bytes).encoded
         case "root": return try RootDocument(decoding: bytes).encoded

@@ -45,7 +45,7 @@ struct ProbeResponder {
 
     /// - Parameter check: nil if this server cannot vouch for its disk.
     mutating func didCheck(
-        _ listing: ScopeListing, _ check: ListingCheck?, on link: Link, _ out: inout Output
+        _ listing: ScopeListing, result check: ListingCheck?, on link: Link, _ out: inout Output
     ) {
         checks[link.id]?.remove(listing.id)
         guard let check else { return }

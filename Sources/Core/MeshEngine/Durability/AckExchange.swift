@@ -11,13 +11,6 @@ internal import MeshTrust
 /// A barrier works for any state of a scope. An acknowledgement of one commit is the fast path of a
 /// fresh write.
 struct AckExchange {
-    /// What decides whether this server may vouch for its disk, and whose word it accepts.
-    struct Standing {
-        let roster: Roster
-        let membership: Membership
-        let isDraining: Bool
-    }
-
     var requester: Acknowledger
     var responder: AckResponder
     private var probes: ProbeResponder
@@ -46,25 +39,25 @@ struct AckExchange {
         case .pageRead(let id, let page): requester.barriers.didRead(page, for: id, now: now, &out)
         case .listingChecked(let id, let listing, let check):
             guard let link = links[id] else { return }
-            probes.didCheck(listing, isDraining ? nil : check, on: link, &out)
+            probes.didCheck(listing, result: isDraining ? nil : check, on: link, &out)
         default: assertionFailure("the engine routes other inputs elsewhere")
         }
     }
 
     mutating func receive(
-        _ message: LinkMessage, on link: Link, links: LinkTable, standing: Standing,
-        isStoring: Bool, credentials: inout CredentialExchange, now: Instant, _ out: inout Output
+        _ message: LinkMessage, on link: Link, links: LinkTable, roster: Roster,
+        membership: Membership, isDraining: Bool, isStoring: Bool,
+        credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
-        let membership: Membership = standing.membership
         func isShared(_ scope: Scope) -> Bool {
-            !standing.roster.isSelfRevoked && links.own.allows(.read, scope)
+            !roster.isSelfRevoked && links.own.allows(.read, scope)
                 && link.peer.replicates(scope)
         }
         switch message {
         case .ackRequest(let bytes):
             try responder.receive(
                 request: bytes, on: link, isStoring: isStoring,
-                isRevoked: standing.roster.isSelfRevoked, isDraining: standing.isDraining,
+                isRevoked: roster.isSelfRevoked, isDraining: isDraining,
                 links: links, membership: membership, &out)
         case .ack(let bytes):
             let ack = try ReplicaAck(fromPeer: bytes)
@@ -77,7 +70,8 @@ struct AckExchange {
             }
             guard requester.awaits(ack, &out),
                 let role = try Self.role(
-                    of: ack.holder, in: ack.log.scope, on: link, links: links, standing: standing,
+                    of: ack.holder, in: ack.log.scope, on: link, links: links, roster: roster,
+                    membership: membership,
                     isAuthentic: ack.isAuthentic, credentials: &credentials, &out)
             else { return }
             requester.receive(ack, from: role, links: links, now: now, &out)
@@ -94,7 +88,8 @@ struct AckExchange {
             }
             guard id.target == .remote || reply.holder == link.node,
                 let role = try Self.role(
-                    of: reply.holder, in: id.scope, on: link, links: links, standing: standing,
+                    of: reply.holder, in: id.scope, on: link, links: links, roster: roster,
+                    membership: membership,
                     isAuthentic: reply.isAuthentic, credentials: &credentials, &out)
             else { return }
             requester.receive(reply, for: id, from: role, links: links, now: now, &out)
@@ -108,22 +103,23 @@ struct AckExchange {
 
     /// Returns the levels that a replica's statement counts towards; nil if it counts for nothing.
     private static func role(
-        of holder: NodeID, in scope: Scope, on link: Link, links: LinkTable, standing: Standing,
+        of holder: NodeID, in scope: Scope, on link: Link, links: LinkTable, roster: Roster,
+        membership: Membership,
         isAuthentic: (MeshID) -> Bool, credentials: inout CredentialExchange, _ out: inout Output
     ) throws(PeerFault) -> AckTracker.ReplicaRole? {
-        guard !standing.roster.isRevoked(holder), holder != links.own.node else {
+        guard !roster.isRevoked(holder), holder != links.own.node else {
             out.count(.ackUnsolicited)
             return nil
         }
         // The link authenticates its peer. Only a relayed statement needs a signature check.
         var place: (site: String, isCentral: Bool) = (link.site, link.isCentral)
         if link.node != holder {
-            guard let member = standing.membership.member(holder), member.state != .revoked else {
+            guard let member = membership.member(holder), member.state != .revoked else {
                 out.count(.ackSignerUnknown)
                 credentials.requestCertificate(of: holder, on: link.id, &out)
                 return nil
             }
-            try PeerFault.requireAuthentic(isAuthentic(standing.membership.identity.mesh), &out)
+            try PeerFault.requireAuthentic(isAuthentic(membership.identity.mesh), &out)
             place = (member.site, member.isCentral)
         }
         return AckTracker.ReplicaRole(

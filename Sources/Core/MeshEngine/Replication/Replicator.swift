@@ -357,10 +357,12 @@ struct Replicator {
             scopes, links: links, progress: progress, inclusions: &inclusions, now: now)
     }
 
-    /// Requests the logs that the store has failed to write, once their pause is over.
+    /// Asks for awaited barriers, and for the logs that the store has failed to write once their
+    /// pause is over.
     ///
-    /// - Returns: whether any were waiting.
-    mutating func pollStore(isDiskFailing: Bool, now: Instant) -> Bool {
+    /// - Returns: whether any such logs were waiting.
+    mutating func tick(isDiskFailing: Bool, now: Instant, _ out: inout Output) -> Bool {
+        inclusions.tick(now: now, &out)
         guard storeBackOff.isPaused else { return false }
         for id in storeBackOff.expire(isDiskFailing: isDiskFailing, now: now) { requestRound(id) }
         return true

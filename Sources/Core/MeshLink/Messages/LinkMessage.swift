@@ -325,10 +325,7 @@ package enum LinkMessage: Hashable, Sendable {
                 hasHoles: try reader.boolean("has holes"))
         case .catchingUp: self = .catchingUp(try reader.boolean("catching up"))
         case .centreConfirmed where reader.left == 0: self = .centreConfirmed(nil)
-        case .centreConfirmed:
-            let count: Int = try reader.count("scopes", limit: Self.confirmedMax)
-            self = .centreConfirmed(
-                try (0..<count).map { _ throws(WireError) in try reader.scope() })
+        case .centreConfirmed: self = .centreConfirmed(try reader.scopes(limit: Self.confirmedMax))
         case .stopping: self = .stopping
         case .acceptsRights: self = .acceptsRights(try reader.boolean("accepts rights"))
         case .routedRights: self = .routedRights(try reader.take(reader.left))
@@ -342,11 +339,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .addresses: self = .addresses(try reader.bytes32(), try reader.addresses())
         case .relay: self = .relay(try RelayFrame(from: &reader))
         case .ack: self = .ack(try reader.take(reader.left))
-        case .noKey:
-            guard let reason = KeyRefusal(rawValue: try reader.u8()) else {
-                throw .invalid("reason")
-            }
-            self = .noKey(reason)
+        case .noKey: self = .noKey(try reader.keyRefusal())
         }
         try reader.finish()
     }
@@ -393,6 +386,17 @@ extension WireReader {
             list.append(address)
         }
         return list
+    }
+
+    fileprivate mutating func keyRefusal() throws(WireError) -> LinkMessage.KeyRefusal {
+        guard let reason = LinkMessage.KeyRefusal(rawValue: try u8()) else {
+            throw .invalid("reason")
+        }
+        return reason
+    }
+
+    fileprivate mutating func scopes(limit: Int) throws(WireError) -> [Scope] {
+        try (0..<count("scopes", limit: limit)).map { _ throws(WireError) in try scope() }
     }
 
     fileprivate mutating func boolean(_ name: String) throws(WireError) -> Bool {

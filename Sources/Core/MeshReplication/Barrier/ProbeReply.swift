@@ -46,12 +46,13 @@ package struct ProbeReply: Hashable, Sendable {
         self.listing = listing.id
         self.epoch = epoch
         self.coverage = coverage
-        let body: [UInt8] = Self.body(holder, scope, self.listing, epoch, coverage)
+        let body: [UInt8] = Self.body(
+            holder, scope, listing: self.listing, epoch: epoch, coverage: coverage)
         signature = key.sign(body, for: .barrier, in: mesh)
     }
 
     private static func body(
-        _ holder: NodeID, _ scope: Scope, _ listing: Digest, _ epoch: UInt64, _ coverage: Coverage
+        _ holder: NodeID, _ scope: Scope, listing: Digest, epoch: UInt64, coverage: Coverage
     ) -> [UInt8] {
         var writer = WireWriter(reserving: 256)
         writer.append(holder)
@@ -65,9 +66,11 @@ package struct ProbeReply: Hashable, Sendable {
         return writer.bytes
     }
 
-    package var encoded: [UInt8] {
-        Self.body(holder, scope, listing, epoch, coverage) + signature.bytes
+    private var body: [UInt8] {
+        Self.body(holder, scope, listing: listing, epoch: epoch, coverage: coverage)
     }
+
+    package var encoded: [UInt8] { body + signature.bytes }
 
     /// Does not check the signature; call `isAuthentic` for that.
     package init(decoding bytes: [UInt8]) throws(WireError) {
@@ -88,8 +91,6 @@ package struct ProbeReply: Hashable, Sendable {
     }
 
     package func isAuthentic(in mesh: MeshID) -> Bool {
-        VerifyingKey(holder).verify(
-            signature, of: Self.body(holder, scope, listing, epoch, coverage), for: .barrier,
-            in: mesh)
+        VerifyingKey(holder).verify(signature, of: body, for: .barrier, in: mesh)
     }
 }

@@ -118,7 +118,7 @@ package struct AckTracker: Sendable {
     package mutating func didCommit(_ commit: Commit) { evidence.commits.add(commit) }
 
     /// Stops trusting acks of a commit that a stream has sent without some of its records. A
-    /// replica of 0.4.0 or earlier mistakes it for a broadcast, although a successor may be missing.
+    /// replica of 0.4.0 or earlier mistakes it for a broadcast, whose successors are all in it.
     package mutating func didStream(_ message: CommitsMessage) {
         guard message.author.node == own, message.commits.count == 1,
             let commit = message.commits.first, commit.records.count < commit.header.count

@@ -356,10 +356,6 @@ struct CommitIngester {
                     displacedBy: admitted, localAuthor: &localAuthor, in: &work,
                     followUps: &followUps)
             }
-            // A fork's winner may begin behind the frontier and end beyond it.
-            if !rivals.isEmpty || (!isBehindFrontier && header.first <= frontier) {
-                work.revisions.add(header.log, at: header.last)
-            }
             let storedBefore: Int = outcome.stored
             merger.merge(
                 admitted, into: stored, isBehindFrontier: isBehindFrontier, in: &work,
