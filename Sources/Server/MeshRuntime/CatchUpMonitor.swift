@@ -79,9 +79,10 @@ final class CatchUpMonitor: Sendable {
         scopes.start(isNewOrRestored: true, isEmpty: false)
         let marker: [UInt8]? = try markerFile.read()
         savedMarker.withLock { $0 = marker }
-        let saved: FirstFill? = marker.flatMap { FirstFill(marker: $0) }
+        var saved: FirstFill? = marker.flatMap { FirstFill(marker: $0) }
         scopes.start(isNewOrRestored: marker != nil, isEmpty: false, firstFill: saved ?? .over)
         let isEmpty: Bool = try !scopes.hasPolicies()
+        saved = marker.flatMap { FirstFill(marker: $0, hasPolicies: !isEmpty) }
         let mustCatchUp: Bool =
             try (isEmpty || marker != nil) && !isOnlyReplica(of: NamespacePolicy.scope)
         // A filled database of a mesh without namespaces has no policies, but it has other records.

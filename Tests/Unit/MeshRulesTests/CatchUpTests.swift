@@ -66,6 +66,8 @@ private func peer(_ site: String, _ condition: CopyCondition?, number: UInt8 = 1
 
     @Test func `the markers of earlier releases keep their meaning`() {
         #expect(FirstFill(marker: Array("new\n".utf8)) == .beginning)
+        #expect(FirstFill(marker: Array("new\n".utf8), hasPolicies: true) == .over)
+        #expect(FirstFill(marker: FirstFill.beginning.marker, hasPolicies: true) == .beginning)
         #expect(FirstFill(marker: []) == nil)
     }
 

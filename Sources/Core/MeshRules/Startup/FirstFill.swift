@@ -6,8 +6,9 @@ package import MeshCore
 ///
 /// The progress is saved, so a filled scope stays filled. `CatchUp` advances it.
 package struct FirstFill: Equatable, Sendable {
-    /// Earlier releases write only this line, which stands for a fill that has just begun.
+    /// Earlier releases write only this line, and may keep it while the server works normally.
     private static let firstLine: String = "new"
+    private static let pendingLine: String = "filling"
     private static let overLine: String = "filled"
 
     package static let over: FirstFill = FirstFill(isOver: true, hasMetCentre: true)
@@ -24,16 +25,18 @@ package struct FirstFill: Equatable, Sendable {
 
 extension FirstFill {
     /// Returns nil if the marker is that of a restored database.
-    package init?(marker: [UInt8]) {
+    package init?(marker: [UInt8], hasPolicies: Bool = false) {
         let lines: [Substring] = String(decoding: marker, as: UTF8.self).split(separator: "\n")
         guard lines.first == Self.firstLine[...] else { return nil }
-        self = lines.last == Self.overLine[...] ? .over : .beginning
+        let isOver: Bool = lines.count == 1 ? hasPolicies : lines.last == Self.overLine[...]
+        self = isOver ? .over : .beginning
         filled = Set(lines.compactMap { Scope($0) })
     }
 
     /// The content of the file that marks a database as catching up.
     package var marker: [UInt8] {
-        let progress: [String] = isOver ? [Self.overLine] : filled.sorted().map(\.description)
+        let progress: [String] =
+            isOver ? [Self.overLine] : [Self.pendingLine] + filled.sorted().map(\.description)
         return ([Self.firstLine] + progress).flatMap { Array("\($0)\n".utf8) }
     }
 }
