@@ -191,6 +191,9 @@ final class CatchUpMonitor: Sendable {
         for scope in unconfirmed.filter({ own.allows(.read, $0) }).union([NamespacePolicy.scope]) {
             // An earlier release does not store every built-in namespace.
             let needsBarriers: Bool = scope.isBuiltIn && !scopes.all.contains(scope)
+            // New servers of a shop would otherwise wait for each other in such a scope.
+            let isNewShop: Bool = !isCentral && !store.firstFill.isOver
+            if needsBarriers, isNewShop, evidence?.hasOlderCentre == true { continue }
             survey.witnesses[scope] =
                 evidence?.witnesses(of: scope, needsBarriers: needsBarriers) ?? []
         }

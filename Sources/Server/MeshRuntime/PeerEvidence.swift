@@ -19,6 +19,9 @@ struct PeerEvidence: Sendable {
     var hasLinks: Bool { !peers.isEmpty }
     /// Whether a linked peer proves an inclusion only by equal digests in an anti-entropy round.
     var hasOlderPeer: Bool { peers.contains { !Self.hasBarriers($0) } }
+    var hasOlderCentre: Bool {
+        peers.contains { $0.certificate.ticket.isCentral && !Self.hasBarriers($0) }
+    }
 
     /// - Parameter needsBarriers: whether to leave out the linked peers of earlier releases.
     func witnesses(of scope: Scope, needsBarriers: Bool) -> [Witness] {

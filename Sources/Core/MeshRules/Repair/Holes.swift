@@ -6,7 +6,7 @@ package import MeshReplication
 /// Decides when a *hole*, a record that corruption removed from a log, needs no repair any more.
 ///
 /// Peers resend only live records. If a record is still absent once this server includes the state
-/// of a peer that had it, then it was superseded, and counts as omitted as on any new server.
+/// of the peer that is closest to its author, it counts as omitted, as on any new server.
 package struct Holes: Sendable {
     /// Who wrote a log.
     package enum Origin: Sendable {
