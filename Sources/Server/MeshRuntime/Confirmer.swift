@@ -40,20 +40,29 @@ package struct Confirmer: Sendable {
         self.wait(for: pending, ownCommits: ownCommits, at: level, within: wait, reply: reply)
     }
 
+    /// Returns the versions that some writes made or kept, with each author's last one in front.
     private static func dots(of receipts: ArraySlice<Receipt>) -> [Dot] {
-        var last: [Author: Dot] = [:]
-        for dot in receipts.flatMap({ $0.dot.map { [$0] } ?? $0.live }) {
-            last[dot.author] = max(last[dot.author] ?? dot, dot)
-        }
-        return last.values.sorted()
+        let all: Set<Dot> = Set(receipts.flatMap(\.versionsOfResult))
+        let last = Dictionary(all.map { ($0.author, $0) }, uniquingKeysWith: max)
+        return last.values.sorted() + all.subtracting(last.values).sorted()
     }
 
     /// Whether this server still has an earlier request's records, or their successors. This reads
     /// the database.
     package func knows(_ pending: PendingRequest) throws -> Bool {
         try pending.parts.allSatisfy { part in
-            try part.dots.allSatisfy {
-                try store.logs.holds($0.sequence, of: LogName(scope: part.scope, author: $0.author))
+            // A log without holes has everything before a record that it has.
+            let isIntact: Bool = try store.lostRecordCount(in: part.scope) == 0
+            var seen: Set<Author> = []
+            return try part.dots.allSatisfy { dot in
+                let isLast: Bool = seen.insert(dot.author).inserted
+                if !isLast, isIntact { return true }
+                let log = LogName(scope: part.scope, author: dot.author)
+                if try store.logs.holds(dot.sequence, of: log) { return true }
+                // Only this server's last version stands for its whole commit.
+                if isLast, dot.author.node == store.identity.certificate.node { return false }
+                return try !store.read { try $0.rows(of: log, in: dot.sequence...dot.sequence) }
+                    .isEmpty
             }
         }
     }

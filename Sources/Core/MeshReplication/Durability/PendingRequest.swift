@@ -7,8 +7,9 @@ package struct PendingRequest: Hashable, Sendable {
     /// The request's share of one scope.
     package struct Part: Hashable, Sendable {
         package let scope: Scope
-        /// Each author's last version that the request wrote or relied on. Replicas are asked for
-        /// the whole scope, so these only show whether this server has lost the request.
+        /// The versions that the request wrote or relied on, with each author's last one in front.
+        /// Replicas are asked for the whole scope, so these only show whether this server has lost
+        /// the request.
         package var dots: [Dot]
 
         package init(scope: Scope, dots: [Dot]) {

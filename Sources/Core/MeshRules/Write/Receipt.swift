@@ -39,6 +39,11 @@ package struct Receipt: Sendable {
 
     package var etag: String { tag ?? EntityTag.of(live) }
 
+    /// The versions on which the write's result rests, as far as this receipt lists them.
+    package var versionsOfResult: [Dot] {
+        (dot.map { [$0] } ?? []) + (dot == nil || (keepsVersions && !isReplayed) ? live : [])
+    }
+
     var replayed: Receipt {
         var receipt: Receipt = self
         receipt.isReplayed = true

@@ -12,7 +12,7 @@ internal import MeshReplication
 struct PollURL {
     /// The place of a request that neither wrote nor found a version.
     private static let noPlace: String = "0-0"
-    /// Proxies limit the size of a header, so further authors are left out. Each scope has a place.
+    /// Proxies limit the size of a header, so further versions are left out. Each scope has one.
     private static let placesWrittenMax: Int = 16
     /// Version 0.4.0 wrote this many.
     private static let placesReadMax: Int = 64
