@@ -42,7 +42,7 @@ private let at = "at=0101010101010101-ff"
         ([.init(scope: menu, dots: [])], "menu@all/0-0?ack=central"),
         (
             [.init(scope: menu, dots: [dot(7), dot(8, of: 2)]), .init(scope: orders, dots: [])],
-            "menu@all/ab-7?ack=central&also=orders@site%2Fs1:0-0,menu@all:\(otherNode)-ab-8"
+            "orders@site%2Fs1/0-0?ack=central&also=menu@all:ab-7,menu@all:\(otherNode)-ab-8"
         ),
     ]
 

@@ -22,7 +22,12 @@ struct PollURL {
     private var server: String { Hex.encode(node.array.prefix(8)) }
 
     func text(_ request: PendingRequest, at level: AckLevel) -> String {
-        let firsts = request.parts.map { (scope: $0.scope, place: place(of: $0.dots.first)) }
+        // A sharded centre routes the poll by its first scope, and only a site's has an owner.
+        let owned = request.parts.filter {
+            if case .site = $0.scope.audience { true } else { false }
+        }
+        let parts = owned + request.parts.filter { !owned.contains($0) }
+        let firsts = parts.map { (scope: $0.scope, place: place(of: $0.dots.first)) }
         let others = request.parts.flatMap { part in
             part.dots.dropFirst().map { (scope: part.scope, place: place(of: $0)) }
         }
