@@ -60,6 +60,14 @@ package struct AckTracker: Sendable {
             self.isSameSite = isSameSite
             self.isCentral = isCentral
         }
+
+        func counts(towards level: AckLevel) -> Bool {
+            switch level {
+            case .local, .site: isSameSite
+            case .central: isCentral
+            case .delivered: isAddressee
+            }
+        }
     }
 
     package struct Status: Hashable, Sendable {
@@ -210,10 +218,13 @@ package struct AckTracker: Sendable {
             return dot.author == ack.log.author && dot.sequence <= end
         }
         let completions: [Effect] = completeWrites(in: ack.log.scope) {
-            isBefore(range.through, $0)
+            // While the WAN is down, thousands may wait for a level that a neighbour cannot meet.
+            role.counts(towards: $0.write.level) && isBefore(range.through, $0)
         }
         // The replica has passed these writes without getting their commits whole.
-        let skipped: [Waiter] = (waiting[ack.log.scope] ?? []).filter { isBefore(range.after, $0) }
+        let skipped: [Waiter] = (waiting[ack.log.scope] ?? []).filter {
+            role.counts(towards: $0.write.level) && isBefore(range.after, $0)
+        }
         return Self.barriers(for: skipped) + completions
     }
 
