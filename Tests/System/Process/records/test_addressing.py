@@ -118,13 +118,14 @@ class Delivery(Case):
     def test_a_write_for_an_offline_shop_is_confirmed_only_after_its_return(self):
         self.start_mesh()
         self.shop.stop()
-        self.assertEqual(self.centres[0].http("DELETE", f"/v1/records/orders/absent?{DELIVERED}").status, 202)
+        absent = self.centres[0].http("DELETE", "/v1/records/orders/absent?site=bistro&ack=delivered&wait=100ms")
+        self.assertEqual(absent.status, 202)
 
         def order(centre, key, wait):
             path = f"/v1/records/orders/{key}?site=bistro&ack=delivered&wait={wait}"
             return centre.http("PUT", path, 1, {"Idempotency-Key": key})
 
-        pairs, polls = [self.centres, self.centres[::-1]], []
+        pairs, polls = [self.centres, self.centres[::-1]], [(self.centres[0], absent.json()["ask"])]
         for author, other in pairs:
             first, path = order(author, author.name, "100ms"), f"/v1/records/orders/{author.name}?site=bistro"
             eventually(lambda o=other, p=path: o.http("GET", p).status == 200, "the order")
