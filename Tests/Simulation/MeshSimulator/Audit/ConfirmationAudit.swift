@@ -22,7 +22,7 @@ final class ConfirmationAudit {
     /// What a response promises about each server that it names.
     struct Promise {
         let server: SimulatedNode
-        let scope: Scope
+        let scopes: [Scope]
         /// The versions that the request wrote or relied on.
         let versions: [(name: KeyName, version: RecordVersion)]
         /// The writes that must then survive the loss of the server's disk.
@@ -55,7 +55,18 @@ final class ConfirmationAudit {
 
     /// Reads a request's keys. Returns nil if a fault prevents that.
     func liveVersions(of request: WriteRequest, at node: SimulatedNode) -> LiveVersions? {
-        read(request.first.writes.map { KeyName(scope: request.scope, key: $0.key) }, at: node)
+        read(Self.writes(of: request).map { $0.name }, at: node)
+    }
+
+    /// The writes of all parts, in the order of their receipts.
+    private static func writes(of request: WriteRequest) -> [(name: KeyName, write: Write)] {
+        var writes: [(name: KeyName, write: Write)] = []
+        for part in [request.first] + request.others {
+            for write in part.writes {
+                writes.append((KeyName(scope: part.scope, key: write.key), write))
+            }
+        }
+        return writes
     }
 
     /// Call this for every write, at the moment at which the server has stored or replayed it.
@@ -68,8 +79,7 @@ final class ConfirmationAudit {
         guard let before, let after = liveVersions(of: request, at: node) else { return nil }
         var versions: [(name: KeyName, version: RecordVersion)] = []
         var recorded: Set<KeyName> = []
-        for (write, receipt) in zip(request.first.writes, receipts) {
-            let name = KeyName(scope: request.scope, key: write.key)
+        for ((name, write), receipt) in zip(Self.writes(of: request), receipts) {
             let held: [RecordVersion] = before[name] ?? []
             let isFirst: Bool = recorded.insert(name).inserted
             for version in after[name] ?? [] {
@@ -85,8 +95,8 @@ final class ConfirmationAudit {
             }
         }
         let marks = Dictionary(uniqueKeysWithValues: fleet.nodes.map { ($0.index, mark(of: $0)) })
-        return Promise(
-            server: node, scope: request.scope, versions: versions, ids: ids, marks: marks)
+        let scopes: [Scope] = [request.scope] + request.others.map(\.scope)
+        return Promise(server: node, scopes: scopes, versions: versions, ids: ids, marks: marks)
     }
 
     private static func relies(
@@ -132,7 +142,10 @@ final class ConfirmationAudit {
         case .local: true
         case .site(let count): sites.count(where: { $0 == promise.server.site }) >= count
         case .central: sites.contains("centre")
-        case .delivered: sites.contains(where: { promise.scope.audience == .site($0) })
+        case .delivered:
+            promise.scopes.allSatisfy { scope in
+                sites.contains(where: { scope.audience == .site($0) })
+            }
         }
     }
 

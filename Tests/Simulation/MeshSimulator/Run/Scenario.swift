@@ -289,8 +289,9 @@ package struct Scenario: Sendable {
             return .request(node: rest[0], .put(namespace: rest[1], keys: Array(rest[2...])))
         case ("resave", 3...4):
             let field: String? = rest.dropFirst(3).first
+            let namespaces: [String] = rest[1].split(separator: ",").map(String.init)
             return .request(
-                node: rest[0], .resave(namespace: rest[1], key: rest[2], changing: field))
+                node: rest[0], .resave(namespaces: namespaces, key: rest[2], changing: field))
         default: return nil
         }
     }

@@ -117,15 +117,16 @@ final class Clients {
         }
     }
 
-    /// Tells `AckChecker` which writes an acknowledgement of this commit covers.
+    /// Tells `AckChecker` which writes an acknowledgement of the first scope's commit covers.
     private func recordCommit(
         of prepared: ClientModel.Prepared, receipts: [Receipt], at node: SimulatedNode
     ) {
-        guard let dot = receipts.compactMap(\.dot).max(), dot.author.node == node.id else { return }
+        let own: ArraySlice<Receipt> = receipts.prefix(prepared.request.first.writes.count)
+        guard let dot = own.compactMap(\.dot).max(), dot.author.node == node.id else { return }
         let name = LogName(scope: prepared.request.scope, author: dot.author)
         let end = node.readStore(reportingTo: log) { try $0.reader.logs.end(of: name) }
         guard let end, end.through >= dot.sequence else { return }
-        let ids: [Oracle.WriteID] = zip(prepared.parts, receipts).filter { $0.1.dot != nil }
+        let ids: [Oracle.WriteID] = zip(prepared.parts, own).filter { $0.1.dot != nil }
             .flatMap { $0.0.map(\.id) }
         acks.record(ids, in: name, through: end.through, commit: end.commit)
     }

@@ -10,8 +10,8 @@ internal import MeshStore
 package enum ScriptedRequest: Sendable, Equatable {
     /// One batch gives each key a new value, increments it, or sets its field `a`.
     case put(namespace: String, keys: [String])
-    /// Saves a key as the server shows it, except for one field of an object.
-    case resave(namespace: String, key: String, changing: String?)
+    /// One batch saves a key of each namespace as it is shown, except for one field of an object.
+    case resave(namespaces: [String], key: String, changing: String?)
 }
 
 /// Turns a `ScriptedRequest` into writes, and records them in the history.
@@ -27,16 +27,31 @@ struct ScriptedRequestBuilder {
             guard let policy = try store.reader.policies.current(of: namespace) else { return nil }
             let scope: Scope = policy.scope(of: namespace, site: node.site)
             return try put(keys.map { try RecordKey($0) }, in: scope, merge: policy.merge)
-        case .resave(let namespace, let text, let field):
-            // A corrupt server may store a value again, under an ID that the oracle has used.
-            guard !node.isCorrupt, let policy = try store.reader.policies.current(of: namespace)
-            else { return nil }
-            let scope: Scope = policy.scope(of: namespace, site: node.site)
-            guard let state = try store.reader.get(RecordKey(text), in: scope) else { return nil }
-            guard state.value != nil else { return deleteAgain(state, in: scope) }
-            guard policy.merge == .fields else { return resaveValue(state, in: scope) }
-            return resaveObject(state, in: scope, changing: field)
+        case .resave(let namespaces, let key, let field):
+            let shares: [ClientModel.Prepared] = try namespaces.compactMap {
+                try resave(key, in: $0, changing: field)
+            }
+            guard let first = shares.first, shares.count == namespaces.count else { return nil }
+            var batch: WriteRequest = first.request
+            batch.others = shares.dropFirst().map { $0.request.first }
+            batch.skipsUnchanged = shares.contains { $0.request.skipsUnchanged }
+            return ClientModel.Prepared(
+                request: batch, parts: shares.flatMap { $0.parts }, allowsFailover: false,
+                hasCondition: false)
         }
+    }
+
+    private func resave(_ key: String, in namespace: String, changing field: String?) throws
+        -> ClientModel.Prepared?
+    {
+        // A corrupt server may store a value again, under an ID that the oracle has used.
+        guard !node.isCorrupt, let policy = try store.reader.policies.current(of: namespace)
+        else { return nil }
+        let scope: Scope = policy.scope(of: namespace, site: node.site)
+        guard let state = try store.reader.get(RecordKey(key), in: scope) else { return nil }
+        guard state.value != nil else { return deleteAgain(state, in: scope) }
+        guard policy.merge == .fields else { return resaveValue(state, in: scope) }
+        return resaveObject(state, in: scope, changing: field)
     }
 
     private func put(_ keys: [RecordKey], in scope: Scope, merge: MergeKind) throws

@@ -58,9 +58,9 @@ struct Workload {
         let number: Int = scheduler.draw(below: 4)
         let namespace: String = scheduler.pick(["cards", "cards", "notes", "desk"])
         guard namespace == "cards" else {
-            return .resave(namespace: namespace, key: "k/\(number)", changing: nil)
+            return .resave(namespaces: [namespace], key: "k/\(number)", changing: nil)
         }
         let field: String? = scheduler.flip(0.5) ? scheduler.pick(ClientModel.fields) : nil
-        return .resave(namespace: namespace, key: "o/\(number)", changing: field)
+        return .resave(namespaces: [namespace], key: "o/\(number)", changing: field)
     }
 }
