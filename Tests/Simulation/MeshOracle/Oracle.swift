@@ -232,9 +232,6 @@ public struct Oracle: Sendable {
     /// Whether a Byzantine server has written to a cell.
     public func isByzantine(_ cell: Cell) -> Bool { byzantineCells.contains(cell) }
 
-    /// Whether a server has reused sequence numbers after a restore from a snapshot.
-    public func hasForked(_ disk: DiskID) -> Bool { forkCounts[disk] != nil }
-
     /// Records that a disk was wiped or rolled back, and has lost every write except `kept`.
     public mutating func recordLoss(
         _ disk: DiskID, keeping kept: Set<WriteID> = [], because reason: Exemption = .lostDisk

@@ -67,13 +67,14 @@ public struct VersionGraph<Writer: Hashable & Sendable>: Sendable {
 
     /// Judges a replica by its live versions.
     ///
-    /// - Parameter mayBeUndone: Whether a revocation or a fork may have cut a writer's log.
+    /// - Parameter mayBeUndone: Whether a revocation or a fork may have cut a writer's log before
+    ///   a sequence number.
     public mutating func coverage(
-        of version: Version, by live: [Version], mayBeUndone: (Writer) -> Bool
+        of version: Version, by live: [Version], mayBeUndone: (Writer, UInt64) -> Bool
     ) -> Coverage {
         meet(live + [version])
         if live.contains(where: { $0 == version || replaces($0, version) }) { return .covered }
-        let undone: [Version] = entries.keys.filter { mayBeUndone($0.writer) }
+        let undone: [Version] = entries.keys.filter { mayBeUndone($0.writer, $0.sequence) }
         let number: Int = entries[version]?.number ?? 0
         let isUncertain: Bool = (live + undone).contains { other in
             if other == version || replaces(other, version) { return true }

@@ -11,10 +11,11 @@ import Testing
     private let third: Graph.Version = Graph.Version(writer: "c", sequence: 1)
 
     private func coverage(
-        of version: Graph.Version, by live: [Graph.Version], in graph: Graph, revoked: String = ""
+        of version: Graph.Version, by live: [Graph.Version], in graph: Graph, revoked: String = "",
+        cutoff: UInt64 = 0
     ) -> Graph.Coverage {
         var graph: Graph = graph
-        return graph.coverage(of: version, by: live) { $0 == revoked }
+        return graph.coverage(of: version, by: live) { $0 == revoked && $1 > cutoff }
     }
 
     @Test func `accepts a version or its successors, and nothing older or concurrent`() {
@@ -57,5 +58,13 @@ import Testing
         #expect(coverage(of: first, by: [], in: graph, revoked: "b") == .uncertain)
         #expect(coverage(of: second, by: [], in: graph, revoked: "b") == .uncertain)
         #expect(coverage(of: third, by: [], in: graph, revoked: "b") == .missing)
+    }
+
+    @Test func `excuses a version before the cutoff only if one past it replaced it`() {
+        var graph = Graph()
+        graph.write(first, over: [])
+        #expect(coverage(of: first, by: [], in: graph, revoked: "a", cutoff: 1) == .missing)
+        graph.write(Graph.Version(writer: "a", sequence: 2), over: [first])
+        #expect(coverage(of: first, by: [], in: graph, revoked: "a", cutoff: 1) == .uncertain)
     }
 }

@@ -209,17 +209,18 @@ final class ConfirmationAudit {
                 $0.value <= counts[$0.key, default: 0]
             }
             if isCovered { return .covered }
-            return mayBeUndone(version.dot.author) ? .uncertain : .missing
+            // Any later cell of the author may have replaced this one, and then been undone.
+            return mayBeUndone(.max, of: version.dot.author, in: name.scope) ? .uncertain : .missing
         }
         if history.oracle.isByzantine(ClientModel.cell(name.scope, name.key)) { return .uncertain }
         return graphs[name, default: Graph()].coverage(
-            of: Self.vertex(version), by: live.map(Self.vertex), mayBeUndone: mayBeUndone)
+            of: Self.vertex(version), by: live.map(Self.vertex),
+            mayBeUndone: { mayBeUndone($1, of: $0, in: name.scope) })
     }
 
-    private func mayBeUndone(_ author: Author) -> Bool {
-        fleet.nodes.contains {
-            $0.id == author.node && (fleet.isRevoked($0) || history.oracle.hasForked($0.index))
-        }
+    private func mayBeUndone(_ sequence: UInt64, of author: Author, in scope: Scope) -> Bool {
+        let name = LogName(scope: scope, author: author)
+        return fleet.isCutOff(sequence, of: name) || history.mayBeForked(sequence, of: name)
     }
 
     /// From now on the oracle requires the request to survive the loss of its server's disk.

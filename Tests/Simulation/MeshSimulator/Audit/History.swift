@@ -27,6 +27,8 @@ final class History {
     /// How many superseded records each process had trimmed when it was last seen.
     private var trimCounts: [Oracle.DiskID: Int] = [:]
     private var heldWhenCorrupted: [Oracle.DiskID: Set<Oracle.WriteID>] = [:]
+    /// For each fork of a server's logs, the frontiers up to which both branches agree.
+    private var forks: [NodeID: [[LogName: UInt64]]] = [:]
 
     init(stock: StockAudit) { self.stock = stock }
 
@@ -68,6 +70,15 @@ final class History {
     func recordRevocation(of node: SimulatedNode) {
         stock.discardDisk(node)
         unfencedSites.insert(node.site)
+    }
+
+    func recordFork(of node: SimulatedNode, after frontiers: [LogName: UInt64]) {
+        forks[node.id, default: []].append(frontiers)
+    }
+
+    /// Whether this position of a log may have several records.
+    func mayBeForked(_ sequence: UInt64, of log: LogName) -> Bool {
+        forks[log.author.node, default: []].contains { sequence > $0[log, default: 0] }
     }
 
     func hasLostData(_ node: SimulatedNode) -> Bool { lossCount(of: node) > 0 }

@@ -52,6 +52,19 @@ final class Fleet {
         excluded.contains(node.id) || revocations.contains { $0.node == node.id }
     }
 
+    /// Whether a revocation or an exclusion has voided this position of a log.
+    func isCutOff(_ sequence: UInt64, of log: LogName) -> Bool {
+        if excluded.contains(log.author.node) { return true }
+        let name = Revocation.Log(scope: log.scope, generation: log.author.generation)
+        return revocations.contains { revocation in
+            guard revocation.node == log.author.node, revocation.span.contains(name) else {
+                return false
+            }
+            let through: UInt64 = revocation.cutoffs.first(where: { $0.log == name })?.through ?? 0
+            return sequence > through
+        }
+    }
+
     func node(named name: String) -> SimulatedNode? { nodes.first { $0.name == name } }
 
     /// Another server of the same site that can take a request.
