@@ -39,6 +39,12 @@ package final class Simulation {
         package var increments: Int = 0
         /// How many of those were not checked because of a fault at their site.
         package var exemptIncrements: Int = 0
+        /// The responses, 200 or 202, to requests and polls for more than the local disk.
+        package var confirmations: Int = 0
+        /// How many of those were verified at every server that they name.
+        package var checkedConfirmations: Int = 0
+        /// Whether a trim of superseded records has relaxed the checks of retries and revocations.
+        package var hasTrimmed: Bool = false
         /// The time from the last heal to convergence, in anti-entropy rounds.
         package var rounds: Double = 0
         /// The files of all disks, if the run failed.
@@ -51,6 +57,7 @@ package final class Simulation {
     private let cluster: Cluster
     private let history: History
     private let delayer: RequestDelayer
+    private let confirmations: ConfirmationAudit
     private let levels: AckClients
     private let meshOperator: MeshOperator
     private let adversary: Adversary
@@ -67,7 +74,7 @@ package final class Simulation {
         history = History(stock: StockAudit(log: log, fleet: fleet))
         let model = ClientModel(history: history)
         let acks = AckChecker(log: log, history: history)
-        let confirmations = ConfirmationAudit(
+        confirmations = ConfirmationAudit(
             log: log, fleet: fleet, history: history, model: model)
         levels = AckClients(seed: seed, cluster: cluster, history: history, audit: confirmations)
         delayer = RequestDelayer(scheduler: scheduler, log: log)
@@ -111,15 +118,14 @@ package final class Simulation {
             meshOperator: meshOperator)
         audit = FinalAudit(
             fleet: fleet, history: history, model: model, workload: workload, consumers: consumers)
-        observeServers(
-            acks: acks, confirmations: confirmations, consumers: consumers, machines: machines)
+        observeServers(acks: acks, consumers: consumers, machines: machines)
     }
 
     private func observeServers(
-        acks: AckChecker, confirmations: ConfirmationAudit, consumers: FeedConsumers,
-        machines: MachineFaults
+        acks: AckChecker, consumers: FeedConsumers, machines: MachineFaults
     ) {
-        cluster.servers.observer = { [history, unowned consumers, unowned machines] event, node in
+        cluster.servers.observer = {
+            [history, confirmations, unowned consumers, unowned machines] event, node in
             switch event {
             case .started:
                 history.stock.read(node)
@@ -155,6 +161,9 @@ package final class Simulation {
         report.lies = adversary.liesSent
         report.acknowledged = history.oracle.acknowledgedCount
         report.exemptions = history.oracle.exemptions
+        report.confirmations = confirmations.responseCount
+        report.checkedConfirmations = confirmations.checkedCount
+        report.hasTrimmed = history.hasTrimmed
         (report.increments, report.exemptIncrements) = audit.workload.counters.increments
         for ledger in history.stock.ledgers.values {
             report.boundedIncrements += ledger.acknowledgedCount

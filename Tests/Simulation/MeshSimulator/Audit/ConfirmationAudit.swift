@@ -36,13 +36,28 @@ final class ConfirmationAudit {
         case lacks(String)
     }
 
+    /// A response counts as checked once every server that it names has kept the promise.
+    private final class Response {
+        let promise: Promise
+        var serversLeft: Int
+
+        init(promise: Promise, serversLeft: Int) {
+            self.promise = promise
+            self.serversLeft = serversLeft
+        }
+    }
+
+    private(set) var responseCount: Int = 0
+    /// The other responses are exempt, including those that name a server which never restarts.
+    private(set) var checkedCount: Int = 0
+
     private let log: RunLog
     private let fleet: Fleet
     private let history: History
     private let model: ClientModel
     private var graphs: [KeyName: Graph] = [:]
     /// Promises about servers that were down. A server and its clones share one entry.
-    private var deferred: [(promise: Promise, machines: [SimulatedNode])] = []
+    private var deferred: [(response: Response, machines: [SimulatedNode])] = []
 
     init(log: RunLog, fleet: Fleet, history: History, model: ClientModel) {
         self.log = log
@@ -116,17 +131,23 @@ final class ConfirmationAudit {
 
     // MARK: Checks
 
+    /// Counts a response whose promise a fault has kept the audit from reading.
+    func recordUnchecked() { responseCount += 1 }
+
     /// Checks a response, whether or not it has reached its level.
     func check(_ confirmation: Confirmation, of promise: Promise, at level: AckLevel) {
         log.mark(confirmation.isMet ? .acknowledged : .acknowledgedLess)
+        responseCount += 1
+        let holders: [NodeID] = Set(confirmation.holders).sorted()
+        let response = Response(promise: promise, serversLeft: holders.count)
         var sites: [String] = []
-        for holder in Set(confirmation.holders).sorted() {
+        for holder in holders {
             let machines: [SimulatedNode] = fleet.nodes.filter { $0.id == holder }
             guard let site = machines.first?.site else {
                 return log.fail("\(promise.server.name) names \(holder), which does not exist")
             }
             sites.append(site)
-            check(promise, onAnyOf: machines)
+            check(response, onAnyOf: machines)
         }
         guard confirmation.isMet, !promise.versions.isEmpty,
             !Self.reaches(level, of: promise, withServersAt: sites)
@@ -151,27 +172,31 @@ final class ConfirmationAudit {
 
     /// Checks what was promised of a server while it was down, before it can catch up.
     func checkDeferred(at node: SimulatedNode) {
-        for (promise, machines) in exchange(&deferred, with: []) {
+        for (response, machines) in exchange(&deferred, with: []) {
             if machines.contains(where: { $0 === node }) {
-                check(promise, onAnyOf: machines)
+                check(response, onAnyOf: machines)
             } else {
-                deferred.append((promise, machines))
+                deferred.append((response, machines))
             }
         }
     }
 
-    private func check(_ promise: Promise, onAnyOf machines: [SimulatedNode]) {
+    private func check(_ response: Response, onAnyOf machines: [SimulatedNode]) {
+        let promise: Promise = response.promise
         var unreadable: [SimulatedNode] = []
         var reasons: [String] = []
         for machine in machines {
             switch verdict(on: promise, at: machine) {
-            case .holds: return recordReplica(of: promise, at: machine)
+            case .holds:
+                response.serversLeft -= 1
+                if response.serversLeft == 0 { checkedCount += 1 }
+                return recordReplica(of: promise, at: machine)
             case .exempt: return log.mark(.replicaExempt)
             case .unreadable: unreadable.append(machine)
             case .lacks(let what): reasons.append("\(machine.name), which lacks \(what)")
             }
         }
-        guard unreadable.isEmpty else { return deferred.append((promise, unreadable)) }
+        guard unreadable.isEmpty else { return deferred.append((response, unreadable)) }
         log.fail(
             "\(promise.server.name) has confirmed a copy on \(reasons.joined(separator: "; "))")
     }

@@ -22,6 +22,8 @@ final class History {
     var unfencedSites: Set<String> = []
     /// The high-traffic counter of each site, which tests retries.
     var busyCounter = CounterLedger()
+    /// Whether a trim of superseded records has relaxed the oracle.
+    private(set) var hasTrimmed: Bool = false
     private var retriable: [Oracle.DiskID: [Retriable]] = [:]
     private var lossCounts: [Oracle.DiskID: Int] = [:]
     /// How many superseded records each process had trimmed when it was last seen.
@@ -89,7 +91,9 @@ final class History {
     func recordTrims(at node: SimulatedNode) {
         let count: Int = node.store?.reader.statistics.counts.supersededTrimmed ?? 0
         let last: Int? = trimCounts.updateValue(count, forKey: node.index)
-        if count > 0, count != last { oracle.recordTrim(on: node.index) }
+        guard count > 0, count != last else { return }
+        hasTrimmed = true
+        oracle.recordTrim(on: node.index)
     }
 
     /// Any write on the disk may have been hit, so all count as lost.

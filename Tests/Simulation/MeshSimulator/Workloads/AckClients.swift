@@ -116,7 +116,7 @@ final class AckClients {
     }
 
     private func receive(_ confirmation: Confirmation, for request: Request) {
-        guard let promise = request.promise else { return }
+        guard let promise = request.promise else { return audit.recordUnchecked() }
         log.debug(
             "\(promise.server.name) responds \(confirmation.isMet ? 200 : 202) to "
                 + "\(describe(request)), naming \(confirmation.holders)")
@@ -192,6 +192,7 @@ final class AckClients {
     }
 
     private func mustResolve(_ request: Request) throws -> Bool {
+        // The 202 of a request without a promise has been counted as exempt.
         guard !request.isMet, let promise = request.promise else { return false }
         let node: SimulatedNode = promise.server
         guard let pending = request.pending else {
