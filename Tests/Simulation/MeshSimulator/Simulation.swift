@@ -211,7 +211,8 @@ package final class Simulation {
         report.incidents = Set(
             try IncidentAudit.published(at: cluster.fleet.centre).map(\.kind.rawValue))
         try audit.run()
-        try levels.resolveAll()
+        // A poll may have to wait for a hole to close.
         try HoleAudit(scheduler: scheduler, log: cluster.log, fleet: cluster.fleet).wait()
+        try levels.resolveAll()
     }
 }

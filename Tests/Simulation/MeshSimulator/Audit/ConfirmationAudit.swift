@@ -181,6 +181,14 @@ final class ConfirmationAudit {
         }
     }
 
+    /// Whether the accepting server now lacks a promised version and any certain successor.
+    func isLost(_ promise: Promise) -> Bool {
+        switch inspect(promise.server, for: promise) {
+        case .lacks, .exempt: true
+        case .holds, .unreadable: false
+        }
+    }
+
     private func check(_ response: Response, onAnyOf machines: [SimulatedNode]) {
         let promise: Promise = response.promise
         var unreadable: [SimulatedNode] = []

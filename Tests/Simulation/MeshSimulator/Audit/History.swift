@@ -26,6 +26,7 @@ final class History {
     private(set) var hasTrimmed: Bool = false
     private var retriable: [Oracle.DiskID: [Retriable]] = [:]
     private var lossCounts: [Oracle.DiskID: Int] = [:]
+    private var rolledBack: Set<Oracle.DiskID> = []
     /// How many superseded records each process had trimmed when it was last seen.
     private var trimCounts: [Oracle.DiskID: Int] = [:]
     private var heldWhenCorrupted: [Oracle.DiskID: Set<Oracle.WriteID>] = [:]
@@ -57,6 +58,7 @@ final class History {
         because reason: Exemption = .lostDisk, fault: StockLedger.Fault = .silent
     ) {
         lossCounts[node.index, default: 0] += 1
+        if reason != .corruption { rolledBack.insert(node.index) }
         retriable[node.index] = nil
         oracle.recordLoss(node.index, keeping: kept, because: reason)
         stock.record(fault, at: node)
@@ -84,6 +86,9 @@ final class History {
     }
 
     func hasLostData(_ node: SimulatedNode) -> Bool { lossCount(of: node) > 0 }
+
+    /// Whether a disk was ever wiped or rolled back, as opposed to corrupted.
+    func wasRolledBack(_ node: SimulatedNode) -> Bool { rolledBack.contains(node.index) }
 
     func lossCount(of node: SimulatedNode) -> Int { lossCounts[node.index] ?? 0 }
 

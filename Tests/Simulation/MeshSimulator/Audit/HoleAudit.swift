@@ -23,14 +23,25 @@ struct HoleAudit {
         }
     }
 
+    /// Whether a server has a hole in one of these scopes that no peer can close.
+    func hasPermanentHole(in scopes: [Scope], at node: SimulatedNode) -> Bool {
+        holes(at: node).contains { hole in
+            scopes.contains(hole.name.scope)
+                && peer(of: node, past: hole.position, in: hole.name) == nil
+        }
+    }
+
+    private func peer(of node: SimulatedNode, past position: UInt64, in name: LogName)
+        -> SimulatedNode?
+    {
+        fleet.members.first { $0 !== node && intactFrontier(of: name, at: $0) >= position }
+    }
+
     private func closableHole(at node: SimulatedNode) -> String? {
         for (name, position) in holes(at: node) {
-            let peer: SimulatedNode? = fleet.members.first {
-                $0 !== node && intactFrontier(of: name, at: $0) >= position
-            }
-            guard let peer else { continue }
+            guard let source = peer(of: node, past: position, in: name) else { continue }
             return "\(node.name) keeps a hole at \(position) of \(name.author) in \(name.scope), "
-                + "which \(peer.name) has passed"
+                + "which \(source.name) has passed"
         }
         return nil
     }

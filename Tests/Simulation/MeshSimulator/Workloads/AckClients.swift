@@ -204,6 +204,10 @@ final class AckClients {
             ConfirmationAudit.reaches(
                 request.level, of: promise, withServersAt: members.map(\.site))
         else { return false }
-        return !history.hasLostData(node) || knows(pending, at: node) != false
+        guard history.hasLostData(node), knows(pending, at: node) == false else { return true }
+        // The server's own claim to have lost the request is no excuse.
+        if history.wasRolledBack(node) || audit.isLost(promise) { return false }
+        let holes = HoleAudit(scheduler: scheduler, log: log, fleet: fleet)
+        return !holes.hasPermanentHole(in: promise.scopes, at: node)
     }
 }
