@@ -90,8 +90,8 @@ public struct Oracle: Sendable {
     private var forkCounts: [DiskID: Int] = [:]
     /// Cells in which another server replaced a value from a forked log.
     private var ambiguousCells: Set<Cell> = []
-    /// The number of writes when a server last discarded superseded versions.
-    private var writeCountAtTrim: Int = 0
+    /// For each scope, the number of writes when a holder last discarded superseded versions.
+    private var writeCountsAtTrim: [String: Int] = [:]
     private var consumerViews: [String: [Cell: [WriteID]]] = [:]
 
     /// Creates an oracle with an empty history.
@@ -166,9 +166,13 @@ public struct Oracle: Sendable {
 
     /// Records that a server has discarded superseded versions, which it needs in order to
     /// reconcile retries and to undo the writes of a revoked server.
-    public mutating func recordTrim(on disk: DiskID) {
+    ///
+    /// - Parameter reads: Whether the server holds a scope.
+    public mutating func recordTrim(on disk: DiskID, reads: (String) -> Bool) {
         markImpaired(disk)
-        writeCountAtTrim = writes.count
+        for scope in Set(byCell.keys.map(\.scope)) where reads(scope) {
+            writeCountsAtTrim[scope] = writes.count
+        }
     }
 
     /// Whether all servers of a site can reconcile retries.
@@ -386,6 +390,7 @@ public struct Oracle: Sendable {
     private func mustShow(_ id: WriteID) -> Bool {
         guard isDurable(id), !writes[id].isDeletion else { return false }
         if writes[id].kind == .log { return true }
+        let writeCountAtTrim: Int = writeCountsAtTrim[writes[id].cell.scope, default: 0]
         return !(byCell[writes[id].cell] ?? []).contains { other in
             let isIrreversible = other < writeCountAtTrim && revoked.contains(writes[other].disk)
             return writes[other].replaces.contains(id)

@@ -98,7 +98,7 @@ final class History {
         let last: Int? = trimCounts.updateValue(count, forKey: node.index)
         guard count > 0, count != last else { return }
         hasTrimmed = true
-        oracle.recordTrim(on: node.index)
+        oracle.recordTrim(on: node.index, reads: node.reads)
     }
 
     /// Any write on the disk may have been hit, so all count as lost.
