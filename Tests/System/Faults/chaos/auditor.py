@@ -131,7 +131,7 @@ class Auditor:
             return "checked"
         if is_wiped or self._may_have_expired(attempt.request):
             return "unknown"
-        if faults := [miss for miss in misses if not miss.is_known_fault(attempt.route, is_server_old, is_replica_old)]:
+        if faults := [miss for miss in misses if not miss.is_known_fault(is_server_old, is_replica_old)]:
             return self._report("misconfirmed", attempt, f"at {replica.name}, {faults[0].detail}")
         return "tolerated"
 

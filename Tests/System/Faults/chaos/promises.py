@@ -40,10 +40,9 @@ class Miss:
     is_overwritten: bool = False
     """Whether another write may have superseded the record."""
 
-    def is_known_fault(self, route: Route, is_server_old: bool, is_replica_old: bool) -> bool:
+    def is_known_fault(self, is_server_old: bool, is_replica_old: bool) -> bool:
         """Release 0.4.0 does not wait for unchanged fields, and acknowledges an overwritten record that it lacks."""
-        is_barrier = route == "poll" and not is_server_old
-        return (self.is_unchanged and is_server_old) or (self.is_overwritten and is_replica_old and not is_barrier)
+        return is_server_old and (self.is_unchanged or (self.is_overwritten and is_replica_old))
 
 
 class Ledger:

@@ -62,12 +62,12 @@ def test_a_counter_must_include_each_increment_confirmed_at_that_replica(sign):
 
 def test_only_the_faults_of_the_old_release_are_tolerated():
     unchanged, overwritten = Miss("", is_unchanged=True), Miss("", is_overwritten=True)
-    assert not Miss("").is_known_fault("poll", is_server_old=True, is_replica_old=True)
-    assert unchanged.is_known_fault("poll", is_server_old=True, is_replica_old=False)
-    assert not unchanged.is_known_fault("first attempt", is_server_old=False, is_replica_old=True)
-    assert overwritten.is_known_fault("first attempt", is_server_old=False, is_replica_old=True)
-    assert not overwritten.is_known_fault("poll", is_server_old=False, is_replica_old=True)
-    assert not overwritten.is_known_fault("poll", is_server_old=True, is_replica_old=False)
+    assert not Miss("").is_known_fault(is_server_old=True, is_replica_old=True)
+    assert unchanged.is_known_fault(is_server_old=True, is_replica_old=False)
+    assert not unchanged.is_known_fault(is_server_old=False, is_replica_old=True)
+    assert overwritten.is_known_fault(is_server_old=True, is_replica_old=True)
+    assert not overwritten.is_known_fault(is_server_old=False, is_replica_old=True)
+    assert not overwritten.is_known_fault(is_server_old=True, is_replica_old=False)
 
 
 def test_a_run_must_check_every_case_and_leave_few_unknown():
