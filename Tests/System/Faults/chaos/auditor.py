@@ -13,7 +13,7 @@ import harness
 
 from .checker import Kind, Violation
 from .cluster import FILES, SITE, Cluster, Host
-from .promises import Ledger, Level, Miss, Outcome, Reading, Route, Tally
+from .promises import Ledger, Level, Miss, Outcome, Reading, Route, Tally, is_false_refusal
 from .workload import SHORT_HOLD_SECONDS, Request, file_value
 
 READ_SECONDS = 2.0
@@ -39,6 +39,11 @@ class Attempt:
 class Unreadable(Exception):
     """The replica cannot show whether it has a key."""
 
+    def __init__(self, code: str = "", detail: str = "") -> None:
+        super().__init__(detail)
+        self.code = code
+        """The error code of its response, if it sent one."""
+
 
 def reading(status: int, headers: http.client.HTTPMessage, body: bytes) -> Reading:
     """Parse a 200 or 404 response to a read with `siblings=all`."""
@@ -59,7 +64,9 @@ def _get(replica: Host, path: str) -> harness.Response:
     except (OSError, http.client.HTTPException) as error:
         raise Unreadable from error
     if response.status not in (200, 404):
-        raise Unreadable
+        is_problem = "json" in response.headers.get("Content-Type", "")
+        code = response.json().get("code", "") if is_problem else ""
+        raise Unreadable(code, f"GET {path} gives {response.status} {response.body!r}")
     return response
 
 
@@ -119,7 +126,10 @@ class Auditor:
     def _check_replica(self, attempt: Attempt, replica: Host) -> Outcome:
         try:
             misses = self._misses(attempt.request, replica)
-        except Unreadable:
+        except Unreadable as error:
+            # `Cluster` starts with the site filled. A repair can outlast `intact_since`.
+            if is_false_refusal(error.code, replica.intact_since > 0, is_filled=replica in self._cluster.site):
+                return self._report("misconfirmed", attempt, f"at {replica.name}, which is intact, {error}")
             return "unknown"
         is_wiped = replica.intact_since > attempt.began
         is_server_old, is_replica_old = attempt.host in attempt.old_hosts, replica in attempt.old_hosts

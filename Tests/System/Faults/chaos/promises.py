@@ -45,6 +45,11 @@ class Miss:
         return is_server_old and (self.is_unchanged or (self.is_overwritten and is_replica_old))
 
 
+def is_false_refusal(code: str, was_damaged: bool, is_filled: bool) -> bool:
+    """Whether an error code says that a replica may lack records, although it has no reason to."""
+    return not was_damaged and (code == "damaged" or (code == "not_filled" and is_filled))
+
+
 class Ledger:
     """The writes that clients have begun, and the increments that were confirmed at each replica."""
 

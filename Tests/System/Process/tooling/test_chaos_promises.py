@@ -3,7 +3,7 @@
 
 import pytest
 from chaos.checker import Write
-from chaos.promises import CHECKED_PER_CASE_MIN, Ledger, Miss, Reading, Tally
+from chaos.promises import CHECKED_PER_CASE_MIN, Ledger, Miss, Reading, Tally, is_false_refusal
 
 KEY = "tabs/shirt"
 NAMED = Write("name", {KEY: {"name": "Shirt", "cents": 2000}})
@@ -68,6 +68,14 @@ def test_only_the_faults_of_the_old_release_are_tolerated():
     assert overwritten.is_known_fault(is_server_old=True, is_replica_old=True)
     assert not overwritten.is_known_fault(is_server_old=False, is_replica_old=True)
     assert not overwritten.is_known_fault(is_server_old=True, is_replica_old=False)
+
+
+def test_an_intact_and_filled_replica_must_not_claim_to_lack_records():
+    for code in ("damaged", "not_filled"):
+        assert is_false_refusal(code, was_damaged=False, is_filled=True)
+        assert not is_false_refusal(code, was_damaged=True, is_filled=True)
+    assert not is_false_refusal("not_filled", was_damaged=False, is_filled=False)
+    assert not is_false_refusal("storage", was_damaged=False, is_filled=True)
 
 
 def test_a_run_must_check_every_case_and_leave_few_unknown():
