@@ -117,6 +117,7 @@ public actor SiteClient {
             var mayBeOverruled: Bool = false
             var refuser: String?
             let knownCount: Int = urls.count
+            let first: String? = urls.first
             for url in urls where ContinuousClock.now < deadline {
                 // One attempt awaits its response for half of the time left, so another can follow.
                 // But a hasty last attempt must not put an unapplied write in doubt.
@@ -130,7 +131,7 @@ public actor SiteClient {
                     liveness: liveness(of: client), headLimit: min(share, stall), bodyLimit: stall)
                 do {
                     let response = try await work(client)
-                    promote(url)
+                    promote(url, wasFirst: url == first)
                     return response
                 } catch {
                     let advice = classify(error)
@@ -143,7 +144,7 @@ public actor SiteClient {
                         mayBeOverruled = true
                     }
                     if advice == .final {
-                        if error is Problem { promote(url) }
+                        if error is Problem { promote(url, wasFirst: url == first) }
                         throw error
                     }
                     isRetryable = isRetryable || advice == .later
@@ -262,8 +263,13 @@ public actor SiteClient {
     }
 
     /// Makes a server the preferred one, and refreshes the list of servers if that is due.
-    func promote(_ url: String) {
-        if let index = urls.firstIndex(of: url) { urls.insert(urls.remove(at: index), at: 0) }
+    ///
+    /// - Parameter wasFirst: whether it was preferred when the request began. The response then
+    ///   must not undo a move to a filled neighbour that was made since.
+    func promote(_ url: String, wasFirst: Bool = false) {
+        if !wasFirst, let index = urls.firstIndex(of: url) {
+            urls.insert(urls.remove(at: index), at: 0)
+        }
         if let lastRefresh, ContinuousClock.now < lastRefresh + Self.refreshInterval { return }
         lastRefresh = ContinuousClock.now
         guard let client = client(url, backgroundTimeout, key: nil) else { return }

@@ -65,8 +65,13 @@ export class Directory {
   /** @param {string} server */
   isCurrent(server) { return server === this.#current; }
 
-  /** @param {string} server */
-  succeeded(server) {
+  /**
+   * @param {string} server
+   * @param {boolean} [wasCurrent] whether it was current when the request began. The response then
+   *   must not undo a move to a filled neighbour that was made since.
+   */
+  succeeded(server, wasCurrent = false) {
+    if (wasCurrent && this.#current !== null && this.#current !== server) return;
     this.#current = server;
     this.#succeededAt = performance.now();
     if (this.#lastFailed === server) this.#lastFailed = null;

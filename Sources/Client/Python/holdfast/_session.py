@@ -98,7 +98,8 @@ class Session:
             if time.monotonic() > self._discovered_at + DISCOVERY_SECONDS:
                 yield from self.discover()
             pause = backoff = min(2 * backoff, 1)
-            for server in self.servers:
+            order = self.servers
+            for server in order:
                 try:
                     response = yield from self._attempt(server, attempts, streams)
                 except httpx.RequestError as error:
@@ -106,7 +107,9 @@ class Session:
                     self.servers = sorted(self.servers, key=server.__eq__)
                     continue
                 if response.status < 300:
-                    self.servers = sorted(self.servers, key=server.__ne__)
+                    # A slow response must not undo a move to a filled neighbour.
+                    if server != order[0]:
+                        self.servers = sorted(self.servers, key=server.__ne__)
                     return response
                 attempts.refused(server, refusal(response.status, response.body))
                 if (seconds := response.headers.get("Retry-After", "")).isdecimal():
