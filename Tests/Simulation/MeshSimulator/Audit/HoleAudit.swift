@@ -38,7 +38,8 @@ struct HoleAudit {
     }
 
     private func closableHole(at node: SimulatedNode) -> String? {
-        for (name, position) in holes(at: node) {
+        // A peer also passes a write that its author lost before sending it, which stays a hole.
+        for (name, position) in holes(at: node) where name.author.node != node.id {
             guard let source = peer(of: node, past: position, in: name) else { continue }
             return "\(node.name) keeps a hole at \(position) of \(name.author) in \(name.scope), "
                 + "which \(source.name) has passed"
