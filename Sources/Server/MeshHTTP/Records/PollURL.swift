@@ -68,18 +68,21 @@ struct PollURL {
             guard let scope = Scope(item.scope) else {
                 throw Problem(.badScope, "'\(item.scope)' is not a scope such as orders@site/s12")
             }
-            let isEmpty: Bool = item.place == Self.noPlace && at != nil
-            dots[scope, default: []] += isEmpty ? [] : [try dot(item.place, isOwn: at == nil)]
+            let dot: Dot? = item.place == Self.noPlace ? nil : try self.dot(item.place)
+            // Only a version of its own tells this server that it has taken the request.
+            guard at != nil || dot?.author.node == node else {
+                throw Problem(.notFound, "this URL lacks 'at'; use the URL that the write returned")
+            }
+            dots[scope, default: []] += dot.map { [$0] } ?? []
         }
         let parts = dots.sorted { $0.key < $1.key }.map { PendingRequest.Part(scope: $0, dots: $1) }
         return PendingRequest(parts: parts, time: try at.map(time))
     }
 
-    /// - Parameter isOwn: whether the version must be this server's, as nothing else names it.
-    private func dot(_ text: String, isOwn: Bool) throws -> Dot {
+    private func dot(_ text: String) throws -> Dot {
         var fields = text.split(separator: "-", omittingEmptySubsequences: false)
         let writer: NodeID? =
-            fields.count == 3 && !isOwn
+            fields.count == 3
             ? Hex.decode(fields.removeFirst()).flatMap { NodeID($0) } : node
         guard let writer, fields.count == 2, let generation = UInt64(fields[0], radix: 16),
             let sequence = UInt64(fields[1]), (1...Dot.sequenceMax).contains(sequence)
