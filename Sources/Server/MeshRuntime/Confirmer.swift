@@ -61,8 +61,12 @@ package struct Confirmer: Sendable {
                 if try store.logs.holds(dot.sequence, of: log) { return true }
                 // Only this server's last version stands for its whole commit.
                 if isLast, dot.author.node == store.identity.certificate.node { return false }
-                return try !store.read { try $0.rows(of: log, in: dot.sequence...dot.sequence) }
-                    .isEmpty
+                return try store.read { snapshot in
+                    // Another server's fork is permanent, and that server writes the losers again.
+                    let head: LogHead = try snapshot.head(of: log)
+                    if head.forkStart != nil, head.firstCorrupt == nil { return true }
+                    return try !snapshot.rows(of: log, in: dot.sequence...dot.sequence).isEmpty
+                }
             }
         }
     }
