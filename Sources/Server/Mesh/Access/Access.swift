@@ -3,6 +3,7 @@
 internal import MeshAPI
 package import MeshReplication
 internal import MeshStore
+internal import MeshTrust
 
 /// The client on whose behalf a service acts.
 package enum Access: Sendable, Equatable {
@@ -91,7 +92,8 @@ extension AppToken {
 extension MeshError {
     /// The server is new, restored or rebuilt, and may lack the records that decide a request.
     static func catchingUp(_ subject: String, in store: StoreReader) -> MeshError {
-        if let reason = store.repairs.firstFillReason(awaiting: subject) {
+        let isCentral: Bool = store.identity.certificate.ticket.isCentral
+        if !isCentral, let reason = store.repairs.firstFillReason(awaiting: subject) {
             return MeshError(StoreError.notFilled(reason))
         }
         return MeshError(

@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshRules
 internal import MeshStore
+internal import MeshTrust
 internal import Synchronization
 
 /// Decides whether applications should use this server.
@@ -38,7 +39,7 @@ struct ReadinessCheck: Sendable {
         }
         let firstFill: FirstFill = store.firstFill
         guard firstFill.isOver else {
-            return firstFill.hasMetCentre
+            return firstFill.hasMetCentre || store.identity.certificate.ticket.isCentral
                 ? "the server is still receiving its records for the first time"
                 : "the server has never reached the centre"
         }
