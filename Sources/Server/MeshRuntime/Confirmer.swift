@@ -60,11 +60,14 @@ package struct Confirmer: Sendable {
                 let log = LogName(scope: part.scope, author: dot.author)
                 if try store.logs.holds(dot.sequence, of: log) { return true }
                 // Only this server's last version stands for its whole commit.
-                if isLast, dot.author.node == store.identity.certificate.node { return false }
+                let isOwn: Bool = dot.author.node == store.identity.certificate.node
+                if isLast, isOwn { return false }
                 return try store.read { snapshot in
-                    // Another server's fork is permanent, and that server writes the losers again.
+                    // Another server's fork is permanent, so waiting for its end would never stop.
                     let head: LogHead = try snapshot.head(of: log)
-                    if head.forkStart != nil, head.firstCorrupt == nil { return true }
+                    let isInFork: Bool =
+                        dot.sequence >= head.forkStart ?? .max && dot.sequence <= head.frontier
+                    if !isOwn, isInFork, head.firstCorrupt == nil { return true }
                     return try !snapshot.rows(of: log, in: dot.sequence...dot.sequence).isEmpty
                 }
             }
