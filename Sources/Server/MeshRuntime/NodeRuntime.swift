@@ -45,8 +45,7 @@ package final class NodeRuntime: Sendable {
         hasConfiguredSeeds: Bool = false
     ) {
         catchUpMonitor = CatchUpMonitor(
-            writer: store.writer, scheduler: scheduler, markerFile: marker,
-            hasConfiguredSeeds: hasConfiguredSeeds)
+            store: store.reader, markerFile: marker, hasConfiguredSeeds: hasConfiguredSeeds)
         (self.store, self.scheduler) = (store, scheduler)
         writes = WriteCoordinator(writer: store.writer, scheduler: scheduler)
         requests = StoreRequestQueue(writer: store.writer, scheduler: scheduler)

@@ -45,17 +45,16 @@ export class Failover {
     const untried = () => (call.servers ?? [call.preferred ?? [], this.directory.servers].flat())
       .find(server => !failures.has(server));
     for (let server; (server = untried()) !== undefined;) {
-      const wasCurrent = this.directory.isCurrent(server);
       try {
         const reply = await (attempts
           ? this.#write(server, call, attempts) : this.#transport.send(server, call));
-        this.directory.succeeded(server, wasCurrent);
+        this.directory.succeeded(server);
         return reply;
       } catch (error) {
         this.settings.closed.throwIfAborted();
         call.signal?.throwIfAborted();
         if (isFinal(error) && !mayBeOutdated(error) && !attempts?.isInDoubt) {
-          this.directory.succeeded(server, wasCurrent);
+          this.directory.succeeded(server);
           throw error;
         }
         failures.set(server, error);

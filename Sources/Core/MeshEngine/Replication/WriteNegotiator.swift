@@ -31,7 +31,6 @@ struct WriteNegotiator {
         case .rightsChanged(let update):
             rights.holders.apply(update)
             if case .restored = update { catchUp.wasRestored = true }
-        case .counterScopesListed(let listing): catchUp.evidence.didList(listing)
         case .stopping: handover.stop(rights.holders.directory, now: now, &out)
         case .rightsTransferred(let id): rights.transferFinished(on: id)
         case .fence(let round):
@@ -48,7 +47,7 @@ struct WriteNegotiator {
 
     mutating func receive(
         _ message: LinkMessage, on link: Link, routes: RightsRoutes, roster: Roster,
-        selfCheck: SelfCheck, inclusions: inout Inclusions, now: Instant, _ out: inout Output
+        selfCheck: SelfCheck, tracker: inout CounterSyncTracker, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         let isRevoked: Bool = roster.isSelfRevoked
         switch message {
@@ -66,7 +65,7 @@ struct WriteNegotiator {
             handover.receive(message, on: link, canBorrow: canBorrow, &out)
         case .catchingUp, .centreConfirmed:
             catchUp.receive(
-                message, on: link, links: routes.links, inclusions: &inclusions, now: now, &out)
+                message, on: link, membership: routes.membership, tracker: &tracker, &out)
         default: try fences.receive(message, on: link, &out)
         }
     }

@@ -91,8 +91,7 @@ struct EngineLoop {
             .compactMap { engine.membership.member($0) }
         return Neighbours(
             linked: Set(site.filter(\.isLinked).map(\.node)),
-            alive: Set(site.filter { $0.state == .alive }.map(\.node)),
-            isOwnGateway: engine.membership.gateway == own.node)
+            alive: Set(site.filter { $0.state == .alive }.map(\.node)))
     }
 
     private func snapshot(_ engine: Engine) -> NodeSnapshot {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import MeshAPI
-internal import MeshCore
+package import MeshCore
 package import MeshReplication
 internal import MeshRules
 
@@ -64,17 +64,28 @@ public struct Acknowledgement: Sendable {
     public let isReached: Bool
     /// The servers that are known to have stored the write, this node first.
     public let servers: [Server]
-    /// What a poll has to present; nil if the level is reached.
-    package let pending: PendingRequest?
+    /// The positions in this node's logs that have not reached the level.
+    package let pending: [LogPosition]
     /// `Level` lacks `delivered`, because a new case would break its users' exhaustive switches.
     package let required: AckLevel
 
-    init(level: AckLevel, isReached: Bool, servers: [Server], pending: PendingRequest?) {
+    init(level: AckLevel, isReached: Bool, servers: [Server], pending: [LogPosition]) {
         self.level = Level(level)
         self.isReached = isReached
         self.servers = servers
         self.pending = pending
         required = level
+    }
+}
+
+/// The position of a write in the log of a scope.
+package struct LogPosition: Hashable, Sendable {
+    package let scope: Scope
+    package let dot: Dot
+
+    package init(scope: Scope, dot: Dot) {
+        self.scope = scope
+        self.dot = dot
     }
 }
 

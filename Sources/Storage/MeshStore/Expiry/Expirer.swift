@@ -178,8 +178,7 @@ package struct Expirer {
                 .leaving?:
                 break
             // A namespace that takes no deletions must not hold up the timers of the others.
-            case .refused(.unknownNamespace)?, .refused(.wrongMerge)?, .repairing?, .notFilled?:
-                break
+            case .refused(.unknownNamespace)?, .refused(.wrongMerge)?, .repairing?: break
             // Drop the update. The timer stays due, so each step fails until the cause is fixed.
             default: (updates[id], failure) = (nil, error)
             }
