@@ -120,7 +120,7 @@ var targets: [Target] = [
     system.library("MeshSQL", ["CSQLite", "MeshBasics"]),
     system.library("MeshPQ", ["CLibPQ"]),
     system.library("MeshTLS", list(nio("Core"), ssl)),
-    system.library("MeshX509", ssl),
+    system.compactLibrary("MeshX509", ssl),
     system.library(
         "MeshHTTPServer", list(basics, ["CZstd", "CZlib"], nio("Core", "Posix", "HTTP1"))),
 ]
@@ -147,14 +147,15 @@ targets += [
 let storage = Layer(folder: "Sources/Storage")
 targets += [
     storage.library("MeshIdentity", list(trust, basics)),
-    storage.library("MeshSetup", list(records, ["MeshIdentity"])),
+    storage.compactLibrary("MeshSetup", list(records, ["MeshIdentity"])),
     storage.library("MeshStore", list(rules, basics, ["MeshContent", "MeshIdentity"])),
     storage.library("MeshSQLite", list(store, basics, ["CStatx", "MeshIdentity"], sqlite)),
     storage.library("MeshPostgres", list(store, basics, ["CLibPQ", "MeshPQ"])),
     storage.library("MeshIndex", list(store, ["CICU", "MeshQuery"], sqlite)),
     storage.library(
         "MeshContentStore", list(crypto, ["MeshContent", "MeshIdentity", "MeshStore"])),
-    storage.library("MeshSchema4", list(store, basics, ["MeshContent", "MeshSQLite"], sqlite)),
+    storage.compactLibrary(
+        "MeshSchema4", list(store, basics, ["MeshContent", "MeshSQLite"], sqlite)),
 ]
 
 let client = Layer(folder: "Sources/Client")

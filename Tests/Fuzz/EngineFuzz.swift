@@ -21,6 +21,8 @@ struct EngineScript {
     private var links: [LinkID] = []
     private var linkCount: UInt64 = 0
     private var storeRequests: [Effect] = []
+    /// What the engine's latest probe has listed, so that a peer can reply to it.
+    private var lastListing: ScopeListing?
     /// Whether a request to leave the mesh awaits its response.
     private var isLeaving = false
 
@@ -58,8 +60,10 @@ struct EngineScript {
                 links.removeAll { $0 == id }
                 step(.linkDown(id, reason: .transport("closed")))
             case .ingest, .store(.computeSync), .store(.readStream), .store(.saveCertificate),
-                .store(.findCertificates), .store(.verifyRevocation):
+                .store(.findCertificates), .store(.verifyRevocation), .store(.readPage),
+                .store(.checkListing):
                 storeRequests.append(effect)
+            case .send(_, .probe(let bytes)): lastListing = (try? Probe(decoding: bytes))?.listing
             case .handedOver:
                 precondition(isLeaving, "a handover finished without a request")
                 isLeaving = false
@@ -124,7 +128,8 @@ struct EngineScript {
                 id,
                 LinkMachine.Peer(
                     certificate: member.certificate, version: "1", salt: Salt([1]),
-                    epoch: UInt32(flags >> 4)),
+                    epoch: UInt32(flags >> 4),
+                    wireVersion: flags & 4 == 4 ? LinkSpecification.barriersVersion : 1),
                 LinkOrigin(
                     remote: "h:1", dialled: flags & 1 == 1 ? Self.seed : nil,
                     isLocal: flags & 2 == 2, interface: flags & 2 == 2 ? "eth0" : nil, host: "h",
@@ -137,7 +142,7 @@ struct EngineScript {
     }
 
     private mutating func message() -> LinkMessage {
-        switch byte() % 20 {
+        switch byte() % 24 {
         case 0: return .ping(number())
         case 1: return .pong(number())
         case 2: return .goodbye
@@ -156,6 +161,18 @@ struct EngineScript {
         case 16: return byte() & 1 == 0 ? .prune : .graft
         case 17: return .revocation(Self.revocation)
         case 18: return .leaving(byte() & 1 == 1)
+        case 19:
+            let target: AckRequest.Target = byte() & 1 == 1 ? .remote : .receiver
+            return .probe(Probe(listing(), target: target, lane: byte()).encoded)
+        case 20:
+            let reply = ProbeReply(
+                to: lastListing ?? listing(), coverage(), epoch: UInt64(byte() & 1),
+                key: member().key, mesh: .zero)
+            return .probeReply(reply.encoded)
+        case 21: return .barrierWanted(number(), Self.scope)
+        case 22:
+            return .barrierPassed(
+                number(), Self.scope, isFilled: byte() & 1 == 1, hasHoles: byte() & 1 == 1)
         default: return .secret([UInt8](script.prefix(40)))
         }
     }
@@ -165,6 +182,24 @@ struct EngineScript {
             scope: Self.scope,
             author: Author(
                 node: member().certificate.node, generation: WriterGeneration(UInt64(byte() % 4))))
+    }
+
+    private mutating func listing() -> ScopeListing {
+        var listing = ScopeListing(scope: Self.scope)
+        for _ in 0..<byte() % 3 {
+            listing.logs.append(
+                ScopeListing.Log(author: log().author, sequences: [1 + UInt64(byte())], hash: .zero)
+            )
+        }
+        return listing
+    }
+
+    private mutating func coverage() -> Coverage {
+        var coverage = Coverage()
+        coverage.isEqual = byte() & 1 == 1
+        coverage.isBehind = byte() & 1 == 1
+        for _ in 0..<byte() % 4 { coverage.covered.append(byte() & 1 == 1) }
+        return coverage
     }
 
     /// One of the first three messages of a real anti-entropy round, or arbitrary bytes.
@@ -252,8 +287,22 @@ struct EngineScript {
                     Self.members.map(\.certificate).filter { $0.node == node }.map(\.encoded)))
         case .store(.verifyRevocation(let id, _)):
             step(.revocationVerified(id, isValid: byte() & 1 == 1))
+        case .store(.readPage(let id, _)): step(.pageRead(id, byte() & 7 == 0 ? nil : page()))
+        case .store(.checkListing(let id, let listing)):
+            let check = ListingCheck(coverage(), revision: [byte()])
+            step(.listingChecked(id, listing, byte() & 7 == 0 ? nil : check))
         default: break
         }
+    }
+
+    private mutating func page() -> StatePage {
+        var page = StatePage(
+            scope: Self.scope, condition: CopyCondition(isFilled: true, hasHoles: byte() & 1 == 1))
+        page.listing = listing()
+        page.ends = page.listing.logs.flatMap(\.sequences)
+        page.isContinuation = byte() & 1 == 1
+        page.isLast = byte() & 1 == 1
+        return page
     }
 
     private mutating func compare(_ id: LinkID, _ session: SyncSession, _ turn: SyncMessage?) {

@@ -127,6 +127,14 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     "turn": { bytes in
         if let turn = try? SyncMessage(decoding: bytes) { checkRoundTrip(turn.encoded, bytes) }
     },
+    "barrier-probe": { bytes in
+        if let probe = try? Probe(decoding: bytes) { checkRoundTrip(probe.encoded, bytes) }
+    },
+    "barrier-reply": { bytes in
+        guard let reply = try? ProbeReply(decoding: bytes) else { return }
+        checkRoundTrip(reply.encoded, bytes)
+        _ = reply.isAuthentic(in: .zero)
+    },
     "probe": { bytes in
         // Decoding skips unknown kinds of gossip, so compare values instead of bytes.
         guard let message = try? ProbeMessage(decoding: bytes) else { return }

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Writes the vectors of `delivered`, extensions, purge lists, permanent records, key slots and feed progress.
+"""Writes the vectors of `delivered`, barriers, extensions, purge lists, permanent records, key slots and feed progress.
 
 It follows the specifications and shares no code with the servers, so the vectors test both.
 """
@@ -96,6 +96,62 @@ def write_delivered() -> None:
     delivered("count", "257 logs.", varint(257), 'tooLong("logs", 257, limit: 256)')
     delivered("truncated", "The sequence number lacks a byte.", b"\1" + menu[:-1], "truncated(wanted: 8, left: 7)")
     delivered("trailing", "A byte follows the list.", b"\0\0", "trailing(1)")
+
+
+def listing(*logs: bytes, root: bytes = b"") -> bytes:
+    """A listing of menu@all with the nonce 5."""
+    return u64(5) + MENU + bytes([bool(root)]) + root + varint(len(logs)) + b"".join(logs)
+
+
+def listed_log(*leaves: bytes, author: bytes = AUTHOR) -> bytes:
+    return author + digest(b"ids") + varint(len(leaves)) + b"".join(leaves)
+
+
+def write_probes() -> None:
+    def probe(name: str, comment: str, fields: bytes, refusal: str | None = None) -> None:
+        write("barrier-probe", name, comment, b"\1\3" + fields, refusal)
+
+    # A leaf is its distance from the previous one, and then its bits.
+    first_and_third, only_first, full, empty = b"\0\2\0\2", b"\0\1\0", b"\0\x40", b"\0\0"
+    page = listing(listed_log(first_and_third, b"\1\1\1"), listed_log(full, author=OTHER_AUTHOR))
+    probe("root-ok", "Only a digest, for a remote replica on lane 3.", listing(root=digest(b"root")))
+    probe("page-ok", "Records 1, 3 and 130 of one log, and 1 to 64 of another.", page)
+    probe("full-ok", "4,096 records.", listing(listed_log(*[full] * 64)))
+    invalid = 'invalid("listed records")'
+    probe("records", "4,097 records in two logs.", listing(listed_log(*[full] * 64), listed_log(only_first)), invalid)
+    leaves = listing(listed_log(*[only_first] * 512), listed_log(only_first))
+    probe("leaves", "513 leaves in two logs.", leaves, 'tooLong("leaves", 1, limit: 0)')
+    probe("logs", "129 logs.", listing()[:-1] + varint(129), 'tooLong("logs", 129, limit: 128)')
+    probe("empty-log", "A log without a leaf.", listing(listed_log()), invalid)
+    probe("empty-leaf", "A leaf without a record.", listing(listed_log(empty, only_first)), invalid)
+    probe("truncated", "The nonce lacks a byte.", u64(5)[:-1], "truncated(wanted: 8, left: 7)")
+    probe("trailing", "A byte follows the listing.", page + b"\0", "trailing(1)")
+    write("barrier-probe", "target", "Target 2.", b"\2\3" + page, 'invalid("target")')
+    write("link-message", "probe-ok", "The probe barrier-probe-page-ok.", bytes([114, 1, 3]) + page)
+
+
+def write_probe_replies() -> None:
+    key = SigningKey(digest(b"replica"))
+    front = bytes(key.verify_key) + MENU + digest(listing()) + u64(11)
+    body = front + b"\0\1" + varint(2) + b"\1\0"
+    signature = key.sign(signing_input("MESH1 barrier", bytes(32), body)).signature
+    reply = body + signature
+    for name, comment, data, refusal in (
+        ("ok", "The first log is covered, and the second is behind. The mesh id is zero.", reply, None),
+        ("changed", "A flag was changed after signing.", body[:-1] + b"\1" + signature, "badSignature"),
+        ("flag", "The second log's flag is 2.", body[:-1] + b"\2" + signature, 'invalid("covered")'),
+        ("logs", "129 logs.", front + b"\0\1" + varint(129), 'tooLong("logs", 129, limit: 128)'),
+        ("trailing", "A byte follows the signature.", reply + b"\0", "trailing(1)"),
+    ):
+        write("barrier-reply", name, comment, data, refusal)
+    write("link-message", "probe-reply-ok", "The reply barrier-reply-ok.", bytes([116]) + reply)
+
+
+def write_barrier_requests() -> None:
+    wanted, passed = bytes([118]) + u64(7) + MENU, bytes([120]) + u64(7) + MENU
+    write("link-message", "barrier-wanted-ok", "Request 7 for a barrier in menu@all.", wanted)
+    write("link-message", "barrier-passed-ok", "It has passed, from a filled copy without holes.", passed + b"\1\0")
+    write("link-message", "barrier-passed-flag", "The second flag is 2.", passed + b"\1\2", 'invalid("has holes")')
 
 
 def write_fences() -> None:
@@ -372,6 +428,9 @@ def write_offline_unlock() -> None:
 if __name__ == "__main__":
     write_want_commit()
     write_delivered()
+    write_probes()
+    write_probe_replies()
+    write_barrier_requests()
     write_fences()
     write_report_issues()
     write_rights()

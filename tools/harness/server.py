@@ -39,7 +39,12 @@ class Response:
 
 
 def request(
-    target: int | Path, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None
+    target: int | Path,
+    method: str,
+    path: str,
+    body: object = None,
+    headers: Mapping[str, str] | None = None,
+    timeout: float = 60,
 ) -> Response:
     """Send one request to a loopback port or a Unix socket. A body other than bytes is sent as JSON."""
     fields = dict(headers or {})
@@ -47,10 +52,10 @@ def request(
         body = json.dumps(body).encode()
         fields.setdefault("Content-Type", "application/json")
     port = target if isinstance(target, int) else None
-    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
+    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)) as connection:
         if isinstance(target, Path):
             connection.sock = socket.socket(socket.AF_UNIX)
-            connection.sock.settimeout(60)
+            connection.sock.settimeout(timeout)
             connection.sock.connect(str(target))
         connection.request(method, path, body, fields)
         response = connection.getresponse()

@@ -86,6 +86,8 @@ public struct ServersView: Codable, Sendable {
     public var site: String
     /// The responding server comes first, then the reachable ones.
     public var servers: [ServerView]
+    /// Whether the responding server has finished its first fill; nil up to release 0.4.0.
+    public var filled: Bool?
 
     /// Creates a list.
     public init(site: String, servers: [ServerView]) {

@@ -246,10 +246,15 @@ enum ErrorCatalog {
             meaning:
                 "The server is waiting for its encryption key. Use another server of the site, or unlock it.",
             remains: .nothing, again: .same),
+        .notFilled: Entry(
+            503, "Server not filled yet",
+            meaning:
+                "This server is new, and has never reached the centre or is still receiving the records.",
+            remains: .nothing, again: .same),
         .damaged: Entry(
             503, "Repair in progress",
             meaning:
-                "This server is new, restored or repairing corrupt data, and waits for a peer.",
+                "This server is restored or repairing corrupt data, and waits for a peer.",
             remains: .nothing,
             again: .same),
         .storage: Entry(

@@ -115,7 +115,9 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case locked
     case unanswered
     case partitionUnavailable = "partition_unavailable"
-    /// The server is new, restored or repairing corrupt data, and waits for a peer.
+    /// The server is new, and has never reached the centre or is still receiving the records.
+    case notFilled = "not_filled"
+    /// The server is restored or repairing corrupt data, and waits for a peer.
     case damaged
     case storage
     case diskFull = "disk_full"

@@ -117,6 +117,7 @@ public actor SiteClient {
             var mayBeOverruled: Bool = false
             var refuser: String?
             let knownCount: Int = urls.count
+            let first: String? = urls.first
             for url in urls where ContinuousClock.now < deadline {
                 // One attempt awaits its response for half of the time left, so another can follow.
                 // But a hasty last attempt must not put an unapplied write in doubt.
@@ -130,7 +131,7 @@ public actor SiteClient {
                     liveness: liveness(of: client), headLimit: min(share, stall), bodyLimit: stall)
                 do {
                     let response = try await work(client)
-                    promote(url)
+                    promote(url, wasFirst: url == first)
                     return response
                 } catch {
                     let advice = classify(error)
@@ -143,12 +144,12 @@ public actor SiteClient {
                         mayBeOverruled = true
                     }
                     if advice == .final {
-                        if error is Problem { promote(url) }
+                        if error is Problem { promote(url, wasFirst: url == first) }
                         throw error
                     }
                     isRetryable = isRetryable || advice == .later
-                    // An outdated server does not know delegated tokens.
-                    if error.isUnauthorised { refuser = url }
+                    // An outdated server lacks delegated tokens, and a new one lacks records.
+                    if error.isUnauthorised || error.isNotFilled { refuser = url }
                     if error.supersedes(failure) { failure = error }
                     demote(url)
                 }
@@ -262,8 +263,13 @@ public actor SiteClient {
     }
 
     /// Makes a server the preferred one, and refreshes the list of servers if that is due.
-    func promote(_ url: String) {
-        if let index = urls.firstIndex(of: url) { urls.insert(urls.remove(at: index), at: 0) }
+    ///
+    /// - Parameter wasFirst: whether it was preferred when the request began. The response then
+    ///   must not undo a move to a filled neighbour that was made since.
+    func promote(_ url: String, wasFirst: Bool = false) {
+        if !wasFirst, let index = urls.firstIndex(of: url) {
+            urls.insert(urls.remove(at: index), at: 0)
+        }
         if let lastRefresh, ContinuousClock.now < lastRefresh + Self.refreshInterval { return }
         lastRefresh = ContinuousClock.now
         guard let client = client(url, backgroundTimeout, key: nil) else { return }
@@ -273,6 +279,16 @@ public actor SiteClient {
                 return lastRefresh = nil
             }
             learn(found)
+            if found.filled == false { await preferFilled(among: found.servers) }
+        }
+    }
+
+    private func preferFilled(among servers: [ServerView]) async {
+        let alive: [String] = servers.filter { !$0.here && $0.state == "alive" }.flatMap(\.urls)
+        for url in urls where alive.contains(url) {
+            // A neighbour that does not respond is no better than the present server.
+            let found: ServersView? = try? await client(url, backgroundTimeout, key: nil)?.servers()
+            if found?.filled == true { return promote(url) }
         }
     }
 
@@ -299,6 +315,8 @@ extension Error {
     fileprivate var isUnauthorised: Bool {
         (self as? Problem)?.code == ErrorCode.unauthorised.rawValue
     }
+
+    fileprivate var isNotFilled: Bool { (self as? Problem)?.code == ErrorCode.notFilled.rawValue }
 
     /// A round reports its last failure. However, a server that is off must not hide a wrong token,
     /// nor must one that does not know the token hide the response of one that does.

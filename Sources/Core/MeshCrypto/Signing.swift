@@ -29,6 +29,8 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case approval = "MESH1 approve"
     /// An acknowledgement that a replica has stored a log.
     case holding = "MESH1 holding"
+    /// A replica's reply to a barrier's probe.
+    case barrier = "MESH1 barrier"
     case erasure = "MESH1 erase"
     case erasedKey = "MESH1 erased key"
     /// A central server's signature of a token's revocation.

@@ -83,7 +83,7 @@ package struct Engine {
         enrolment = Enrolment(own: own, limits: limits, tuning: tuning)
         credentials = CredentialExchange(secretChanges: secrets, limits: limits)
         replicator = Replicator(limits: limits, tuning: tuning)
-        acks = AckExchange(own: own, identity: membership.identity)
+        acks = AckExchange(own: own, identity: membership.identity, seed: ~seed)
         negotiator = WriteNegotiator(own: own, limits: limits)
         selfCheck = SelfCheck(tuning: tuning)
         reportGossip = ReportGossip(own: own.node, now: now)
@@ -122,17 +122,16 @@ package struct Engine {
         case .syncComputed(let id, let session, let result):
             didComputeSync(session, result, on: id, now: now)
         case .streamRead(let id, let page, let rest):
+            acks.requester.didStream(page)
             if let link = links[id] { replicator.send(page: page, rest: rest, to: link, &out) }
         case .syncNow: replicator.syncNow()
         case .hasLosingCommits(let authors): replicator.restoreLosingCommits(of: authors)
-        case .acknowledge(let write): acks.requester.wait(for: write, links: links, now: now, &out)
-        // A lookup without a link was for a local write, and one with a link for a peer's request.
-        case .commitFound(nil, let log, let sequence, let result):
-            acks.requester.commitFound(result, at: sequence, of: log, links: links, &out)
-        case .commitFound(let id?, let log, let sequence, let result):
-            acks.responder.commitFound(
-                result, at: sequence, of: log, for: id, isDraining: departure.isDraining, &out)
-        case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping:
+        case .acknowledge, .commitFound, .pageRead, .listingChecked:
+            acks.handle(input, links: links, isDraining: departure.isDraining, now: now, &out)
+        case .awaitScopes(let scopes):
+            replicator.inclusions.wait(for: scopes, as: .host, links: links, now: now)
+        case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping,
+            .counterScopesListed:
             negotiator.handle(input, routes: routes, shards: shards, now: now, &out)
         case .writeTimerFired: expireWrites(now)
         case .restoredConfirmations(let logs): delivery.restore(logs, now: now)
@@ -190,19 +189,19 @@ package struct Engine {
         keepAlive.received(message, on: id, now: now)
         switch message {
         case .commits, .credit, .window, .backfill, .have, .prune, .graft, .syncPlease, .syncTurn,
-            .syncAnswer, .syncEnd:
+            .syncAnswer, .syncEnd, .barrierPassed:
             let action = try replicator.receive(message, on: link, own: links.own, now: now, &out)
             performSync(action, on: link, now)
-        case .ackRequest, .ack, .wantCommit:
+        case .ackRequest, .ack, .wantCommit, .probe, .probeReply, .barrierWanted:
             try acks.receive(
-                message, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
-                roster: roster, links: links, membership: membership, credentials: &credentials,
-                replicator: &replicator, now: now, &out)
+                message, on: link, links: links, roster: roster, membership: membership,
+                isDraining: departure.isDraining, isStoring: !replicator.receiver.isIdle(id),
+                credentials: &credentials, now: now, &out)
         case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp,
             .centreConfirmed:
             try negotiator.receive(
                 message, on: link, routes: routes, roster: roster, selfCheck: selfCheck,
-                tracker: &replicator.counterSync, now: now, &out)
+                inclusions: &replicator.inclusions, now: now, &out)
         // `delivered` says how far the centre has stored some logs. The gateway sends an empty one
         // to signal that its WAN link is busy but working.
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
@@ -264,7 +263,7 @@ package struct Engine {
             return membership.tick(now)
         }
         // Replication pauses after a store error, and the store counts as failed until it resumes.
-        let isPaused: Bool = replicator.pollStore(isDiskFailing: selfCheck.isDiskFailing, now: now)
+        let isPaused: Bool = replicator.tick(isDiskFailing: selfCheck.isDiskFailing, now: now, &out)
         if isPaused || selfCheck.isDiskFull { gateway.storeFailed(now: now) }
         maintainTopology(now)
         if let counter = beacons.due(siteSize: membership.siteSize, tuning, &random, now: now) {
@@ -315,9 +314,7 @@ package struct Engine {
         let (message, link) = (request.message, links[id])
         gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.didStore(message, outcome: outcome, from: id, links: links, now: now, &out)
-        acks.didStore(
-            message, outcome: outcome, from: link, isDraining: departure.isDraining, links: links,
-            replicator: &replicator, &out)
+        acks.responder.didStore(message, outcome: outcome, isDraining: departure.isDraining, &out)
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
         delivery.didStore(message.log, outcome, from: id, links: links, now: now)
         let isFinished: Bool = replicator.finishIngest(
@@ -427,7 +424,6 @@ package struct Engine {
     private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         enrolment.closed(id)
         guard let link = links.remove(id) else { return }
-        acks.responder.linkDown(id)
         replicator.linkDown(link, keepAlive: keepAlive, links: links, now: now, &out)
         out.emit(.log(.linkEnded(with: link.certificate, reason), id))
         keepAlive.linkDown(link, reason: reason, now: now, &out)
@@ -438,6 +434,7 @@ package struct Engine {
 
     private mutating func discardState(of id: LinkID) {
         keepAlive.remove(id)
+        acks.remove(id)
         dialler.remove(id)
         credentials.remove(id)
         escrow.remove(id)
@@ -591,7 +588,7 @@ package struct Engine {
 
     private mutating func apply(_ changes: FleetState, _ now: Instant) {
         guard let previous = links.merge(changes) else { return }
-        replicator.fleetChanged(since: previous, links: &links)
+        replicator.fleetChanged(since: previous, links: &links, now: now)
         dialler.fleetChanged(since: previous, links: links, membership: membership, now: now, &out)
     }
 
@@ -615,6 +612,7 @@ package struct Engine {
     private mutating func didCountRecords(_ counts: StoreCounts, _ now: Instant) {
         reportGossip.didCountRecords(counts, now: now)
         acks.responder.didCount(corruptionEvents: counts.corruptionEvents)
+        replicator.proveForPurging(counts.purgedScopes, links: links, now: now)
         if let request = takeUnsaved(now: now) { out.request(request) }
         selfCheck.compareCounts(
             counts, reports: reports, progress: replicator.progress, links: links,
@@ -654,6 +652,7 @@ extension Engine {
     package var addresses: [DialPlan.Target] { dialler.plan.known }
     /// What anti-entropy has shown of every node that was ever linked.
     package var syncStates: [NodeID: PeerSyncState] { replicator.progress.all }
+    package var inclusions: Inclusions { replicator.inclusions }
     package var partitions: ShardMap { shards.map }
     /// Whether this server is revoked, in which case it keeps no links.
     package var isRevoked: Bool { roster.isSelfRevoked }
@@ -712,7 +711,7 @@ extension Engine {
     /// What this server knows of its clock and its peers, for deciding what to purge.
     package func purgeConditions(now: Instant) -> PurgeConditions {
         PurgeConditions(
-            clock: clock.host, links: links, keepAlive: keepAlive, progress: replicator.progress,
+            clock: clock.host, links: links, keepAlive: keepAlive, replicator: replicator,
             membership: membership, reports: reports, at: now)
     }
 }

@@ -78,9 +78,13 @@ package enum Input: Sendable {
     /// The certificates are in order of age, the newest last.
     case certificatesFound(LinkID, [[UInt8]])
     case revocationVerified(LinkID, isValid: Bool)
-    /// The link is nil if this node itself has asked.
-    case commitFound(LinkID?, LogName, UInt64, CommitLookup)
+    case commitFound(LinkID, LogName, UInt64, CommitLookup)
+    /// The page is nil if the store has failed.
+    case pageRead(BarrierID, StatePage?)
+    /// The check is nil if the store has failed.
+    case listingChecked(LinkID, ScopeListing, ListingCheck?)
     case storeCounted(StoreCounts)
+    case counterScopesListed(CounterListing)
     /// A peer's request for counter rights was granted, or there were none to give.
     case rightsTransferred(LinkID)
     /// The digest names the peer's key; nil if it could not be saved.
@@ -108,6 +112,9 @@ package enum Input: Sendable {
     // MARK: From the host's services
 
     case hostState(HostState)
+    /// Replaces the scopes in which this server has to catch up with its peers, each with the
+    /// earliest time whose state is good enough. `Engine.inclusions` has the results.
+    case awaitScopes([Scope: Instant])
     /// A fact for this server's own report has changed.
     case maintenance(MaintenanceFact)
     /// The bytes that have arrived of each release that may be downloaded now, by manifest.

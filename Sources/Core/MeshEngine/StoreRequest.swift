@@ -27,10 +27,16 @@ package enum StoreRequest: Sendable {
     case escrowKey(LinkID, NodeID, Bytes32)
     /// Reads a peer's storage key by its hash: `escrowedKeyFound`.
     case findEscrowedKey(LinkID, NodeID, Digest)
-    /// Finds the commit at a sequence number, which for a peer must be complete: `commitFound`.
-    case findCommit(LinkID?, LogName, UInt64)
+    /// Finds the complete commit at a sequence number: `commitFound`.
+    case findCommit(LinkID, LogName, UInt64)
+    /// Lists live records for a barrier of this server: `pageRead`.
+    case readPage(BarrierID, PageRequest)
+    /// Finds out whether this server covers the records of a peer's probe: `listingChecked`.
+    case checkListing(LinkID, ScopeListing)
     /// Counts the records of each scope: `storeCounted`.
     case countRecords
+    /// Lists the counter scopes of these sites and of those in the store: `counterScopesListed`.
+    case listCounterScopes(UInt64, sites: Set<String>)
     /// Rewrites live records whose signatures are corrupt, if no linked server has an intact copy.
     /// It skips the given sites, where an unreachable server may have an intact or newer copy.
     case rewriteUnsigned(exceptOf: Set<String>)
@@ -42,11 +48,11 @@ package enum StoreRequest: Sendable {
         switch self {
         case .computeSync(let link, _, _), .readStream(let link, _), .saveCertificate(let link, _),
             .findCertificates(let link, _), .verifyRevocation(let link, _),
-            .escrowKey(let link, _, _), .findEscrowedKey(let link, _, _):
+            .escrowKey(let link, _, _), .findEscrowedKey(let link, _, _),
+            .findCommit(let link, _, _), .checkListing(let link, _):
             link
-        case .findCommit(let link, _, _): link
         case .saveAddress, .saveDeparture, .restoreRights, .countRecords, .rewriteUnsigned,
-            .saveReports:
+            .saveReports, .readPage, .listCounterScopes:
             nil
         }
     }
@@ -54,7 +60,7 @@ package enum StoreRequest: Sendable {
     /// Whether the engine repeats the request on a timer, so that dropping one loses nothing.
     package var isPeriodic: Bool {
         switch self {
-        case .countRecords, .rewriteUnsigned, .saveReports, .restoreRights: true
+        case .countRecords, .rewriteUnsigned, .saveReports, .restoreRights, .listCounterScopes: true
         default: false
         }
     }

@@ -60,13 +60,17 @@ package struct Diagnosis {
             return HealthIssue(.noGrant, name, with: [.servers: .text(facts.thisServer.name)])
         }
         guard hasPolicy else { return HealthIssue(.policyUnknown, name) }
-        return localFault ?? localStall(in: scope)
+        let rules: LocalRules = assessment.localRules
+        let outage: HealthIssue? = rules.centreUnreachableIssue(includingSuspect: true)
+        if let cause = localFault ?? outage ?? rules.firstFillIssue { return cause }
+        return localStall(in: scope)
             ?? diagnoseReplicas(name, at: facts.peers.filter { replicas.contains($0.id) })
     }
 
     /// Diagnoses a namespace that has one scope for each site, from the centre.
     package func everySite(of namespace: String) -> HealthIssue {
-        localFault ?? localStall() ?? diagnoseReplicas(namespace, at: facts.peers)
+        localFault ?? assessment.localRules.firstFillIssue ?? localStall()
+            ?? diagnoseReplicas(namespace, at: facts.peers)
     }
 
     /// Finds why the records called `name` are not in sync. Checks first whether any replica is

@@ -94,6 +94,8 @@ package struct HealthFacts: Sendable {
     package var hasUnusableCounterRights: Bool = false
     /// Why `/readyz` fails, and since when it has.
     package var notReady: (reason: String, since: Instant)?
+    /// What a new server still waits for; nil once its first fill is over.
+    package var firstFillReason: String?
 
     package var dataDirectory = ""
     package var isDiskFull = false

@@ -16,7 +16,7 @@ package enum IssueReport {
     ]
     /// Issues that are normal after startup, until the server has connected to its peers.
     private static let usualAtStart: Set<HealthIssue.Code> = [
-        .neighbourUnreachable, .keyNotEscrowed,
+        .neighbourUnreachable, .keyNotEscrowed, .notReady,
     ]
     /// This many bytes of the report are kept free for `issuesOmitted`.
     private static let reservedBytes: Int = 40

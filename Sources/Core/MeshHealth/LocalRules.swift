@@ -111,11 +111,16 @@ struct LocalRules: Sendable {
             .map { reports.issue(for: $0, of: status) }
     }
 
+    var firstFillIssue: HealthIssue? {
+        facts.firstFillReason.map { HealthIssue(.notReady, name, with: [.reason: .text($0)]) }
+    }
+
     /// Reports when part of a bounded counter is reserved for an unreachable server ("stranded"),
-    /// and when `/readyz` has failed for a long time although no fault explains it.
+    /// during the first fill, and when `/readyz` has long failed although no fault explains it.
     private var availabilityIssues: [HealthIssue] {
         var issues: [HealthIssue] =
             facts.hasUnusableCounterRights ? [HealthIssue(.stockStranded, name)] : []
+        if let firstFillIssue { return issues + [firstFillIssue] }
         let hasFaultExplainingUnreadiness: Bool =
             faults.contains { $0.code != .clockWrong && $0.code != .damaged }
             || !issuesIfReported(.certificateExpired).isEmpty

@@ -8,7 +8,7 @@ package import MeshTrust
 package enum LinkSpecification {
     /// The first four bytes of a connection.
     package static let magic: [UInt8] = Array("MSH1".utf8)
-    package static let versions: ClosedRange<UInt8> = 1...5
+    package static let versions: ClosedRange<UInt8> = 1...6
     /// The first version whose servers apply signed changes of groups and seeds.
     package static let fleetChangesVersion: UInt8 = 3
     /// The first version that accepts an allowlist longer than `Allowlist.legacyCountMax`. That
@@ -16,6 +16,8 @@ package enum LinkSpecification {
     package static let largeRootVersion: UInt8 = 4
     /// The first version whose links between sites back off while idle, and carry report deltas.
     package static let idleVersion: UInt8 = 5
+    /// The first version that has barriers.
+    package static let barriersVersion: UInt8 = 6
     /// The preamble has the magic, the version range, the mesh secret's epoch and feature flags.
     package static let preambleByteCount = 12
     package static let handshakeBytesMax = 4096

@@ -256,11 +256,11 @@ package struct RecordTransaction: Sendable {
         let isTrimRequested: Bool = jobs.contains { if case .trim = $0 { true } else { false } }
         var absentSites: Set<String> = []
         for case .rewriteUnsigned(let sites) in jobs { absentSites.formUnion(sites) }
-        result.needsTrim = HistoryTrim.isDue(in: work) && !isTrimRequested
+        result.needsTrim = HistoryTrim.isDue(in: work, context) && !isTrimRequested
         if let job = UnsignedRecordRewrite(work.unsignedRecords, absentSites: absentSites) {
             return wait(.rewritingUnsigned(job), job.reads)
         }
-        if isTrimRequested, let job = HistoryTrim(work.undoBucketUsage) {
+        if isTrimRequested, let job = HistoryTrim(work.undoBucketUsage, context) {
             return wait(.trimming(job), job.initialReads)
         }
         return beginRebuildingCommits()
@@ -298,6 +298,7 @@ package struct RecordTransaction: Sendable {
         {
             return wait(.archivingForkLosses, reads)
         }
+        for change in work.revisions.changes(at: input.wallMilliseconds) { work.change(change) }
         result.findings = IncidentDetector.saveFindings(&work, input: input)
         result.committed = writer.committed
         result.generation = writer.author.current.generation

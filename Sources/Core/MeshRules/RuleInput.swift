@@ -19,6 +19,8 @@ package struct RuleContext: Sendable {
     /// How many of this node's successive logs may form one chain (`RuleLimits.lineageLengthMax`).
     /// The value ranges from 2 to the 64 logs that a commit header can list. Peers need not agree.
     package let lineageLengthMax: Int
+    /// Divides the capacity for superseded records, so that a short simulation exceeds it.
+    package var undoDivisor: Int = 1
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.
     package var droppedNamespaces: [String: PolicyDocument] = [:]

@@ -19,6 +19,7 @@ struct Workspace {
     private var changes: [StoreChange] = []
     private(set) var touchedKeys = TouchedKeys()
     private(set) var logGrowth: LogGrowth = LogGrowth()
+    var revisions: ScopeRevisions = ScopeRevisions()
     var counts: RuleCounts = RuleCounts()
     var cache: RuleCache = RuleCache()
     /// Incidents to report to the operator, such as a fork (two commits at one log position).
@@ -199,6 +200,7 @@ struct Workspace {
         changes.append(change)
         touchedKeys.add(change)
         logGrowth.add(change)
+        revisions.add(change)
         // We cannot see which records these changes affect, so assume that some have a TTL.
         switch change {
         case .revive, .truncateLog: counts.ttlChanges += 1
@@ -282,6 +284,7 @@ struct Workspace {
             changes.append(.removeEvidence(log))
         }
         let id = NodeLogsID(scope: log.scope, node: log.author.node)
+        if head.frontier < self.head(log).frontier { revisions.add(log, at: head.frontier) }
         logGrowth.move(log, to: head.frontier, in: loaded.logsByNode[id])
         changes.append(.setHead(log, head, header, signature))
         loaded.lastHeaders[log] = (header, signature)

@@ -72,6 +72,7 @@ extension StoreError {
         case .diskFull: .diskFull
         case .limit: .limit
         case .repairing: .damaged
+        case .notFilled: .notFilled
         case .busy: .busy
         case .leaving: .leaving
         case .closed, .database, .unavailable, .newerSchema, .olderSchema, .otherNode, .leaseLost,

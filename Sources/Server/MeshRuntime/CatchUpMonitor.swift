@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
-package import MeshEngine
+internal import MeshCore
+internal import MeshEngine
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -18,35 +19,53 @@ package protocol CatchUpMarker: Sendable {
 /// Tracks a new, restored or rebuilt database until it has caught up with the server's peers.
 ///
 /// Two kinds of data must catch up. The state is saved, so that a restart does not end the wait.
-/// - Tokens, revocations and policies. A key that is absent locally may exist at a peer, so a scope
-///   that may lack records is *unconfirmed*. `markerFile` exists during this wait.
+/// - Records. The monitor asks the engine for inclusions, from which `CatchUp` decides. For a new
+///   or restored database `markerFile` exists during this wait, and holds the `FirstFill`.
 /// - Bounded counters. If decrements are missing, this server overestimates its *rights*, the
 ///   amount that it may subtract. The row `counterState` says whether the rights are safe to use.
 final class CatchUpMonitor: Sendable {
-    /// The marker's content if the database began empty. A restore leaves the marker empty.
-    private static let beganEmpty: [UInt8] = Array("new\n".utf8)
-    /// Counters may wait days for an absent server, so they are not checked on every tick.
-    private static let ticksPerCounterCheck: Int = 25
+    private struct Progress {
+        /// What the engine was last asked for.
+        var awaited: [Scope: Instant] = [:]
+        var policiesSince: Instant?
+        var caughtUpAt: Instant?
+    }
+
+    /// Counters and holes may wait days for an absent server, so most ticks skip them.
+    private static let ticksPerSlowCheck: Int = 25
+    /// How long anti-entropy gets to show that gaps in this server's logs are not lost writes.
+    private static let lossReportDelay: Duration = .seconds(3)
 
     private let store: StoreReader
+    private let scheduler: any RuntimeScheduler
     private let markerFile: any CatchUpMarker
     private let hasConfiguredSeeds: Bool
+    private let holes: HoleMonitor
+    private let progress: Mutex<Progress> = Mutex(Progress())
     private let isPassPending: Atomic<Bool> = Atomic(false)
     private let lastFailure: Mutex<(any Error)?> = Mutex(nil)
     private let savedCounterState: Mutex<[UInt8]?> = Mutex(nil)
+    /// Nil if there is no marker. A restore leaves an empty one.
+    private let savedMarker: Mutex<[UInt8]?> = Mutex([])
     private let saving: Mutex<Void> = Mutex(())
     private let isFinished: Atomic<Bool> = Atomic(false)
     private let ticks: Atomic<Int> = Atomic(0)
-    private let markerExists: Atomic<Bool> = Atomic(false)
 
     private var counterState: CounterCatchUpMarker { CounterCatchUpMarker(store) }
     private var isBehind: Bool { scopes.isNewOrRestored || store.rights.directory.isCatchingUp }
+    private var awaitsRefill: Bool { scopes.recovery?.awaitsRefill == true }
+    private var awaitsRecords: Bool { scopes.isNewOrRestored || awaitsRefill }
     private var scopes: AccessScopes { store.accessScopes }
     private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
 
     /// Decides whether the database has to catch up. This blocks on the disk.
-    init(store: StoreReader, markerFile: any CatchUpMarker, hasConfiguredSeeds: Bool) {
-        self.store = store
+    init(
+        writer: StoreWriter, scheduler: any RuntimeScheduler, markerFile: any CatchUpMarker,
+        hasConfiguredSeeds: Bool
+    ) {
+        store = writer.reader
+        holes = HoleMonitor(writer: writer)
+        self.scheduler = scheduler
         self.markerFile = markerFile
         self.hasConfiguredSeeds = hasConfiguredSeeds
         for step in [loadMarker, blockRightsIfStale, confirmUnsharedScopes, save] {
@@ -58,15 +77,21 @@ final class CatchUpMonitor: Sendable {
         // The server must start even if a read throws. So assume the worst first, and refine that
         // state after each successful read.
         scopes.start(isNewOrRestored: true, isEmpty: false)
-        markerExists.store(true, ordering: .relaxed)
-        let markerContent: [UInt8]? = try markerFile.read()
-        markerExists.store(markerContent != nil, ordering: .relaxed)
-        scopes.start(isNewOrRestored: markerContent != nil, isEmpty: false)
+        let marker: [UInt8]? = try markerFile.read()
+        savedMarker.withLock { $0 = marker }
+        var saved: FirstFill? = marker.flatMap { FirstFill(marker: $0) }
+        scopes.start(isNewOrRestored: marker != nil, isEmpty: false, firstFill: saved ?? .over)
         let isEmpty: Bool = try !scopes.hasPolicies()
+        saved = marker.flatMap { FirstFill(marker: $0, hasPolicies: !isEmpty) }
         let mustCatchUp: Bool =
-            try (isEmpty || markerContent != nil) && !isOnlyReplica(of: NamespacePolicy.scope)
+            try (isEmpty || marker != nil) && !isOnlyReplica(of: NamespacePolicy.scope)
+        // A filled database of a mesh without namespaces has no policies, but it has other records.
+        let beginsFill: Bool =
+            try isEmpty && (store.scopes().isEmpty || (marker != nil && saved == nil))
+        let firstFill: FirstFill = beginsFill ? .beginning : saved ?? .over
         scopes.start(
-            isNewOrRestored: mustCatchUp, isEmpty: isEmpty || markerContent == Self.beganEmpty)
+            isNewOrRestored: mustCatchUp, isEmpty: isEmpty || saved != nil,
+            firstFill: mustCatchUp ? firstFill : .over)
     }
 
     /// Blocks the use of counter rights if the database may lack decrements. An unreadable state
@@ -88,47 +113,114 @@ final class CatchUpMonitor: Sendable {
 
     /// Returns a *pass*, a blocking job that checks and saves the progress; nil if none is due.
     func nextPass(of engine: Engine) -> (@Sendable () -> Void)? {
-        if store.rights.directory.isCatchingUp { isFinished.store(false, ordering: .relaxed) }
-        if isFinished.load(ordering: .relaxed) { return nil }
-        guard isBehind || !scopes.unconfirmed.isEmpty || hasUnsavedState else {
-            isFinished.store(
-                savedCounterState.withLock { $0 } == counterState.currentValue, ordering: .relaxed)
-            return nil
-        }
         let tick: Int = ticks.wrappingAdd(1, ordering: .relaxed).oldValue
-        let isCounterCheckDue: Bool = tick.isMultiple(of: Self.ticksPerCounterCheck)
-        let awaitsScopes: Bool = scopes.isNewOrRestored || !scopes.unconfirmed.isEmpty
-        guard isCounterCheckDue || awaitsScopes || hasUnsavedState,
+        let isSlowCheck: Bool = tick.isMultiple(of: Self.ticksPerSlowCheck)
+        let checksHoles: Bool = isSlowCheck && holes.needsCheck
+        guard awaitsRecords || checksHoles || (isSlowCheck && isBehind) || needsSaving(),
             !isPassPending.exchange(true, ordering: .relaxed)
         else { return nil }
-        let peers = SyncedPeers(engine.peers, exchanges: engine.syncStates, site: store.site)
+        let evidence = PeerEvidence(of: engine)
         return { [self] in
             defer { isPassPending.store(false, ordering: .relaxed) }
-            do { try advance(with: peers) } catch {
+            do {
+                let awaited: [Scope: Instant] = try awaitsRecords ? advance(with: evidence) : [:]
+                try confirmUnsharedCounters()
+                if checksHoles { try holes.check(evidence, clock: scheduler) }
+                ask(for: awaited.merging(holes.awaited, uniquingKeysWith: max), of: evidence)
+                try save()
+            } catch {
                 let previous: (any Error)? = lastFailure.withLock { exchange(&$0, with: error) }
                 if previous.map({ "\($0)" }) != "\(error)" { reportLastFailure() }
             }
         }
     }
 
-    private func advance(with peers: SyncedPeers) throws {
-        try scopes.recheck()
-        try confirmUnsharedScopes()
-        if scopes.isNewOrRestored, try hasCaughtUp(with: peers) { scopes.finish() }
-        try save()
+    /// Like `hasUnsavedState`, but cheap once the database has caught up and that is saved.
+    private func needsSaving() -> Bool {
+        if isBehind { isFinished.store(false, ordering: .relaxed) }
+        if isFinished.load(ordering: .relaxed) { return false }
+        if isBehind || hasUnsavedState { return hasUnsavedState }
+        isFinished.store(
+            savedCounterState.withLock { $0 } == counterState.currentValue, ordering: .relaxed)
+        return false
     }
 
-    private func hasCaughtUp(with peers: SyncedPeers) throws -> Bool {
-        if try isOnlyReplica(of: NamespacePolicy.scope) { return true }
-        // Another server of this site may have a new database too, and lack the same records. So a
-        // non-central server with unconfirmed scopes must also be in sync with a central server.
-        return peers.sufficeForCatchUp
-            && (isCentral || scopes.unconfirmed.isEmpty || peers.includeCentre)
+    private func ask(for awaited: [Scope: Instant], of evidence: PeerEvidence) {
+        let previous: [Scope: Instant] = progress.withLock { exchange(&$0.awaited, with: awaited) }
+        guard awaited != previous else { return }
+        scheduler.post(.awaitScopes(awaited))
+        if evidence.hasOlderPeer, awaited.contains(where: { previous[$0.key] != $0.value }) {
+            scheduler.post(.syncNow)
+        }
     }
 
-    /// Ends the wait for the scopes that no peer can store. `markCaughtUp(nil)` covers all scopes.
+    /// Ends the wait for records if `evidence` allows it, and returns the scopes still awaited.
+    private func advance(with evidence: PeerEvidence) throws -> [Scope: Instant] {
+        let survey: CatchUp.Survey = try makeSurvey(evidence)
+        guard scopes.advance(survey) else {
+            // An earlier release proves nothing by a round from before there were policies.
+            let since: Instant? = evidence.hasOlderPeer ? survey.policiesSince : nil
+            return survey.witnesses.mapValues { _ in since ?? Instant(nanoseconds: 0) }
+        }
+        scopes.finish()
+        if evidence.hasLinks, !scopes.missingRecords.ownWrites.isEmpty {
+            let now: Instant = scheduler.now
+            guard let caughtUpAt = progress.withLock({ $0.caughtUpAt }) else {
+                progress.withLock { $0.caughtUpAt = now }
+                scheduler.post(.syncNow)
+                return [:]
+            }
+            if now.since(caughtUpAt) < Self.lossReportDelay { return [:] }
+        }
+        if awaitsRefill { try scopes.finishRefill() }
+        return [:]
+    }
+
+    private func makeSurvey(_ evidence: PeerEvidence?) throws -> CatchUp.Survey {
+        var survey = CatchUp.Survey(
+            site: store.site, isCentral: isCentral, accessScopes: scopes.all)
+        if try progress.withLock({ $0.policiesSince }) == nil && scopes.hasPolicies() {
+            progress.withLock { $0.policiesSince = scheduler.now }
+        }
+        survey.policiesSince = progress.withLock { $0.policiesSince }
+        let missing: MissingRecords = scopes.missingRecords
+        let named: Set<Scope> = missing.scopes.union(scopes.unconfirmed)
+        let unconfirmed: Set<Scope> = try named.union(missing.isExtentUnknown ? storedScopes() : [])
+            .subtracting(scopes.catchUp.confirmed)
+        let own: Certificate = store.fleetConfig.certificate
+        for scope in unconfirmed.filter({ own.allows(.read, $0) }).union([NamespacePolicy.scope]) {
+            // An earlier release does not store every built-in namespace.
+            let needsBarriers: Bool = scope.isBuiltIn && !scopes.all.contains(scope)
+            // New servers of a shop would otherwise wait for each other in such a scope.
+            let isNewShop: Bool = !isCentral && !store.firstFill.isOver
+            if needsBarriers, isNewShop, evidence?.hasOlderCentre == true { continue }
+            survey.witnesses[scope] =
+                evidence?.witnesses(of: scope, needsBarriers: needsBarriers) ?? []
+        }
+        survey.unshared = try named.union([NamespacePolicy.scope]).filter {
+            try survey.witnesses[$0]?.isEmpty == true && isOnlyReplica(of: $0)
+        }
+        return survey
+    }
+
+    /// The scopes that have records here, and those that the policies define, even if empty.
+    private func storedScopes() throws -> [Scope] {
+        let others: [Certificate] = try isCentral ? store.certificates.latest() : []
+        let sites: Set<String> = Set(others.map(\.ticket.defaultSite) + [store.defaultSite])
+        let defined: [Scope] = try store.policies.all().flatMap { known in
+            sites.map { known.policy.scope(of: known.namespace, site: $0) }
+        }
+        return try store.scopes() + defined
+    }
+
+    /// Ends the wait for the scopes that no peer can store, before the first request.
     private func confirmUnsharedScopes() throws {
-        for scope in scopes.unconfirmed where try isOnlyReplica(of: scope) { scopes.confirm(scope) }
+        if awaitsRecords { _ = scopes.advance(try makeSurvey(nil)) }
+        try confirmUnsharedCounters()
+    }
+
+    /// `markCaughtUp(nil)` covers all scopes.
+    private func confirmUnsharedCounters() throws {
         let directory: RightsDirectory = store.rights.directory
         guard isCentral, directory.isCatchingUp else { return }
         if try isOnlyReplica(of: NamespacePolicy.scope) { return store.rights.markCaughtUp(nil) }
@@ -154,49 +246,36 @@ final class CatchUpMonitor: Sendable {
             && store.peers.addresses().isEmpty
     }
 
-    /// Whether `markerFile` should exist. On a server's first start, the file also stays until the
-    /// counters have caught up, so that the removal of the file means that the server is ready.
-    private var needsMarker: Bool {
-        (markerExists.load(ordering: .relaxed) && store.rights.directory.isFirstStart)
-            ? isBehind : scopes.isNewOrRestored
+    /// What `markerFile` should hold; nil for no file. On a server's first start, the file also
+    /// stays until the counters have caught up, so that its removal means that the server is ready.
+    private var neededMarker: [UInt8]? {
+        let saved: [UInt8]? = savedMarker.withLock { $0 }
+        let awaitsCounters: Bool = saved != nil && store.rights.directory.isFirstStart
+        guard awaitsCounters ? isBehind : scopes.isNewOrRestored else { return nil }
+        return scopes.catchUp.startedEmpty ? store.firstFill.marker : saved ?? []
     }
 
     /// False while a stalled or read-only disk has suspended the store, as nothing can be saved.
     private var hasUnsavedState: Bool {
         store.suspension == nil
             && (savedCounterState.withLock { $0 } != counterState.currentValue
-                || needsMarker != markerExists.load(ordering: .relaxed))
+                || neededMarker != savedMarker.withLock { $0 })
     }
 
     /// Brings the marker and the counter state up to date. This blocks on the disk.
     func save() throws {
         guard hasUnsavedState else { return }
         try saving.withLock { _ in
-            let isNeeded: Bool = needsMarker
-            if isNeeded, !markerExists.load(ordering: .relaxed) {
-                try markerFile.write(Self.beganEmpty)
-                markerExists.store(true, ordering: .relaxed)
+            let marker: [UInt8]? = neededMarker
+            if let marker, marker != savedMarker.withLock({ $0 }) {
+                try markerFile.write(marker)
+                savedMarker.withLock { $0 = marker }
             }
             let value: [UInt8] = counterState.currentValue
             if savedCounterState.withLock({ $0 }) != value { try counterState.write(value) }
             savedCounterState.withLock { $0 = value }
-            if !isNeeded, try markerFile.read() != nil { try markerFile.remove() }
-            markerExists.store(isNeeded, ordering: .relaxed)
+            if marker == nil, try markerFile.read() != nil { try markerFile.remove() }
+            savedMarker.withLock { $0 = marker }
         }
-    }
-}
-
-/// The linked servers that were seen to store nothing more than this one.
-package struct SyncedPeers: Sendable {
-    /// True if a server of this site is in sync, or if every linked server is.
-    package let sufficeForCatchUp: Bool
-    let includeCentre: Bool
-
-    package init(_ peers: [PeerStatus], exchanges: [NodeID: PeerSyncState], site: String) {
-        let synced: [Ticket] = peers.filter { exchanges[$0.certificate.node]?.lastInSync != nil }
-            .map(\.certificate.ticket)
-        let areAllInSync: Bool = !synced.isEmpty && synced.count == peers.count
-        sufficeForCatchUp = areAllInSync || synced.contains { $0.site == site }
-        includeCentre = synced.contains(where: \.isCentral)
     }
 }

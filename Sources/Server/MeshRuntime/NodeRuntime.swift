@@ -45,7 +45,8 @@ package final class NodeRuntime: Sendable {
         hasConfiguredSeeds: Bool = false
     ) {
         catchUpMonitor = CatchUpMonitor(
-            store: store.reader, markerFile: marker, hasConfiguredSeeds: hasConfiguredSeeds)
+            writer: store.writer, scheduler: scheduler, markerFile: marker,
+            hasConfiguredSeeds: hasConfiguredSeeds)
         (self.store, self.scheduler) = (store, scheduler)
         writes = WriteCoordinator(writer: store.writer, scheduler: scheduler)
         requests = StoreRequestQueue(writer: store.writer, scheduler: scheduler)

@@ -49,13 +49,26 @@ package struct StoreRequestHandler {
             return .escrowedKeyFound(link, key ?? nil)
         case .findCommit(let link, let log, let sequence):
             let result: CommitLookup? = store.attempt("read a log's position") {
-                try link == nil
-                    ? store.logs.commit(at: sequence, of: log)
-                    : store.logs.completeCommit(at: sequence, of: log)
+                try store.logs.completeCommit(at: sequence, of: log)
             }
             return .commitFound(link, log, sequence, result ?? .unavailable)
+        case .readPage(let barrier, let request):
+            let page = store.attempt("list a scope's records") { try store.barriers.page(request) }
+            return .pageRead(barrier, page ?? nil)
+        case .checkListing(let link, let listing):
+            let check = store.attempt("check a peer's records") {
+                try store.barriers.check(listing)
+            }
+            return .listingChecked(link, listing, check)
         case .countRecords:
             return store.attempt("count the records", recordCounts).map(Input.storeCounted)
+        case .listCounterScopes(let number, let sites):
+            let scopes: [Scope]? = store.attempt("list the counter scopes") {
+                try store.rights.allCounterScopes(including: sites)
+            }
+            guard let scopes else { return nil }
+            return .counterScopesListed(
+                CounterListing(number: number, counters: scopes, rights: store.rights.rightsScope))
         case .saveAddress(let node, let address):
             store.attempt("save a peer's address") { try store.peers.remember(node, at: address) }
         case .saveDeparture(let node, let message):
@@ -83,8 +96,13 @@ package struct StoreRequestHandler {
             do {
                 if let peerMessage {
                     var outcome: SyncSession.Outcome = try store.answer(peerMessage, in: &session)
-                    // A restored server may decrement bounded counters only once it has caught up.
-                    outcome.counters = try store.rights.compare(outcome.scopeAgreement, of: session)
+                    if let agreement = outcome.scopeAgreement, !session.awaitedScopes.isEmpty {
+                        outcome.equalScopes = try store.readDigests { [session] index in
+                            try session.awaitedScopes.filter {
+                                try agreement.isEqual($0, in: index) == true
+                            }
+                        }
+                    }
                     return .outcome(outcome)
                 }
                 var outcome = SyncSession.Outcome()
@@ -130,7 +148,18 @@ package struct StoreRequestHandler {
         counts.corruptRecords = try store.lostRecordCount(in: nil)
         counts.corruptionEvents = store.corruptionEvents
         counts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
+        // Unreadable policies must not keep the engine from learning of the corruption.
+        counts.purgedScopes = store.attempt("list the scopes to purge", purgedScopes) ?? []
         return counts
+    }
+
+    private func purgedScopes() throws -> [Scope] {
+        guard store.identity.certificate.ticket.isCentral else { return [] }
+        let withTombstones: [KnownPolicy] = try store.policies.all().filter {
+            $0.document.retention.period != nil && [.register, .fields].contains($0.policy.merge)
+        }
+        let namespaces: Set<String> = Set(withTombstones.map(\.namespace))
+        return try store.scopes().filter { namespaces.contains($0.namespace) }
     }
 }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 internal import MeshEngine
-package import MeshReplication
+internal import MeshReplication
 package import MeshRules
 package import MeshStore
 internal import MeshTrust
@@ -35,6 +35,8 @@ package final class WriteCoordinator: Sendable {
         (self.writer, self.scheduler) = (writer, scheduler)
     }
 
+    package var confirmer: Confirmer { Confirmer(store: store, writes: self, scheduler: scheduler) }
+
     /// Stores a write. If a bounded counter lacks rights, it asks the neighbours for them first.
     package func write(_ request: WriteRequest, within wait: Duration, reply: @escaping Reply) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
@@ -43,11 +45,10 @@ package final class WriteCoordinator: Sendable {
         }
     }
 
-    /// Waits until enough servers have made a stored write durable, or until `wait` has passed.
-    ///
-    /// - Parameter dot: the last dot of the write.
-    package func acknowledge(
-        _ dot: Dot, in scope: Scope, _ level: AckLevel, within wait: Duration,
+    /// Waits for at most `wait` until enough servers include this one's state of some scopes.
+    /// `AckTracker.PendingWrite` explains the parameters.
+    func acknowledge(
+        _ parts: [AckTracker.Part], since: Instant, _ level: AckLevel, within wait: Duration,
         reply: @escaping @Sendable (AckTracker.Status) -> Void
     ) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
@@ -55,8 +56,8 @@ package final class WriteCoordinator: Sendable {
             return reply(localOnly)
         }
         let waiting = AckTracker.PendingWrite(
-            number: number, log: LogName(scope: scope, author: dot.author), through: dot.sequence,
-            level: level, deadline: deadline)
+            number: number, parts: parts, since: since, level: level,
+            deadline: deadline)
         if !scheduler.post(.acknowledge(waiting)) { acknowledged(number, localOnly) }
     }
 

@@ -20,7 +20,7 @@ package struct StreamChunk: Sendable {
 package struct CommitStreams: Sendable {
     let store: StoreReader
 
-    /// Reads about `SyncTuning.commitsBytes`. Corrupt records and commits are not sent.
+    /// Reads about `SizeLimits.commitsBytes`. Corrupt records and commits are not sent.
     package func next(_ request: StreamRequest) throws -> StreamChunk {
         switch request {
         case .tail(let scope, let author, let after), .history(let scope, let author, let after):
@@ -29,11 +29,11 @@ package struct CommitStreams: Sendable {
             guard author.node == store.identity.certificate.node else { break }
             let log = LogName(scope: scope, author: author)
             try store.recovery.withLock { $0 }?.peerLacks(log, after: after)
-        case .backfill, .wholeCommit, .dots, .commits, .evidence, .losers: break
+        case .backfill, .dots, .commits, .evidence, .losers: break
         }
         var missingRows: Set<CorruptItem> = []
         let chunk = try store.read { snapshot in
-            var reader = StreamReader(snapshot: snapshot)
+            var reader = StreamReader(snapshot: snapshot, limits: store.limits)
             defer { missingRows = reader.missingRows }
             switch request {
             case .tail(let scope, let author, let after):
@@ -56,10 +56,6 @@ package struct CommitStreams: Sendable {
                         ? .backfill(scope, author, after: next, through: through) : nil
                 }
                 return chunk
-            case .wholeCommit(let scope, let author, let sequence):
-                let log = LogName(scope: scope, author: author)
-                return try reader.addingForkEvidence(
-                    try reader.commits(log, [sequence], records: .withSuperseded), of: log)
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
                 return try reader.addingForkEvidence(
@@ -87,10 +83,9 @@ package struct CommitStreams: Sendable {
 /// A log *forks* if its author signs two commits for one sequence number, and the higher hash
 /// loses. Signed headers that show a fork, or the length of a log, are stored as *evidence*.
 struct StreamReader {
-    /// Which of a commit's records to send. Only `withSuperseded` goes beyond the live ones.
+    /// Which of a commit's records to send.
     enum Selection: Equatable {
         case all
-        case withSuperseded
         case only(Set<UInt64>)
 
         func contains(_ sequence: UInt64) -> Bool {
@@ -99,6 +94,7 @@ struct StreamReader {
     }
 
     let snapshot: any RecordSnapshot
+    let limits: SizeLimits
     /// Rows that are absent although their commit's proof includes them.
     private(set) var missingRows: Set<CorruptItem> = []
 
@@ -108,10 +104,10 @@ struct StreamReader {
     mutating func tail(_ log: LogName, _ after: UInt64) throws -> StreamChunk {
         var chunk = StreamChunk()
         guard let end = try snapshot.end(of: log), end.frontier > after else { return chunk }
-        var page = try snapshot.commits(of: log, after: after, limit: StoreLimits.commitsPerRead)
+        var page = try snapshot.commits(of: log, after: after, limit: limits.commitsPerRead)
         // A page is empty if all its commits are corrupt, but intact ones may follow.
         while page.commits.isEmpty, let next = page.next {
-            page = try snapshot.commits(of: log, after: next, limit: StoreLimits.commitsPerRead)
+            page = try snapshot.commits(of: log, after: next, limit: limits.commitsPerRead)
         }
         let stored = page.commits.filter { $0.header.first <= end.frontier }
         let isLastPage = page.next == nil
@@ -122,7 +118,7 @@ struct StreamReader {
             let commit = try load(candidate, records: .all)
             // Sizes are estimated with 256 bytes of overhead per commit and 4 per record.
             let size = commit.records.reduce(256) { $0 + $1.count + 4 }
-            if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
+            if !commits.isEmpty, bytes + size > limits.commitsBytes { break }
             examined += 1
             // Skip commits without live records, unless the next chunk resumes after the commit, or
             // it links this chunk to the previous commit (in a new log, to the node's older logs).
@@ -158,15 +154,12 @@ struct StreamReader {
         _ log: LogName, _ entries: [SyncPart.LeafEntry]
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
-        var wanted = entries.flatMap { entry in
-            // Bounded: the decoder rejects any leaf beyond the highest valid sequence number.
-            entry.bits.offsets.map { entry.leaf * DigestTree.leafSpan + 1 + UInt64($0) }
-        }[...]
+        var wanted = entries.flatMap(\.sequences)[...]
         var bytes = 0
         var examined = 0
         while let sequence = wanted.first {
             examined += 1
-            guard bytes < SyncTuning.commitsBytes, examined <= StoreLimits.dotsPerRead else {
+            guard bytes < limits.commitsBytes, examined <= StoreLimits.dotsPerRead else {
                 chunk.rest = .dots(log.scope, log.author, SyncPart.entries(wanted))
                 break
             }
@@ -204,7 +197,7 @@ struct StreamReader {
         var (bytes, last) = (0, number)
         let page = try snapshot.losingCommits(
             of: node, after: number, limit: StoreLimits.losingCommitsPerRead)
-        for losingCommit in page where bytes < SyncTuning.commitsBytes {
+        for losingCommit in page where bytes < limits.commitsBytes {
             last = losingCommit.number
             guard let message = losingCommit.message else { continue }
             let forkHeaders = try headersShowingFork(before: message)
@@ -330,7 +323,7 @@ struct StreamReader {
             let offset = header.offset(of: row.sequence)
             guard missingOffsets.remove(offset) != nil else { continue }
             let maySend =
-                row.isLive || wanted == .withSuperseded
+                row.isLive
                 || (includesSuperseded
                     && (try? Record(decoding: row.bytes))?.carriesIdempotencyKeys == true)
             if maySend, wanted.contains(row.sequence) {

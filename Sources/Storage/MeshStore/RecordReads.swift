@@ -122,7 +122,7 @@ extension StoreReader {
         return result
     }
 
-    /// Like `read`, for a result that claims to cover a scope. Throws while it is being repaired.
+    /// Like `read`, for a result that claims to cover a scope. Throws while that is incomplete.
     package func read<T>(allOf scope: Scope, _ body: (any RecordSnapshot) throws -> T) throws -> T {
         try repairs.requireComplete(scope)
         let result = try read(body)

@@ -88,6 +88,11 @@ package protocol RecordSnapshot: RecordIndex {
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> [(version: RecordVersion, position: FeedPosition)]
 
+    /// Like `liveRecords`, but it reads no value, and omits the records that are in no digest.
+    func liveIDs(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> [(sequence: UInt64, id: Digest)]
+
     /// The last sequence number of each log that the scope's lineage summaries list.
     func summarisedLogs(in scope: Scope) throws -> [Author: UInt64]
 
@@ -141,6 +146,9 @@ package protocol RecordSnapshot: RecordIndex {
 
     /// The number of lost records that must be fetched again. A nil scope means all scopes.
     func lostRecordCount(in scope: Scope?) throws -> Int
+
+    /// The first lost records of a log that are absent, and not merely unsigned, ascending.
+    func holes(in log: LogName, limit: Int) throws -> [UInt64]
 
     /// The logs for which `evidence(of:)` has headers. A nil scope means all scopes.
     func logsWithEvidence(in scope: Scope?) throws -> [LogName]

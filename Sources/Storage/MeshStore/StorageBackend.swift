@@ -2,6 +2,7 @@
 
 package import MeshCore
 package import MeshCrypto
+package import MeshReplication
 package import MeshRules
 
 /// A kind of database that a node can run on. The program chooses one and passes it to the node.
@@ -115,6 +116,12 @@ package protocol RecoveryStatus: Sendable {
     /// Call this after anti-entropy. `isEqual` says whether a scope is equal at the peer.
     func peerAgrees(on isEqual: (Scope) throws -> Bool) throws
 
+    /// Call this with all the scopes that peers have resent since the start.
+    func didRefill(_ scopes: Set<Scope>)
+
+    /// The holes that a rebuild left in one of this server's logs, and that are not lost writes.
+    func harmlessHoles(in log: LogName) -> SequenceSet
+
     /// Lines for `meshctl status`.
     var warnings: [String] { get }
 
@@ -135,4 +142,8 @@ extension RecoveryStatus {
     package func peerLacks(_ log: LogName, after sequence: UInt64) {}
 
     package func peerAgrees(on isEqual: (Scope) throws -> Bool) {}
+
+    package func didRefill(_ scopes: Set<Scope>) {}
+
+    package func harmlessHoles(in log: LogName) -> SequenceSet { SequenceSet() }
 }

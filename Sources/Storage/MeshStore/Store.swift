@@ -45,7 +45,8 @@ package final class Store: Sendable {
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
         watermarkStore: (any WatermarkStore)? = nil, resumedState: StoredStart? = nil,
-        lineageLengthMax: Int = RuleLimits.lineageLengthMax, writeRefusal: StoreError? = nil
+        lineageLengthMax: Int = RuleLimits.lineageLengthMax, limits: SizeLimits = SizeLimits(),
+        writeRefusal: StoreError? = nil
     ) throws(StoreError) {
         let statistics = StoreStatistics()
         let lease: WriterLease
@@ -66,8 +67,8 @@ package final class Store: Sendable {
                 watermarkStore: watermarkStore, random: random, wall: wallMilliseconds)
             reader = try StoreReader(
                 records: records, localState: localState, identity: identity, lock: lock,
-                cipher: cipher, lease: lease, process: process, queue: queue, statistics: statistics
-            )
+                cipher: cipher, lease: lease, process: process, queue: queue,
+                statistics: statistics, limits: limits)
             writer = StoreWriter(
                 reader: reader, queue: queue, lease: lease, lineageLengthMax: lineageLengthMax)
             try reader.fleetConfig.load()

@@ -25,6 +25,8 @@ package enum StoreError: Error, Hashable {
     case limit(String)
     /// The scope lacks records that peers have yet to resend, so the answer could be wrong.
     case repairing(Scope)
+    /// The first fill has not ended, so the answer could be wrong. The text says what is awaited.
+    case notFilled(String)
     /// Too many jobs wait for the writer.
     case busy
     /// This server is leaving the mesh, so a new write might never be replicated.
@@ -73,6 +75,7 @@ extension StoreError: CustomStringConvertible {
         case .refused(let refusal): refusal.description
         case .repairing(let scope):
             "\(scope) is being repaired and may lack records; use another server or retry later"
+        case .notFilled(let reason): "\(reason); try again or use another server"
         case .busy: "too many writes are waiting; try again"
         case .leaving: "this server is leaving the mesh and accepts no writes; use another server"
         case .closed: "the store is closed"

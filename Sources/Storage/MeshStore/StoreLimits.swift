@@ -3,6 +3,18 @@
 internal import MeshReplication
 internal import MeshRules
 
+/// The limits that the simulator lowers, so that its small runs cross them.
+package struct SizeLimits: Sendable {
+    /// The size at which a message of a commit stream is full.
+    package var commitsBytes: Int = SyncTuning.commitsBytes
+    /// Commits that one read of a log's tail examines.
+    package var commitsPerRead: Int = StoreLimits.commitsPerRead
+    /// See `RuleContext.undoDivisor`.
+    package var undoDivisor: Int = 1
+
+    package init() {}
+}
+
 /// The store's upper limits. Exceeding one is counted or causes an error. See also `RuleLimits`.
 package enum StoreLimits {
     static let jobsPerTransaction = 512

@@ -17,6 +17,8 @@ package struct StoreObservers: Sendable {
     package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
     /// Corrupt records were removed, and should be fetched from peers.
     package var corruptionFound: @Sendable () -> Void = {}
+    /// The refill after a rebuild has ended without some writes, which the argument describes.
+    package var writesLost: @Sendable (String) -> Void = { _ in }
     /// The rights to decrement bounded counters were moved, withheld or confirmed.
     package var rightsChanged: @Sendable (RightsDirectory.Update) -> Void = { _ in }
     /// The disk failed; no further write will be acknowledged.

@@ -26,13 +26,14 @@ package final class StoreReader: Sendable {
 
     let records: any RecordStore
     let process: ProcessState
+    let limits: SizeLimits
     let caches: ReadCaches = ReadCaches()
 
     // The services below are stateless views of the reader, so their state is here.
     let certificateCache: CertificateDirectory.Cache
     let fleetCache: FleetChanges.Cache = FleetChanges.Cache()
     let recovery: Mutex<(any RecoveryStatus)?> = Mutex(nil)
-    let accessState: Mutex<AccessScopes.State> = Mutex(AccessScopes.State())
+    let catchUp: Mutex<CatchUp> = Mutex(CatchUp())
     let permanentSet: Mutex<PermanentSet> = Mutex(PermanentSet())
     let rightsDirectory: Mutex<RightsDirectory>
 
@@ -45,7 +46,7 @@ package final class StoreReader: Sendable {
     init(
         records: any RecordStore, localState: any LocalStateStore, identity: DataDirectory.Identity,
         lock: DataDirectory.Lock?, cipher: StorageCipher?, lease: WriterLease,
-        process: ProcessState, queue: WriterQueue, statistics: StoreStatistics
+        process: ProcessState, queue: WriterQueue, statistics: StoreStatistics, limits: SizeLimits
     ) throws {
         revoked = try records.read {
             RevokedSet(try $0.revocations(), retired: try $0.retiredNodes())
@@ -59,6 +60,7 @@ package final class StoreReader: Sendable {
         self.process = process
         self.queue = queue
         self.statistics = statistics
+        self.limits = limits
         incarnation = lease.start.incarnation
         leasedStore = records as? any LeasedStore
         feedEnd = Mutex(FeedTail(at: lease.feedEnd))
@@ -111,6 +113,7 @@ package final class StoreReader: Sendable {
     /// Which servers may decrement bounded counters.
     package var rights: RightsRegistry { RightsRegistry(store: self) }
     package var logs: LogReader { LogReader(source: self, mesh: identity.root.meshID) }
+    package var barriers: BarrierReader { BarrierReader(store: self) }
     package var streams: CommitStreams { CommitStreams(store: self) }
     package var bookmarks: FeedBookmarks { FeedBookmarks(store: self) }
     package var repairs: RepairGate { RepairGate(store: self) }

@@ -155,6 +155,7 @@ package final class StoreWriter: Sendable {
             root: reader.identity.root, key: reader.identity.nodeKey,
             certificates: reader.certificates.own, lineageLengthMax: lineageLengthMax,
             fleet: reader.fleetConfig.state, cipher: reader.cipher)
+        context.undoDivisor = reader.limits.undoDivisor
         // Make the transaction refuse records that were erased or purged.
         reader.purging.addRemovals(&context)
         let transaction = RecordTransaction(jobs.flatMap(\.recordJobs), context, input: input)

@@ -90,6 +90,8 @@ public struct Oracle: Sendable {
     private var forkCounts: [DiskID: Int] = [:]
     /// Cells in which another server replaced a value from a forked log.
     private var ambiguousCells: Set<Cell> = []
+    /// For each scope, the number of writes when a holder last discarded superseded versions.
+    private var writeCountsAtTrim: [String: Int] = [:]
     private var consumerViews: [String: [Cell: [WriteID]]] = [:]
 
     /// Creates an oracle with an empty history.
@@ -162,6 +164,17 @@ public struct Oracle: Sendable {
     /// Records that a server lost data or has a wrong clock, so its site may not reconcile retries.
     public mutating func markImpaired(_ disk: DiskID) { impaired.insert(disk) }
 
+    /// Records that a server has discarded superseded versions, which it needs in order to
+    /// reconcile retries and to undo the writes of a revoked server.
+    ///
+    /// - Parameter reads: Whether the server holds a scope.
+    public mutating func recordTrim(on disk: DiskID, reads: (String) -> Bool) {
+        markImpaired(disk)
+        for scope in Set(byCell.keys.map(\.scope)) where reads(scope) {
+            writeCountsAtTrim[scope] = writes.count
+        }
+    }
+
     /// Whether all servers of a site can reconcile retries.
     public func reconcilesRetries(at site: Set<DiskID>) -> Bool {
         site.isDisjoint(with: impaired) && site.isDisjoint(with: revoked)
@@ -219,6 +232,9 @@ public struct Oracle: Sendable {
 
     /// Records that a Byzantine server has written arbitrary values to a cell.
     public mutating func markByzantine(_ cell: Cell) { byzantineCells.insert(cell) }
+
+    /// Whether a Byzantine server has written to a cell.
+    public func isByzantine(_ cell: Cell) -> Bool { byzantineCells.contains(cell) }
 
     /// Records that a disk was wiped or rolled back, and has lost every write except `kept`.
     public mutating func recordLoss(
@@ -374,8 +390,11 @@ public struct Oracle: Sendable {
     private func mustShow(_ id: WriteID) -> Bool {
         guard isDurable(id), !writes[id].isDeletion else { return false }
         if writes[id].kind == .log { return true }
+        let writeCountAtTrim: Int = writeCountsAtTrim[writes[id].cell.scope, default: 0]
         return !(byCell[writes[id].cell] ?? []).contains { other in
-            writes[other].replaces.contains(id) && !writes[other].isRejected
+            let isIrreversible = other < writeCountAtTrim && revoked.contains(writes[other].disk)
+            return writes[other].replaces.contains(id)
+                && (!writes[other].isRejected || isIrreversible)
         }
     }
 

@@ -37,6 +37,10 @@ struct ActionRunner {
             workload.counters.add(Int64(amount), toStockOf: site, at: fleet.centre)
         case .sell(let name, let count):
             send(count, to: name) { workload.counters.add(-1, toStockOf: $0.site, at: $0) }
+        case .ack(let choice): workload.levels.choice = choice
+        case .request(let name, let request): on(name) { workload.clients.send(request, to: $0) }
+        case .fill(let name, let namespace, let count): fill(namespace, count: count, at: name)
+        case .failOver(let name): on(name, workload.clients.failOver)
         case .visitors(let name, let count): on(name) { oneShotWriters.write(count: count, at: $0) }
 
         case .wan(let site, isCut: true): network.conditions.partitionedSites.insert(site)
@@ -45,9 +49,7 @@ struct ActionRunner {
         case .oneWay(let site, isOutward: false): network.conditions.inboundBlocked.insert(site)
         case .cable(let name, isOut: true): on(name, network.unplug)
         case .cable(let name, isOut: false): on(name, network.plugIn)
-        case .block(let first, let second, let isBlocked):
-            on(first) { node in on(second) { network.setBlocked(isBlocked, between: node, and: $0) }
-            }
+        case .block(let first, let second, let isBlocked): block(first, from: second, isBlocked)
         case .loss(let probability): network.conditions.loss = probability
         case .bandwidth(let kilobits): network.conditions.bytesPerSecond = kilobits * 125
 
@@ -127,6 +129,17 @@ struct ActionRunner {
         }
         meshOperator.importRevocationsAgain()
         network.deliverHeldSegments()
+    }
+
+    private func block(_ first: String, from second: String, _ isBlocked: Bool) {
+        on(first) { node in on(second) { network.setBlocked(isBlocked, between: node, and: $0) } }
+    }
+
+    private func fill(_ namespace: String, count: Int, at name: String) {
+        send(count, to: name) { node in
+            let key: String = "\(node.index)/\(scheduler.draw())"
+            workload.clients.send(.put(namespace: namespace, keys: [key]), to: node)
+        }
     }
 
     private func rotateKey(at node: SimulatedNode, excluding name: String?) {

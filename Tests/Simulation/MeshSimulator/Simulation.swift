@@ -3,6 +3,7 @@
 internal import MeshCore
 package import MeshOracle
 internal import MeshRules
+internal import MeshStore
 
 /// Runs one scenario on the production runtime and store, with simulated time, disks and network.
 ///
@@ -38,6 +39,12 @@ package final class Simulation {
         package var increments: Int = 0
         /// How many of those were not checked because of a fault at their site.
         package var exemptIncrements: Int = 0
+        /// The responses, 200 or 202, to requests and polls for more than the local disk.
+        package var confirmations: Int = 0
+        /// How many of those were verified at every server that they name.
+        package var checkedConfirmations: Int = 0
+        /// Whether a trim of superseded records has relaxed the checks of retries and revocations.
+        package var hasTrimmed: Bool = false
         /// The time from the last heal to convergence, in anti-entropy rounds.
         package var rounds: Double = 0
         /// The files of all disks, if the run failed.
@@ -50,6 +57,8 @@ package final class Simulation {
     private let cluster: Cluster
     private let history: History
     private let delayer: RequestDelayer
+    private let confirmations: ConfirmationAudit
+    private let levels: AckClients
     private let meshOperator: MeshOperator
     private let adversary: Adversary
     private let actions: ActionRunner
@@ -64,16 +73,20 @@ package final class Simulation {
         let (fleet, network, servers) = (cluster.fleet, cluster.network, cluster.servers)
         history = History(stock: StockAudit(log: log, fleet: fleet))
         let model = ClientModel(history: history)
-        let acks = AckChecker(log: log, fleet: fleet, history: history)
+        let acks = AckChecker(log: log, history: history)
+        confirmations = ConfirmationAudit(
+            log: log, fleet: fleet, history: history, model: model)
+        levels = AckClients(seed: seed, cluster: cluster, history: history, audit: confirmations)
         delayer = RequestDelayer(scheduler: scheduler, log: log)
         let clients = Clients(
             scheduler: scheduler, log: log, fleet: fleet, network: network, servers: servers,
-            history: history, model: model, acks: acks, delayer: delayer)
+            history: history, model: model, acks: acks, levels: levels, delayer: delayer)
         let counters = CounterClients(
             scheduler: scheduler, log: log, fleet: fleet, servers: servers, history: history,
-            delayer: delayer)
+            levels: levels, delayer: delayer)
         let workload = Workload(
-            scheduler: scheduler, fleet: fleet, clients: clients, counters: counters,
+            scheduler: scheduler, fleet: fleet, clients: clients, levels: levels,
+            counters: counters,
             ttlClients: TTLClients(scheduler: scheduler, log: log, fleet: fleet, servers: servers),
             receipts: ReceiptClients(log: log, servers: servers))
         let consumers = FeedConsumers(
@@ -105,14 +118,23 @@ package final class Simulation {
             meshOperator: meshOperator)
         audit = FinalAudit(
             fleet: fleet, history: history, model: model, workload: workload, consumers: consumers)
-        servers.observer = { [history, unowned consumers, unowned machines] event, node in
+        observeServers(acks: acks, consumers: consumers, machines: machines)
+    }
+
+    private func observeServers(
+        acks: AckChecker, consumers: FeedConsumers, machines: MachineFaults
+    ) {
+        cluster.servers.observer = {
+            [history, confirmations, unowned consumers, unowned machines] event, node in
             switch event {
             case .started:
                 history.stock.read(node)
+                confirmations.checkDeferred(at: node)
                 consumers.disconnect(from: node)
             case .consumersReconnect: consumers.connect(to: node)
             case .storeChanged:
                 history.stock.read(node)
+                history.recordTrims(at: node)
                 consumers.feedChanged(at: node)
             case .lostSyncedWrites: history.recordLoss(at: node)
             case .sentAck(let bytes): acks.record(encodedAck: bytes, from: node)
@@ -139,6 +161,9 @@ package final class Simulation {
         report.lies = adversary.liesSent
         report.acknowledged = history.oracle.acknowledgedCount
         report.exemptions = history.oracle.exemptions
+        report.confirmations = confirmations.responseCount
+        report.checkedConfirmations = confirmations.checkedCount
+        report.hasTrimmed = history.hasTrimmed
         (report.increments, report.exemptIncrements) = audit.workload.counters.increments
         for ledger in history.stock.ledgers.values {
             report.boundedIncrements += ledger.acknowledgedCount
@@ -152,6 +177,8 @@ package final class Simulation {
 
     private func startMesh() throws {
         let scheduler: Scheduler = cluster.scheduler
+        cluster.fleet.limits = scenario.limits.limits(seed: report.seed)
+        cluster.log.debug("\(cluster.fleet.limits)")
         var sites: [(name: String, size: Int)] = [("centre", scheduler.draw(in: scenario.centres))]
         for number in 1...scheduler.draw(in: scenario.sites) {
             sites.append(("s\(number)", scheduler.draw(in: scenario.servers)))
@@ -176,6 +203,7 @@ package final class Simulation {
         }
         let end: Instant = scheduler.now.advanced(by: scenario.end)
         delayer.deadline = end
+        levels.deadline = end
         scheduler.run(until: end, while: cluster.log.mayContinue)
         actions.healEverything()
         guard let duration = try convergence.wait() else { return }
@@ -183,5 +211,8 @@ package final class Simulation {
         report.incidents = Set(
             try IncidentAudit.published(at: cluster.fleet.centre).map(\.kind.rawValue))
         try audit.run()
+        // A poll may have to wait for a hole to close.
+        try HoleAudit(scheduler: scheduler, log: cluster.log, fleet: cluster.fleet).wait()
+        try levels.resolveAll()
     }
 }

@@ -17,7 +17,12 @@ struct ExemptionSummary: CustomStringConvertible {
         let exempt: Int = counts.map(\.count).reduce(0, +)
         let reasons: String = counts.map { "\($0.reason.rawValue) \($0.count)" }
             .joined(separator: ", ")
+        let confirmations: Int = total(\.confirmations)
+        let checked: Int = total(\.checkedConfirmations)
+        let trimmed: Int = reports.count(where: \.hasTrimmed)
         return "\(exempt) of \(total(\.acknowledged)) acknowledged writes (\(reasons)); "
+            + "\(confirmations - checked) of \(confirmations) confirmations (\(checked) checked); "
+            + "\(trimmed) of \(reports.count) runs relaxed by a trim; "
             + "\(total(\.exemptIncrements)) of \(total(\.increments)) busy increments; "
             + "\(total(\.exemptBoundedIncrements)) of \(total(\.boundedIncrements)) bounded increments"
     }

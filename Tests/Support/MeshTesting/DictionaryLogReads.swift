@@ -12,6 +12,18 @@ extension DictionarySnapshot {
             ?? .none
     }
 
+    func liveIDs(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) -> [(sequence: UInt64, id: Digest)] {
+        liveRecords(of: log, after: sequence, limit: .max)
+            .filter { state.logs[log]?.holes.contains($0.version.dot.sequence) != true }
+            .prefix(limit).map { ($0.version.dot.sequence, $0.version.id) }
+    }
+
+    func holes(in log: LogName, limit: Int) -> [UInt64] {
+        Array((state.logs[log]?.holes ?? []).sorted().prefix(limit))
+    }
+
     func liveRecords(
         of log: LogName, after sequence: UInt64, limit: Int
     ) -> [(version: RecordVersion, position: FeedPosition)] {

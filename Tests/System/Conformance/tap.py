@@ -25,6 +25,7 @@ class Tap(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.respond = self.forward
+        self.listed_servers = []
         self._port = server.http_port
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
@@ -60,7 +61,7 @@ class _Handler(BaseHTTPRequestHandler):
         response = (self.server.forward if is_discovery else self.server.respond)(request)
         if self.path == "/v1/servers":
             # The client must not find its way around the proxy.
-            response.body = json.dumps(json.loads(response.body) | {"servers": []}).encode()
+            response.body = json.dumps(json.loads(response.body) | {"servers": self.server.listed_servers}).encode()
         if "origin" in request.headers:
             # A page must be able to read a response that the test made up.
             response.headers.setdefault("access-control-allow-origin", request.headers["origin"])

@@ -29,6 +29,11 @@ extension [Effect] {
             return (try? AckRequest(decoding: bytes)).map { (id, $0) }
         }
     }
+    var pageReads: [(id: BarrierID, request: PageRequest)] {
+        compactMap {
+            if case .store(.readPage(let id, let request)) = $0 { (id, request) } else { nil }
+        }
+    }
     fileprivate var streams: [StreamRequest] {
         compactMap { if case .store(.readStream(_, let stream)) = $0 { stream } else { nil } }
     }
@@ -63,12 +68,17 @@ extension [Effect] {
     private func harness() -> EngineHarness { EngineHarness(own.certificate, key: own.nodeKey) }
 
     private func waitFor(
-        _ level: AckLevel, _ number: UInt64 = 1, within: Duration = .seconds(1),
-        at harness: EngineHarness
+        _ level: AckLevel, _ number: UInt64 = 1, through: UInt64 = 1,
+        within: Duration = .seconds(1), at harness: EngineHarness
     ) -> Input {
         .acknowledge(
             AckTracker.PendingWrite(
-                number: number, log: ownCommit.log, through: 1, level: level,
+                number: number,
+                parts: [
+                    .init(
+                        scope: ownCommit.scope,
+                        ownCommit: Dot(author: ownCommit.author, sequence: through))
+                ], since: harness.now, level: level,
                 deadline: harness.now.advanced(by: within)))
     }
 
@@ -176,49 +186,40 @@ extension [Effect] {
         #expect(harness.wait(2).ackRequests.isEmpty, "nobody waits any more")
     }
 
-    @Test func `of a write from before a restart needs the commit hash from the store`() throws {
+    @Test func `of a commit that the engine has forgotten is replaced by a barrier`() {
         var harness = harness()
-        let (id, _) = harness.link(neighbour.certificate, dialled: true)
-        _ = harness.step(waitFor(.site(2), at: harness))
-        let hash: Digest = ownCommit.commits[0].header.id(in: EngineHarness.mesh)
-        for stored in [Digest.zero, hash] {
-            // The engine does not know the commit's hash, so it cannot check this yet.
-            let received = harness.step(.message(id, ack(of: neighbour)))
-            #expect(received.acknowledged.isEmpty && received.lookups == [ownCommit.log])
-            let range = StoredRange(after: 0, through: 1, commit: stored)
-            let checked = harness.step(.commitFound(nil, ownCommit.log, 1, .found(range)))
-            #expect(checked.acknowledged.count == (stored == hash ? 1 : 0))
-        }
+        let (id, _) = harness.link(
+            neighbour.certificate, dialled: true, wireVersion: LinkSpecification.barriersVersion)
+        let requested = harness.step(waitFor(.site(2), at: harness))
+        #expect(requested.ackRequests.isEmpty)
+        #expect(requested.pageReads.map(\.id.link) == [id])
+        #expect(harness.step(.message(id, ack(of: neighbour))).acknowledged.isEmpty)
     }
 
-    @Test func `that skips a waiting write is followed by a request for it`() throws {
+    @Test func `that skips a waiting write starts a barrier for it`() throws {
         var harness = harness()
-        let (id, _) = harness.link(neighbour.certificate, dialled: true)
+        let (id, _) = harness.link(
+            neighbour.certificate, dialled: true, wireVersion: LinkSpecification.barriersVersion)
         let second: CommitsMessage = try commit(2)
         _ = harness.step(.committed([ownCommit, second]))
-        let write = AckTracker.PendingWrite(
-            number: 2, log: ownCommit.log, through: 2, level: .site(2),
-            deadline: harness.now.advanced(by: .seconds(1)))
-        _ = harness.step(.acknowledge(write))
-        _ = harness.step(waitFor(.site(2), at: harness))
+        #expect(harness.step(waitFor(.site(2), 2, through: 2, at: harness)).pageReads.isEmpty)
+        #expect(harness.step(waitFor(.site(2), at: harness)).pageReads.isEmpty)
         let hash: Digest = second.commits[0].header.id(in: EngineHarness.mesh)
         let effects = harness.step(
             .message(id, ack(of: neighbour, commit: hash, after: 1, through: 2)))
         #expect(effects.acknowledged.map(\.number) == [2])
-        #expect(effects.ackRequests.map(\.request.through) == [1])
+        #expect(effects.pageReads.map(\.id.link) == [id])
     }
 
-    @Test func `lets a replica fetch the commit once, and only while the write waits`() {
+    @Test func `stays unconfirmed if an older replica asks for the commit again`() {
         var harness = harness()
-        let (id, _) = harness.link(neighbour.certificate, dialled: true)
-        let want: Input = .message(id, LinkMessage.wantCommit(ownCommit.log, 1).encoded)
+        let (id, _) = harness.link(neighbour.certificate, dialled: true, wireVersion: 5)
         _ = harness.step(.committed([ownCommit]))
-        #expect(harness.step(want).streams.isEmpty)
         _ = harness.step(waitFor(.site(2), at: harness))
-        let whole: StreamRequest = .wholeCommit(ownCommit.scope, ownCommit.author, containing: 1)
-        #expect(harness.step(want).streams == [whole])
-        _ = harness.step(.streamRead(id, [], rest: nil))
-        #expect(harness.step(want).streams.isEmpty)
+        let effects = harness.step(.message(id, LinkMessage.wantCommit(ownCommit.log, 1).encoded))
+        #expect(effects.streams.isEmpty)
+        #expect(effects.closed.isEmpty)
+        #expect(harness.wait(1.2).acknowledged.map(\.reached.isMet) == [false])
     }
 
     @Test func `is refused at once if too many writes are waiting`() throws {
@@ -261,10 +262,8 @@ extension [Effect] {
         let (gatewayLink, _) = harness.link(gateway.certificate, dialled: true)
         func write(_ sequence: UInt64, wait: Duration = .seconds(1)) throws -> [Effect] {
             _ = harness.step(.committed([try commit(sequence)]))
-            let pending = AckTracker.PendingWrite(
-                number: sequence, log: ownCommit.log, through: sequence, level: .site(2),
-                deadline: harness.now.advanced(by: wait))
-            return harness.step(.acknowledge(pending))
+            let input = waitFor(.site(2), sequence, through: sequence, within: wait, at: harness)
+            return harness.step(input)
         }
         func acknowledge(_ sequence: UInt64, on id: LinkID) throws {
             let hash: Digest = try commit(sequence).commits[0].header.id(in: EngineHarness.mesh)
@@ -409,13 +408,10 @@ extension [Effect] {
         #expect(effects.acks.isEmpty && effects.lookups == [ownCommit.log])
     }
 
-    @Test func `is not sent if a peer other than the author omitted records`() throws {
-        #expect(try ackCount(omitting: 0, sender: gateway) == 0)
-        #expect(try ackCount(omitting: 0, sender: own) == 1)
-    }
-
-    @Test func `is not sent if the successor of an omitted record is in another commit`() throws {
-        #expect(try ackCount(omitting: 1, sender: own) == 0)
+    @Test(arguments: [0, 1])
+    func `is not sent if a record is omitted, even by its author`(offset: Int) throws {
+        #expect(try ackCount(omitting: offset, sender: gateway) == 0)
+        #expect(try ackCount(omitting: offset, sender: own) == 0)
     }
 
     /// How often the neighbour acknowledges a commit that arrives with one of its two records.
@@ -459,21 +455,14 @@ extension [Effect] {
         #expect(harness.engine.counters[.ackRequestsOverLimit] == 1)
     }
 
-    @Test func `makes the gateway fetch a commit from its author for the centre`() {
-        var harness = EngineHarness(gateway.certificate, key: gateway.nodeKey)
-        let (uplink, _) = harness.link(centre.certificate, dialled: true)
-        let (id, _) = harness.link(own.certificate, dialled: false)
-        _ = harness.step(.message(id, ackRequest(ownCommit.log, 1, .remote)))
-        let want: LinkMessage = .wantCommit(ownCommit.log, 1)
-        let effects = harness.step(.message(uplink, want.encoded))
-        #expect(effects.sent.contains { $0.id == id && $0.message == want })
-        let fill = CommitsMessage(
-            scope: ownCommit.scope, author: ownCommit.author, after: 0, through: 0,
-            commits: ownCommit.commits)
-        for expectedCount in [1, 0] {
-            _ = harness.step(.streamRead(uplink, [], rest: nil))
-            #expect(harness.ingest(id, fill, IngestOutcome()).streams.count == expectedCount)
-        }
+    @Test(arguments: [UInt8(5), 6])
+    func `of an incomplete commit makes only an older author resend it`(version: UInt8) {
+        var harness = EngineHarness(neighbour.certificate, key: neighbour.nodeKey)
+        let (id, _) = harness.link(own.certificate, dialled: false, wireVersion: version)
+        _ = harness.step(.message(id, ackRequest(ownCommit.log)))
+        let effects = harness.step(.commitFound(id, ownCommit.log, 1, .incomplete))
+        let expected: [LinkMessage] = version == 5 ? [.wantCommit(ownCommit.log, 1)] : []
+        #expect(effects.sent.map(\.message) == expected)
     }
 
     @Test func `of the centre is relayed by the gateway`() throws {

@@ -42,7 +42,9 @@ import Testing
     private func wait(at harness: inout EngineHarness) -> [Effect] {
         _ = harness.step(.committed([order]))
         let write = AckTracker.PendingWrite(
-            number: 1, log: order.log, through: 1, level: .delivered,
+            number: 1,
+            parts: [.init(scope: order.scope, ownCommit: Dot(author: order.author, sequence: 1))],
+            since: harness.now, level: .delivered,
             deadline: harness.now.advanced(by: .seconds(1)))
         return harness.step(.acknowledge(write))
     }

@@ -72,15 +72,20 @@ private struct Fleet {
         }
     }
 
-    /// Sends the centre the first commit of server A in `carts`, as for an acknowledgement.
+    /// Server A's first commit in `carts`. Call this before its record is superseded.
+    func firstCommit() throws -> Commit {
+        try #require(try serverA.allCommits(of: carts).first?.commits.first)
+    }
+
+    /// Sends the centre that commit again, as a server of 0.4.0 does for an acknowledgement.
     ///
     /// - Returns: Whether the centre could then acknowledge it.
-    func resendFirstCommit() async throws -> Bool {
+    func resend(_ commit: Commit) async throws -> Bool {
         let log = LogName(scope: carts, author: serverA.reader.author)
-        let chunk: StreamChunk = try serverA.reader.streams.next(
-            .wholeCommit(carts, log.author, containing: 1))
-        #expect(chunk.messages.flatMap(\.commits).flatMap(\.records).count == 1)
-        for message in chunk.messages { _ = try await centre.receive(message) }
+        #expect(commit.records.count == 1)
+        _ = try await centre.receive(
+            CommitsMessage(
+                scope: carts, author: log.author, after: 0, through: 0, commits: [commit]))
         return if case .found = try centre.reader.logs.completeCommit(at: 1, of: log) { true } else
         { false }
     }
@@ -222,11 +227,12 @@ private struct Fleet {
     func `a resent commit does not revive a deleted value`(isTombstonePurged: Bool) async throws {
         let fleet = try await Fleet()
         _ = try await fleet.serverA.put(carts, "k", "x")
+        let first: Commit = try fleet.firstCommit()
         try await fleet.serverA.delete(carts, "k")
         try await fleet.sync(fleet.serverA)
         fleet.pass(days: isTombstonePurged ? 101 : 1)
         try fleet.purge(fleet.centre)
-        #expect(try await fleet.resendFirstCommit() == !isTombstonePurged)
+        #expect(try await fleet.resend(first) == !isTombstonePurged)
         #expect(try fleet.centre.reader.liveCount(in: carts) == (isTombstonePurged ? 0 : 1))
         #expect(try fleet.centre.text(carts, "k") == nil)
     }
@@ -234,6 +240,7 @@ private struct Fleet {
     @Test func `a resent value is current only until its successor arrives`() async throws {
         let fleet = try await Fleet()
         _ = try await fleet.serverA.put(carts, "k", "old")
+        let first: Commit = try fleet.firstCommit()
         _ = try await fleet.serverB.reconcile(with: fleet.serverA)
         _ = try await fleet.serverB.put(carts, "k", "new")
         _ = try await fleet.serverB.reconcile(with: fleet.serverA)
@@ -241,7 +248,7 @@ private struct Fleet {
         for message in try fleet.serverA.reader.streams.next(tail).messages {
             _ = try await fleet.centre.receive(message)
         }
-        #expect(try await fleet.resendFirstCommit())
+        #expect(try await fleet.resend(first))
         #expect(try fleet.centre.text(carts, "k") == "old")
         try await fleet.sync(fleet.serverA)
         #expect(try fleet.centre.text(carts, "k") == "new")
@@ -253,6 +260,7 @@ private struct Fleet {
         fleet.clockB.advance(days: 1000)
         let future = try await fleet.serverB.put(carts, "ann", "future")
         _ = try await fleet.serverA.put(carts, "ann", "unsent")
+        let first: Commit = try fleet.firstCommit()
         _ = try await fleet.serverA.put(carts, "anna", "another key")
         fleet.centreClock.advance(days: 1)
         let mesh = fleet.mesh.root.meshID
@@ -267,7 +275,7 @@ private struct Fleet {
                 scope: Erasure.scope(for: carts),
                 writes: [Write(.put, erasure.key, body: erasure.encoded)]))
         try await fleet.sync(fleet.serverA, fleet.serverB)
-        #expect(try await !fleet.resendFirstCommit())
+        #expect(try await !fleet.resend(first))
         for store in fleet.stores {
             for (scope, set) in try Eraser(store.writer).pending() {
                 try Eraser(store.writer).removeRows(of: scope, set) {}

@@ -59,6 +59,17 @@ import Testing
         #expect(oracle.exemptions == [.revocation: 1] && accepts([kept]) && !accepts([]))
     }
 
+    @Test(arguments: [false, true])
+    mutating func `cover what a revoked server overwrote only after a trim at a holder`(
+        holdsScope: Bool
+    ) {
+        let old = put(on: 0)
+        put(on: 1, over: [old])
+        oracle.recordTrim(on: 2) { _ in holdsScope }
+        oracle.revoke([1], witness: [cell: [old]])
+        #expect(accepts([old]) && accepts([]) == holdsScope)
+    }
+
     @Test mutating func `count both branches of a fork`() {
         put(on: 0)
         oracle.recordFork([0], keeping: [])

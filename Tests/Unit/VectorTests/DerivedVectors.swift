@@ -68,6 +68,28 @@ enum FeedVectors {
         String(decoding: try bytes(name), as: UTF8.self)
     }
 
+    @Test func `hold a barrier's messages`() throws {
+        let menu = Scope(namespace: "menu", audience: .all)
+        let probe = try Probe(decoding: bytes("barrier-probe-page-ok"))
+        #expect(probe.target == .remote && probe.lane == 3 && probe.listing.nonce == 5)
+        #expect(probe.listing.logs.map(\.author) == [author, other])
+        #expect(probe.listing.logs.map(\.sequences) == [[1, 3, 130], [UInt64](1...64)])
+        var empty = ScopeListing(scope: menu)
+        empty.nonce = 5
+        let reply = try ProbeReply(decoding: bytes("barrier-reply-ok"))
+        #expect(reply.listing == empty.id && reply.epoch == 11)
+        #expect(!reply.coverage.isEqual && reply.coverage.isBehind)
+        #expect(reply.coverage.covered == [true, false])
+        let messages: [String: LinkMessage] = [
+            "probe": .probe(probe.encoded), "probe-reply": .probeReply(reply.encoded),
+            "barrier-wanted": .barrierWanted(7, menu),
+            "barrier-passed": .barrierPassed(7, menu, isFilled: true, hasHoles: false),
+        ]
+        for (name, message) in messages {
+            #expect(try LinkMessage(decoding: bytes("link-message-\(name)-ok")) == message)
+        }
+    }
+
     /// A name that ends in `-ignored` selects a valid record with a malformed extension.
     private func record(_ name: String) throws -> Record {
         try Record(decoding: bytes("record-\(name)-ok"))

@@ -63,6 +63,12 @@ extension Vector {
 
     init() throws { mesh = try TestMesh() }
 
+    func reencodeProbeReply(_ bytes: [UInt8]) throws -> [UInt8] {
+        let reply = try ProbeReply(decoding: bytes)
+        guard reply.isAuthentic(in: .zero) else { throw Refusal.badSignature }
+        return reply.encoded
+    }
+
     func reencode(_ vector: Vector) throws -> [UInt8] {
         let bytes = vector.bytes
         switch vector.format {
@@ -97,6 +103,8 @@ extension Vector {
         case "custody": return try RightsCustody(decoding: bytes, by: .zero).encoded
         case "rights": return try RightsMessage(decoding: bytes).encoded
         case "holding": return try AckVectors.reencode(bytes, in: mesh.root.meshID)
+        case "barrier-probe": return try Probe(decoding: bytes).encoded
+        case "barrier-reply": return try reencodeProbeReply(bytes)
         case "report": return try ReportVectors.reencode(bytes, in: mesh.root.meshID)
         case "link-message": return try LinkMessage(decoding: bytes).encoded
         case "root": return try RootDocument(decoding: bytes).encoded
@@ -134,7 +142,7 @@ extension Vector {
     @Test func `re-encode to the same bytes, or are refused with the expected error`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
         // Counting the formats detects one whose files have all gone missing.
-        #expect(Set(vectors.map(\.format)).count == 45)
+        #expect(Set(vectors.map(\.format)).count == 47)
         for vector in vectors {
             do {
                 let bytes = try reencode(vector)

@@ -93,7 +93,12 @@ final class CrowdSite {
         try step(.committed([order]))
         if isOffline { return true }
         let write = AckTracker.PendingWrite(
-            number: order.through, log: order.log, through: order.through, level: .central,
+            number: order.through,
+            parts: [
+                .init(
+                    scope: order.scope,
+                    ownCommit: Dot(author: order.author, sequence: order.through))
+            ], since: now, level: .central,
             deadline: now.advanced(by: .seconds(3600)))
         try step(.acknowledge(write))
         return true

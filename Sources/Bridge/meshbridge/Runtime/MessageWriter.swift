@@ -134,8 +134,8 @@ struct MessageWriter: Sendable {
         guard options.skipsUnchanged, !result.reached, result.sequences.contains(0) else {
             return result
         }
-        // An old commit that has been trimmed is never acknowledged, so write the rows after all.
-        // If a replica is merely down, this costs one batch, on which the source then waits.
+        // A replica of 0.4.0 or earlier cannot confirm unchanged rows, so write them after all. If
+        // a replica is merely down or behind, this costs one batch, on which the source then waits.
         options.skipsUnchanged = false
         options.idempotencyKey = Fingerprint.of([requestKey, "rewrite"])
         return try await client.batch(batch, options: options)

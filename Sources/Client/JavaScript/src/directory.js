@@ -65,8 +65,13 @@ export class Directory {
   /** @param {string} server */
   isCurrent(server) { return server === this.#current; }
 
-  /** @param {string} server */
-  succeeded(server) {
+  /**
+   * @param {string} server
+   * @param {boolean} [wasCurrent] whether it was current when the request began. The response then
+   *   must not undo a move to a filled neighbour that was made since.
+   */
+  succeeded(server, wasCurrent = false) {
+    if (wasCurrent && this.#current !== null && this.#current !== server) return;
     this.#current = server;
     this.#succeededAt = performance.now();
     if (this.#lastFailed === server) this.#lastFailed = null;
@@ -122,6 +127,7 @@ export class Directory {
         const api = response.redirected ? new URL(response.url).origin : server;
         this.#seeds = this.#seeds.map(seed => seed === server ? api : seed);
         this.#current ??= api;
+        if (found.filled === false) await this.#preferFilled(found);
         return found;
       } catch (error) {
         failure = error;
@@ -129,6 +135,18 @@ export class Directory {
     }
     this.#succeededAt = -Infinity;
     throw new Unreachable(failure);
+  }
+
+  /** @param {Api.Servers} found */
+  async #preferFilled(found) {
+    const alive =
+      found.servers.filter(one => !one.here && one.state === 'alive').flatMap(one => one.urls);
+    for (const url of this.#discovered.filter(url => alive.includes(url))) {
+      // A neighbour that does not respond is no better than the present server.
+      const isFilled = await this.#get(url, '/v1/servers')
+        .then(({ text }) => JSON.parse(text).filled === true).catch(() => false);
+      if (isFilled) return this.succeeded(url);
+    }
   }
 
   /** @param {Api.Servers} found */

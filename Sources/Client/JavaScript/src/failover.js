@@ -45,16 +45,17 @@ export class Failover {
     const untried = () => (call.servers ?? [call.preferred ?? [], this.directory.servers].flat())
       .find(server => !failures.has(server));
     for (let server; (server = untried()) !== undefined;) {
+      const wasCurrent = this.directory.isCurrent(server);
       try {
         const reply = await (attempts
           ? this.#write(server, call, attempts) : this.#transport.send(server, call));
-        this.directory.succeeded(server);
+        this.directory.succeeded(server, wasCurrent);
         return reply;
       } catch (error) {
         this.settings.closed.throwIfAborted();
         call.signal?.throwIfAborted();
         if (isFinal(error) && !mayBeOutdated(error) && !attempts?.isInDoubt) {
-          this.directory.succeeded(server);
+          this.directory.succeeded(server, wasCurrent);
           throw error;
         }
         failures.set(server, error);

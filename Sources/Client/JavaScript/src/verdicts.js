@@ -6,7 +6,8 @@ import { Refused } from './errors.js';
 const serverSpecificCodes = ['unauthorised', 'unknown_namespace', 'revoked', 'not_granted'];
 
 /** These failures occur before the server applies anything. */
-const harmlessCodes = ['busy', 'leaving', 'locked', 'damaged', 'disk_full', 'outcome_unknown'];
+const harmlessCodes =
+  ['busy', 'leaving', 'locked', 'not_filled', 'damaged', 'disk_full', 'outcome_unknown'];
 
 /** Before a retry gets one of these, all servers promise never to apply its key. */
 export const fencedCodes = ['floor', 'exists', 'precondition_failed'];
@@ -47,7 +48,7 @@ export const mayBeOutdated = error =>
  * @param {unknown} error
  */
 export const concernsRequestOnly = error =>
-  hasCode(error, 'outcome_unknown') ||
+  hasCode(error, 'outcome_unknown', 'not_filled') ||
   (error instanceof Refused && error.status <= 500 && error.code !== 'revoked' &&
     ![401, 408, 429].includes(error.status));
 

@@ -420,6 +420,8 @@ export interface FetchOptions {
 export interface Servers {
   site: string;
   servers: { urls: string[]; [member: string]: unknown }[];
+  /** Whether the responding server has finished its first fill. */
+  filled?: boolean;
 }
 
 /** A write in the queue. Earlier releases stored it without the optional members. */

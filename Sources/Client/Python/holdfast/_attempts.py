@@ -11,7 +11,7 @@ _OF_ONE_SERVER = {"unauthorised", "unknown_namespace", "not_granted", "revoked",
 # A later release may know the route, the parameter or the member.
 _OF_ONE_RELEASE = {"unknown_parameter", "bad_json", "method"}
 _TEMPORARY = {"too_slow", "rate_limited", "cursor_gone"}
-_WITHOUT_EFFECT = {"busy", "leaving", "locked", "damaged", "disk_full", "outcome_unknown"}
+_WITHOUT_EFFECT = {"busy", "leaving", "locked", "not_filled", "damaged", "disk_full", "outcome_unknown"}
 # Under Mesh-Retry, a server sends these only when no earlier attempt can take effect.
 _FENCED = {"floor", "exists", "precondition_failed"}
 # No server accepts such a request, whatever it has stored.

@@ -60,11 +60,12 @@ class Session:
             log.warning("%s%s", context, text)
 
     def discover(self) -> Call[None]:
-        """Learn the site's servers from the first that responds, and prefer that one."""
+        """Learn the site's servers from the first that responds, and prefer that one or a filled neighbour."""
         for server in self.servers:
             try:
                 yield Send("GET", server, "/v1/servers", {})
-                urls = [url for one in json.loads((yield from _read_body()))["servers"] for url in one["urls"]]
+                site = json.loads((yield from _read_body()))
+                urls = [url for one in site["servers"] for url in one["urls"]]
             except (httpx.RequestError, ValueError, LookupError, TypeError) as error:
                 log.debug("%s does not list the servers: %r", server, error)
                 continue
@@ -73,7 +74,20 @@ class Session:
             urls = [url.rstrip("/") for url in urls if _is_url(url) and url.startswith(schemes)][:_DISCOVERED_MAX]
             self.servers = list(dict.fromkeys([server, *urls, *self._seeds]))
             self._discovered_at = time.monotonic()
+            if site.get("filled") is False:
+                alive = [one for one in site["servers"] if one.get("state") == "alive" and not one.get("here")]
+                yield from self._prefer_filled([url for url in urls if any(url in one["urls"] for one in alive)])
             return
+
+    def _prefer_filled(self, neighbours: list[str]) -> Call[None]:
+        for server in neighbours:
+            try:
+                yield Send("GET", server, "/v1/servers", {})
+                if json.loads((yield from _read_body()))["filled"] is True:
+                    self.servers = sorted(self.servers, key=server.__ne__)
+                    return
+            except (httpx.RequestError, ValueError, LookupError, TypeError) as error:
+                log.debug("%s does not say whether it is filled: %r", server, error)
 
     def send(self, request: Request, streams: bool = False) -> Call[Response]:
         """Return the first successful response. With `streams`, the caller reads its body."""
@@ -84,7 +98,8 @@ class Session:
             if time.monotonic() > self._discovered_at + DISCOVERY_SECONDS:
                 yield from self.discover()
             pause = backoff = min(2 * backoff, 1)
-            for server in self.servers:
+            order = self.servers
+            for server in order:
                 try:
                     response = yield from self._attempt(server, attempts, streams)
                 except httpx.RequestError as error:
@@ -92,7 +107,9 @@ class Session:
                     self.servers = sorted(self.servers, key=server.__eq__)
                     continue
                 if response.status < 300:
-                    self.servers = sorted(self.servers, key=server.__ne__)
+                    # A slow response must not undo a move to a filled neighbour.
+                    if server != order[0]:
+                        self.servers = sorted(self.servers, key=server.__ne__)
                     return response
                 attempts.refused(server, refusal(response.status, response.body))
                 if (seconds := response.headers.get("Retry-After", "")).isdecimal():

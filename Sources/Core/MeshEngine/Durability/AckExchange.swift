@@ -6,100 +6,133 @@ internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Joins both sides of the acknowledgement protocol, and resends the commits that replicas lack.
+/// Routes events to the protocols that show what a peer has on its disk.
 ///
-/// Replication omits superseded records, so a replica may have passed a write without storing it.
-/// If it is asked to acknowledge that write, it first fetches the commit with `wantCommit`.
+/// A barrier works for any state of a scope. An acknowledgement of one commit is the fast path of a
+/// fresh write.
 struct AckExchange {
-    private struct Resend: Hashable {
-        let link: LinkID
-        let log: LogName
-        let sequence: UInt64
-
-        var stream: StreamRequest { .wholeCommit(log.scope, log.author, containing: sequence) }
-    }
-
-    /// A replica keeps asking while a commit crosses a slow link.
-    private static let resendInterval: Duration = .seconds(30)
-    private static let forwardedMax: Int = 256
-
     var requester: Acknowledger
     var responder: AckResponder
-    private var resentAt: BoundedCache<Resend, Instant> = BoundedCache(capacity: 1024)
-    /// The latest requests that this relay has passed on to their commits' authors.
-    private var forwarded: [Resend] = []
+    private var probes: ProbeResponder
 
-    init(own: Certificate, identity: Membership.Identity) {
-        requester = Acknowledger(own: own, mesh: identity.mesh)
+    init(own: Certificate, identity: Membership.Identity, seed: UInt64) {
+        requester = Acknowledger(own: own, mesh: identity.mesh, seed: seed)
         responder = AckResponder(identity: identity)
+        probes = ProbeResponder(identity: identity)
+    }
+
+    mutating func remove(_ id: LinkID) {
+        requester.remove(id)
+        responder.linkDown(id)
+        probes.remove(id)
+    }
+
+    mutating func handle(
+        _ input: Input, links: LinkTable, isDraining: Bool, now: Instant, _ out: inout Output
+    ) {
+        switch input {
+        case .acknowledge(let write): requester.wait(for: write, links: links, now: now, &out)
+        case .commitFound(let id, let log, let sequence, let result):
+            guard let link = links[id] else { return }
+            responder.commitFound(
+                result, at: sequence, of: log, for: link, isDraining: isDraining, &out)
+        case .pageRead(let id, let page): requester.barriers.didRead(page, for: id, now: now, &out)
+        case .listingChecked(let id, let listing, let check):
+            guard let link = links[id] else { return }
+            probes.didCheck(listing, result: isDraining ? nil : check, on: link, &out)
+        default: assertionFailure("the engine routes other inputs elsewhere")
+        }
     }
 
     mutating func receive(
-        _ message: LinkMessage, on link: Link, isRevoked: Bool, isDraining: Bool, roster: Roster,
-        links: LinkTable, membership: Membership, credentials: inout CredentialExchange,
-        replicator: inout Replicator, now: Instant, _ out: inout Output
+        _ message: LinkMessage, on link: Link, links: LinkTable, roster: Roster,
+        membership: Membership, isDraining: Bool, isStoring: Bool,
+        credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
+        func isShared(_ scope: Scope) -> Bool {
+            !roster.isSelfRevoked && links.own.allows(.read, scope)
+                && link.peer.replicates(scope)
+        }
         switch message {
         case .ackRequest(let bytes):
             try responder.receive(
-                request: bytes, on: link, isStoring: !replicator.receiver.isIdle(link.id),
-                isRevoked: isRevoked, isDraining: isDraining, links: links, membership: membership,
-                &out)
+                request: bytes, on: link, isStoring: isStoring,
+                isRevoked: roster.isSelfRevoked, isDraining: isDraining,
+                links: links, membership: membership, &out)
         case .ack(let bytes):
             let ack = try ReplicaAck(fromPeer: bytes)
             if responder.isRelaying(ack.log) {
                 try responder.relay(
                     ack, from: link, isCentral: links.own.ticket.isCentral, membership: membership,
                     &out)
-                // A client may have retried the same write at this server.
-                guard requester.isWaiting(ack.log) else { return }
+                // An older central server may ask about a write of this one, after a retry.
+                guard ack.log.author.node == links.own.node else { return }
             }
-            try requester.receive(
-                ack, on: link, isHolderRevoked: roster.isRevoked(ack.holder), links: links,
-                membership: membership, credentials: &credentials, &out)
-        case .wantCommit(let log, let sequence):
-            resend(log, at: sequence, to: link, replicator: &replicator, now: now, &out)
+            guard requester.awaits(ack, &out),
+                let role = try Self.role(
+                    of: ack.holder, in: ack.log.scope, on: link, links: links, roster: roster,
+                    membership: membership,
+                    isAuthentic: ack.isAuthentic, credentials: &credentials, &out)
+            else { return }
+            requester.receive(ack, from: role, links: links, now: now, &out)
+        case .probe(let bytes):
+            let probe: Probe
+            do { probe = try Probe(decoding: bytes) } catch { throw .malformed(error) }
+            guard isShared(probe.listing.scope) else { return out.count(.ackRequestRefused) }
+            probes.receive(probe, on: link, links: links, &out)
+        case .probeReply(let bytes):
+            let reply: ProbeReply
+            do { reply = try ProbeReply(decoding: bytes) } catch { throw .malformed(error) }
+            guard let id = requester.barriers.barrier(awaiting: reply, on: link.id) else {
+                return try probes.relay(reply, from: link, links: links, &out)
+            }
+            guard id.target == .remote || reply.holder == link.node,
+                let role = try Self.role(
+                    of: reply.holder, in: id.scope, on: link, links: links, roster: roster,
+                    membership: membership,
+                    isAuthentic: reply.isAuthentic, credentials: &credentials, &out)
+            else { return }
+            requester.receive(reply, for: id, from: role, links: links, now: now, &out)
+        case .barrierWanted(let number, let scope):
+            guard isShared(scope) else { return out.count(.ackRequestRefused) }
+            requester.barriers.receive(wanted: number, of: scope, on: link.id, now: now, &out)
+        // Only a server of 0.4.0 or earlier sends `wantCommit`. The write then stays unconfirmed.
         default: break
         }
     }
 
-    /// Acknowledges a peer's stored commits, and passes on those that a replica has asked for.
-    mutating func didStore(
-        _ message: CommitsMessage, outcome: IngestOutcome, from sender: Link?, isDraining: Bool,
-        links: LinkTable, replicator: inout Replicator, _ out: inout Output
-    ) {
-        let isFromAuthor: Bool = sender?.node == message.author.node
-        responder.didStore(
-            message, outcome: outcome, isFromAuthor: isFromAuthor, isDraining: isDraining, &out)
-        guard isFromAuthor || sender?.isCentral == true, !message.advancesLog else { return }
-        let arrived: [Resend] = forwarded.filter { resend in
-            resend.log == message.log
-                && message.commits.contains { $0.header.range.contains(resend.sequence) }
+    /// Returns the levels that a replica's statement counts towards; nil if it counts for nothing.
+    private static func role(
+        of holder: NodeID, in scope: Scope, on link: Link, links: LinkTable, roster: Roster,
+        membership: Membership,
+        isAuthentic: (MeshID) -> Bool, credentials: inout CredentialExchange, _ out: inout Output
+    ) throws(PeerFault) -> AckTracker.ReplicaRole? {
+        guard !roster.isRevoked(holder), holder != links.own.node else {
+            out.count(.ackUnsolicited)
+            return nil
         }
-        forwarded.removeAll { arrived.contains($0) }
-        for resend in arrived {
-            if let link = links[resend.link] { replicator.stream([resend.stream], to: link, &out) }
+        // The link authenticates its peer. Only a relayed statement needs a signature check.
+        var place: (site: String, isCentral: Bool) = (link.site, link.isCentral)
+        if link.node != holder {
+            guard let member = membership.member(holder), member.state != .revoked else {
+                out.count(.ackSignerUnknown)
+                credentials.requestCertificate(of: holder, on: link.id, &out)
+                return nil
+            }
+            try PeerFault.requireAuthentic(isAuthentic(membership.identity.mesh), &out)
+            place = (member.site, member.isCentral)
         }
+        return AckTracker.ReplicaRole(
+            isSameSite: place.site == links.own.ticket.site, isCentral: place.isCentral,
+            isAddressee: scope.audience == .site(place.site))
     }
+}
 
-    /// Sends a whole commit, but only while a write waits for it: peers may not browse old values.
-    private mutating func resend(
-        _ log: LogName, at sequence: UInt64, to link: Link, replicator: inout Replicator,
-        now: Instant, _ out: inout Output
-    ) {
-        let isRemote: Bool =
-            link.isCentral || (!link.isSameSite && log.scope.audience == .site(link.site))
-        let relayedFor: [LinkID] = isRemote ? responder.relaying(log, at: sequence) : []
-        let isAwaitedHere: Bool =
-            (link.isSameSite || isRemote) && requester.isWaiting(log, at: sequence)
-        guard isAwaitedHere || !relayedFor.isEmpty else { return }
-        let resend = Resend(link: link.id, log: log, sequence: sequence)
-        if let last = resentAt[resend], now.since(last) < Self.resendInterval { return }
-        resentAt[resend] = now
-        replicator.stream([resend.stream], to: link, &out)
-        if relayedFor.isEmpty { return }
-        // This relay may lack records too, so `didStore` follows up with the author's copy.
-        forwarded = forwarded.filter { $0 != resend }.suffix(Self.forwardedMax - 1) + [resend]
-        for id in relayedFor { out.send(.wantCommit(log, sequence), to: id) }
+extension PeerFault {
+    /// Throws for a replica's statement whose signature does not verify.
+    static func requireAuthentic(_ isAuthentic: Bool, _ out: inout Output) throws(PeerFault) {
+        if isAuthentic { return }
+        out.count(.ackForged)
+        throw .forgery(.holdings)  // Log messages call acknowledgements "holdings".
     }
 }

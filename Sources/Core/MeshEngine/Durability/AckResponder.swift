@@ -68,9 +68,9 @@ struct AckResponder {
         let sharesScope: Bool =
             links.own.allows(.read, log.scope) && link.peer.replicates(log.scope)
         guard !isRevoked, mayAsk, sharesScope else { return out.count(.ackRequestRefused) }
-        // A request from a site has crossed the WAN once it reaches a central server.
-        guard request.target == .receiver || (links.own.ticket.isCentral && !link.isCentral) else {
-            return relay(request, from: link, links: links, &out)
+        if let route = ReplicaRoute(relaying: request.target, of: log.scope, from: link, in: links)
+        {
+            return relay(request, from: link, on: route, &out)
         }
         let isRepeat: Bool = requests.contains(log, through: request.through, by: link.id)
         guard requests.add(log, through: request.through, by: link.id) else {
@@ -100,22 +100,23 @@ struct AckResponder {
     }
 
     mutating func commitFound(
-        _ result: CommitLookup, at sequence: UInt64, of log: LogName, for id: LinkID,
+        _ result: CommitLookup, at sequence: UInt64, of log: LogName, for link: Link,
         isDraining: Bool, _ out: inout Output
     ) {
+        let id: LinkID = link.id
         guard pendingLookups[id]?.remove(Lookup(log: log, sequence: sequence)) != nil, !isDraining
         else { return }
         switch result {
         case .found(let range): acknowledge(range, of: log, &out)
-        case .incomplete: out.send(.wantCommit(log, sequence), to: id)
-        case .unavailable: break
+        // An older release sends the commit again, whereas this one runs a barrier.
+        case .incomplete where !link.peer.hasBarriers: out.send(.wantCommit(log, sequence), to: id)
+        case .incomplete, .unavailable: break
         }
     }
 
     /// Acknowledges the commits that the store has taken, if they are complete.
     mutating func didStore(
-        _ message: CommitsMessage, outcome: IngestOutcome, isFromAuthor: Bool, isDraining: Bool,
-        _ out: inout Output
+        _ message: CommitsMessage, outcome: IngestOutcome, isDraining: Bool, _ out: inout Output
     ) {
         let log: LogName = message.log
         // A transaction that timed out may have committed after all, which only a lookup can tell.
@@ -127,7 +128,7 @@ struct AckResponder {
         let previous: UInt64 = outcome.previousFrontier
         guard outcome.hasAdvanced, outcome.frontier > previous else { return }
         guard message.through == outcome.frontier, let commit = outcome.commit,
-            Self.isComplete(message, after: previous, isFromAuthor: isFromAuthor)
+            Self.isComplete(message, after: previous)
         else {
             // The particular commit that a request awaits may still be complete.
             storedRanges[log] = nil
@@ -142,22 +143,15 @@ struct AckResponder {
         if !isDraining { acknowledge(range, of: log, &out) }
     }
 
-    /// Whether a message has every record after `frontier`.
-    ///
-    /// An author broadcasts each commit without the records that later ones in it supersede, and is
-    /// trusted with omissions of that shape. After any other, the successor may be yet to come.
-    private static func isComplete(
-        _ message: CommitsMessage, after frontier: UInt64, isFromAuthor: Bool
-    ) -> Bool {
-        let mayOmit: Bool = isFromAuthor && message.commits.count == 1
+    /// Whether a message has every record after `frontier`. If one is omitted, its successor may be
+    /// yet to come.
+    private static func isComplete(_ message: CommitsMessage, after frontier: UInt64) -> Bool {
         var nextSequence: UInt64 = frontier + 1
         return message.commits.allSatisfy { commit in
             let header: CommitHeader = commit.header
             if header.last < nextSequence { return true }
             defer { nextSequence = header.last + 1 }
-            return header.first <= nextSequence
-                && (commit.records.count == header.count
-                    || (mayOmit && commit.proof.present.last == true))
+            return header.first <= nextSequence && commit.records.count == header.count
         }
     }
 
@@ -183,27 +177,15 @@ struct AckResponder {
     }
 
     private mutating func relay(
-        _ request: AckRequest, from sender: Link, links: LinkTable, _ out: inout Output
+        _ request: AckRequest, from sender: Link, on route: ReplicaRoute, _ out: inout Output
     ) {
-        let scope: Scope = request.log.scope
-        let route: DeliveryRoute? =
-            links.own.ticket.isCentral ? DeliveryRoute(to: scope, from: sender, in: links) : nil
-        let nextHops: [Link] =
-            route?.links
-            ?? links.filter { $0.isCentral && $0.id != sender.id && $0.peer.replicates(scope) }
-        guard !nextHops.isEmpty else { return out.count(.ackRequestRefused) }
+        guard !route.links.isEmpty else { return out.count(.ackRequestRefused) }
         relayedRequests.addEvicting(request.log, through: request.through, by: sender.id)
-        let forwarded = AckRequest(
-            request.log, through: request.through, route?.target ?? .receiver)
-        for link in nextHops { out.send(.ackRequest(forwarded.encoded), to: link.id) }
+        let forwarded = AckRequest(request.log, through: request.through, route.target)
+        for link in route.links { out.send(.ackRequest(forwarded.encoded), to: link.id) }
     }
 
     func isRelaying(_ log: LogName) -> Bool { relayedRequests.contains(log) }
-
-    /// The peers for which this server awaits a remote acknowledgement of a record.
-    func relaying(_ log: LogName, at sequence: UInt64) -> [LinkID] {
-        relayedRequests.open(log, in: sequence...sequence).map(\.requester)
-    }
 
     /// Passes a remote acknowledgement to those who asked for it.
     mutating func relay(
@@ -215,7 +197,7 @@ struct AckResponder {
             ? membership.member(ack.holder).map { Audience.site($0.site) } == ack.log.scope.audience
             : link.node == ack.holder && link.isCentral
         guard isRemote else { return out.count(.ackUnsolicited) }
-        try ack.verify(in: identity.mesh, &out)
+        try PeerFault.requireAuthentic(ack.isAuthentic(in: identity.mesh), &out)
         let requesters: [LinkID] = relayedRequests.take(ack.log, through: ack.range.through)
         guard !requesters.isEmpty else { return out.count(.ackUnsolicited) }
         for id in requesters { out.send(.ack(ack.encoded), to: id) }

@@ -6,13 +6,13 @@ internal import MeshReplication
 internal import MeshTrust
 
 extension PurgeConditions {
-    /// How recently a site must have proved that it stores the same records as this server.
+    /// How recently a site must have proved that this server has all its records.
     private static let syncAgeMax: Duration = .seconds(600)
 
     /// Gathers what a central server must know before it has old records removed for good: whether
     /// its clock is right, whether all servers can purge, and whether it may be missing records.
     init(
-        clock: HostClock, links: LinkTable, keepAlive: KeepAlive, progress: PeerProgress,
+        clock: HostClock, links: LinkTable, keepAlive: KeepAlive, replicator: Replicator,
         membership: Membership, reports: ReportTable, at now: Instant
     ) {
         self.init()
@@ -27,20 +27,40 @@ extension PurgeConditions {
 
         // A site counts as synced if one of its servers recently had the same records as this one,
         // and none of them reports that it is corrupt, behind or cloned (`copied`).
-        let inSync: [Link] = links.unordered.filter { link in
-            guard let lastInSync = progress.lastInSync(link.node) else { return false }
-            return lastInSync >= link.since && now.since(lastInSync) <= Self.syncAgeMax
+        let inSync: [Link] = links.unordered.filter {
+            Self.isRecent(replicator.progress.lastInSync($0.node), on: $0, now: now)
         }
         let unhealthy: [Member] = members.filter { member in
             member.state == .alive
                 && reports.all[member.node]?.report.content.healthCodes
                     .contains { [.corrupt, .behind, .copied].contains($0) } == true
         }
-        let syncedSites: Set<String> = Set(inSync.map(\.site)).subtracting(unhealthy.map(\.site))
-        let syncedOrFormer = members.filter {
-            $0.isFormer || ($0.state == .alive && syncedSites.contains($0.site))
+        let unhealthySites: Set<String> = Set(unhealthy.map(\.site))
+        let candidates: [String: [Member]] = Dictionary(
+            grouping: members.filter { $0.state == .alive && !unhealthySites.contains($0.site) },
+            by: \.site)
+        func servers(atSitesOf synced: [Link]) -> [NodeID] {
+            Set(synced.map(\.site)).flatMap { candidates[$0] ?? [] }.map(\.node)
         }
-        syncedOrDeparted = Set(syncedOrFormer.map(\.node) + [links.own.node])
+        let former: [NodeID] = members.filter(\.isFormer).map(\.node)
+        syncedOrDeparted = Set(servers(atSitesOf: inSync) + former + [links.own.node])
+
+        // The digests of a busy site are never all equal, so a proof for one scope counts too.
+        for scope in replicator.inclusions.provenScopes {
+            let included: [Link] = replicator.inclusions[scope].compactMap { node, proof in
+                guard let link = links.link(to: node),
+                    Self.isRecent(proof.since, on: link, now: now),
+                    proof.condition.map({ $0.isFilled && !$0.hasHoles }) ?? true
+                else { return nil }
+                return link
+            }
+            syncedByScope[scope] = Set(servers(atSitesOf: included))
+        }
+    }
+
+    static func isRecent(_ time: Instant?, on link: Link, now: Instant) -> Bool {
+        guard let time else { return false }
+        return time >= link.since && now.since(time) <= syncAgeMax
     }
 
     /// Whether a member may run a release that cannot purge. Such releases report no wire version.

@@ -12,6 +12,8 @@ package struct StoreCounts: Sendable {
     package var corruptionEvents: Int = 0
     /// Whether the last write failed for lack of space.
     package var isDiskFull: Bool = false
+    /// The scopes whose old tombstones this server lists for purging.
+    package var purgedScopes: [Scope] = []
 
     package init() {}
 }

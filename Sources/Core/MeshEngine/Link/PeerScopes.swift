@@ -16,6 +16,9 @@ extension LinkMachine.Peer {
     /// Whether the peer receives purge lists and erasures, which both name records to remove.
     var canPurge: Bool { wireVersion >= 3 }
 
+    /// Whether the peer takes part in barriers.
+    var hasBarriers: Bool { wireVersion >= LinkSpecification.barriersVersion }
+
     func replicates(_ scope: Scope) -> Bool {
         certificate.allows(.read, scope)
             && (!scope.isBuiltIn || wireVersion >= Self.firstVersions[scope.namespace] ?? 1)

@@ -13,12 +13,12 @@ internal import MeshTrust
 /// larger than it is. The server must therefore catch up before it subtracts anything. It must also
 /// catch up before it uses the share of a server that was removed from its site.
 ///
-/// Any peer may have the only copy of a decrement. We say that a peer *confirms* a scope when a
-/// sync shows that we have all the peer's records in that scope. If server A has no link to the
+/// Any peer may have the only copy of a decrement. We say that a peer *confirms* a scope when we
+/// have the proof that our disk includes the peer's state of it. If server A has no link to the
 /// centre, A asks a *neighbour* B (another server of the same site) to check on its behalf:
 /// 1. A sends `catchingUp(true)`. B acknowledges with an empty `centreConfirmed`.
-/// 2. B syncs with the centre, and lists the confirmed scopes in another `centreConfirmed`.
-/// 3. A syncs with B. Once A has caught up, A sends `catchingUp(false)`.
+/// 2. B catches up with the centre, and lists the confirmed scopes in another `centreConfirmed`.
+/// 3. A catches up with B. Once all scopes are confirmed, A sends `catchingUp(false)`.
 ///
 /// This type implements both A and B. The article `CounterFormat` has the rules.
 struct CounterCatchUp {
@@ -26,12 +26,14 @@ struct CounterCatchUp {
     private static let allScopes: Scope? = nil
     /// A neighbour that ignores `catchingUp` for this long runs release 0.3.0 or earlier.
     private static let responseTimeout: Duration = .seconds(2)
-    /// Extra anti-entropy rounds are requested for only this long, as the wait can last for days.
+    /// A peer without barriers confirms only by equal digests, so it gets extra anti-entropy
+    /// rounds. They last only this long, as the wait can last for days.
     private static let extraRoundsPeriod: Duration = .seconds(60)
     private static let scanPausePerLink: Duration = .milliseconds(5)
 
     /// Set after a restore from a snapshot, which invalidates all confirmations so far.
     var wasRestored: Bool = false
+    var evidence: CounterEvidence = CounterEvidence()
     /// The servers removed from this site, as of the last tick. A removal restarts the catch-up.
     private var formerNeighbours: Set<NodeID> = []
     private var nextLinkScan: Instant = Instant(nanoseconds: 0)
@@ -57,16 +59,16 @@ struct CounterCatchUp {
     }
 
     mutating func receive(
-        _ message: LinkMessage, on link: Link, membership: Membership,
-        tracker: inout CounterSyncTracker, _ out: inout Output
+        _ message: LinkMessage, on link: Link, links: LinkTable, inclusions: inout Inclusions,
+        now: Instant, _ out: inout Output
     ) {
         guard link.isSameSite else { return out.count(.rightsRefused) }
         switch message {
         case .catchingUp(true):
             peersCatchingUp[link.id] = []
             if link.isCentral { return }
-            // Our earlier syncs with the centre may have missed decrements, so we sync again.
-            tracker.discardResults { membership.member($0)?.isCentral == true }
+            // The centre may have received decrements since our earlier proofs.
+            evidence.renew(where: \.ticket.isCentral, &inclusions, links: links, now: now)
             out.send(.centreConfirmed([]), to: link.id)
         case .centreConfirmed([]?): confirmedByCentre[link.id] = []  // B acknowledges (step 1).
         case .centreConfirmed(let scopes):
@@ -74,19 +76,19 @@ struct CounterCatchUp {
             if confirmedByCentre[link.id] != nil {
                 confirmedByCentre[link.id] = scopes.map { Set($0) } ?? [Self.allScopes]
             }
-            // B may have fetched new records from the centre, so we must sync with B again.
-            tracker.discardResults { $0 == link.node }
+            // B may have fetched new records from the centre, so we need a new proof from B.
+            evidence.renew(where: { $0.node == link.node }, &inclusions, links: links, now: now)
         default:
             // `.catchingUp(false)`: the neighbour has finished, and may have new records too.
             peersCatchingUp[link.id] = nil
             if confirmedByCentre[link.id]?.contains(Self.allScopes) != true {
-                tracker.discardResults { $0 == link.node }
+                evidence.renew(where: { $0.node == link.node }, &inclusions, links: links, now: now)
             }
         }
         extraRoundsSince = [:]  // Start a new period of extra rounds, to sync again soon.
     }
 
-    /// Requests anti-entropy rounds, relays their results, and publishes the scopes that caught up.
+    /// Collects the peers' confirmations, relays the centre's, and publishes the confirmed scopes.
     mutating func tick(
         _ holders: inout RightsHolders, routes: RightsRoutes, replicator: inout Replicator,
         now: Instant, _ out: inout Output
@@ -102,34 +104,29 @@ struct CounterCatchUp {
         }
         if mustRestart || !directory.mayLackDecrements { announcedAt = [:] }
         if mustRestart || !(directory.mayLackDecrements || isRelaying) {
-            replicator.counterSync = CounterSyncTracker()
+            evidence.reset(&replicator.inclusions, links: routes.links, now: now)
             extraRoundsSince = [:]
         }
         guard directory.mayLackDecrements || isRelaying else { return }
-        replicator.counterSync.isEnabled = true
         // The loop below visits every link, and a centre has hundreds, so it is rate-limited.
         guard nextLinkScan <= now else { return }
         nextLinkScan = now.advanced(by: Self.scanPausePerLink * routes.links.count)
-        let results: [NodeID: CounterComparison] = replicator.counterSync.results
+        let results: [NodeID: CounterEvidence.Confirmation] = evidence.collect(
+            from: &replicator.inclusions, directory: directory, links: routes.links, now: now, &out)
         // If we only relay for a neighbour, we need to sync only with the centre.
         for link in routes.links.filter({ directory.mayLackDecrements || $0.isCentral }) {
             if directory.mayLackDecrements { announceCatchUp(link, now: now, &out) }
-            if isRelaying, link.isCentral, let result = results[link.node] { relay(result, &out) }
-            guard replicator.isIdleAfterRound(link.id) else { continue }
-            let since: Instant = extraRoundsSince[link.id] ?? now
-            extraRoundsSince[link.id] = since
-            let hasConfirmed: Bool = results[link.node]?.confirms(Self.allScopes) == true
-            if !hasConfirmed, now.since(since) < Self.extraRoundsPeriod {
-                replicator.requestRound(link.id)
-            }
+            let scopes: Set<Scope?> = results[link.node]?.scopes ?? []
+            if isRelaying, link.isCentral { relay(scopes, &out) }
+            if !scopes.contains(Self.allScopes) { requestRound(on: link, &replicator, now: now) }
         }
         guard directory.mayLackDecrements, !directory.isStarting else { return }
         let peers: [Link] = routes.links.filter { $0.isSameSite || $0.isCentral }
-        let confirmedByAnyPeer: Set<Scope?> = Set(results.values.flatMap(\.confirmedScopes))
+        let confirmedByAnyPeer: Set<Scope?> = Set(results.values.flatMap(\.scopes))
         let confirmed: Set<Scope?> = confirmedByAnyPeer.filter { scope in
             if let scope, !directory.isCatchingUp(on: scope) { return false }
             return isFullyConfirmed(scope, in: directory, peers: peers, routes: routes, now: now) {
-                results[$0]?.confirms(scope) == true
+                results[$0]?.covers(scope) == true
             }
         }
         if confirmed.contains(Self.allScopes) {
@@ -142,8 +139,19 @@ struct CounterCatchUp {
         }
     }
 
-    private mutating func relay(_ centre: CounterComparison, _ out: inout Output) {
-        let confirmed: Set<Scope?> = centre.confirmedScopes
+    /// A barrier transfers nothing, so one round fetches what broadcast has not brought.
+    private mutating func requestRound(on link: Link, _ replicator: inout Replicator, now: Instant)
+    {
+        guard replicator.isIdleAfterRound(link.id) else { return }
+        if let since = extraRoundsSince[link.id] {
+            guard !link.peer.hasBarriers, now.since(since) < Self.extraRoundsPeriod else { return }
+        } else {
+            extraRoundsSince[link.id] = now
+        }
+        replicator.requestRound(link.id)
+    }
+
+    private mutating func relay(_ confirmed: Set<Scope?>, _ out: inout Output) {
         // Scopes that do not fit in the list are covered later, when all scopes are confirmed.
         let listed = Array(confirmed.compactMap { $0 }.sorted().prefix(LinkMessage.confirmedMax))
         for (id, reported) in peersCatchingUp.sorted(by: { $0.key < $1.key })

@@ -26,8 +26,9 @@ struct Replicator {
     private(set) var sender: CommitSender
     private(set) var receiver: CommitReceiver
     private(set) var progress: PeerProgress = PeerProgress()
-    /// Finds out from the rounds when this server has caught up enough to decrement counters.
-    var counterSync: CounterSyncTracker = CounterSyncTracker()
+    /// Finds out in which scopes this server has caught up with its peers.
+    var inclusions: Inclusions = Inclusions()
+    private var purgeBarriers: PurgeBarriers = PurgeBarriers()
     private var storeBackOff: StoreBackOff
     private var losingCommits: LosingCommitSender
 
@@ -53,6 +54,7 @@ struct Replicator {
         receiver.add(link.id)
         losingCommits.add(link.id)
         progress.linkUp(link.peer)
+        inclusions.add(link, now: now)
         divideWindow(among: links, newLink: link.id, &out)
     }
 
@@ -72,7 +74,7 @@ struct Replicator {
         sender.remove(id)
         receiver.remove(id)
         losingCommits.remove(id)
-        counterSync.abandon(id)
+        inclusions.remove(id)
     }
 
     private mutating func divideWindow(
@@ -111,12 +113,14 @@ struct Replicator {
         case .have: break
         case .prune: broadcast.receivePrune(on: link, &out)
         case .graft: broadcast.receiveGraft(on: id)
+        case .barrierPassed(let number, let scope, let isFilled, let hasHoles):
+            let condition = CopyCondition(isFilled: isFilled, hasHoles: hasHoles)
+            inclusions.receive(passed: number, of: scope, condition, on: link, now: now)
         case .syncPlease: antiEntropy.requestRound(id)
         case .syncTurn(let bytes): return try antiEntropy.receive(request: bytes, on: link, &out)
         case .syncAnswer(let bytes): try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
         case .syncEnd:
             guard try antiEntropy.receiveEnd(on: id, &out) else { break }
-            counterSync.peerEnded(id)
             progress.endRound(with: link.node)
             if sender.hasSentQueued(id) { antiEntropy.streamsSent(on: id, &out) }
             return finishRound(id, &out)
@@ -189,7 +193,6 @@ struct Replicator {
         _ message: CommitsMessage, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
         now: Instant, _ out: inout Output
     ) {
-        counterSync.received(message, outcome: outcome, on: id)
         if outcome.madeProgress {
             antiEntropy.receivedNewRecords(on: id)
             antiEntropy.stored(in: message.scope, from: id, links: links)
@@ -289,18 +292,17 @@ struct Replicator {
     ) {
         let skipped: Set<LogName> = receiver.pausedLogs.paused(now: now).union(storeBackOff.logs)
         progress.beginRound(with: link.node)
-        counterSync.begin(on: link, skipping: skipped)
         antiEntropy.begin(
             on: link, answering: opening, skipping: skipped,
-            comparesCounters: counterSync.isEnabled, links: links, now: now, &out)
+            awaiting: inclusions.beginRound(on: link, now: now), links: links, now: now, &out)
     }
 
     /// Records what the store found in one step, and returns whether both ends are proven in sync.
     mutating func evaluate(
         _ result: SyncStepResult, of session: SyncSession, on link: Link, now: Instant
     ) -> Bool {
-        counterSync.compared(result, on: link.id)
         guard let outcome = result.findings(in: session) else { return false }
+        inclusions.roundFound(equal: outcome.equalScopes, on: link)
         switch antiEntropy.evaluate(outcome, on: link.id) {
         case .inSync:
             progress.provenInSync(link.node, now: now)
@@ -330,7 +332,6 @@ struct Replicator {
     /// Ends a round if the store has processed everything that the peer sent in it.
     mutating func finishRound(_ id: LinkID, _ out: inout Output) -> AntiEntropy.Action? {
         guard receiver.isIdle(id) else { return nil }
-        counterSync.drained(id)
         return antiEntropy.finishRound(on: id, &out)
     }
 
@@ -340,20 +341,28 @@ struct Replicator {
     }
 
     /// Applies fleet changes to the links, and requests rounds where other scopes may be shared.
-    mutating func fleetChanged(since previous: FleetState, links: inout LinkTable) {
+    mutating func fleetChanged(since previous: FleetState, links: inout LinkTable, now: Instant) {
         progress.updateGroups(by: links.fleet)
         let isUnblocked: Bool = receiver.resumeGroupLogs()
         for id in links.updateGroups(since: previous, onAllLinks: isUnblocked) {
+            if let link = links[id] { inclusions.add(link, now: now) }
             antiEntropy.requestRound(id)
         }
     }
 
     // MARK: Timers
 
-    /// Requests the logs that the store has failed to write, once their pause is over.
+    mutating func proveForPurging(_ scopes: [Scope], links: LinkTable, now: Instant) {
+        purgeBarriers.request(
+            scopes, links: links, progress: progress, inclusions: &inclusions, now: now)
+    }
+
+    /// Asks for awaited barriers, and for the logs that the store has failed to write once their
+    /// pause is over.
     ///
-    /// - Returns: whether any were waiting.
-    mutating func pollStore(isDiskFailing: Bool, now: Instant) -> Bool {
+    /// - Returns: whether any such logs were waiting.
+    mutating func tick(isDiskFailing: Bool, now: Instant, _ out: inout Output) -> Bool {
+        inclusions.tick(now: now, &out)
         guard storeBackOff.isPaused else { return false }
         for id in storeBackOff.expire(isDiskFailing: isDiskFailing, now: now) { requestRound(id) }
         return true
@@ -371,7 +380,6 @@ struct Replicator {
         if broadcast.graftIfOverdue(id, now: now, &out) { antiEntropy.requestRound(id) }
         let hasDropped: Bool = receiver.dropExpired(
             on: id, liveness: liveness, credentials: &credentials, now: now, &out)
-        if hasDropped { counterSync.abandon(id) }
         return hasDropped ? finishRound(id, &out) : nil
     }
 

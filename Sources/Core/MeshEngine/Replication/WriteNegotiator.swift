@@ -31,6 +31,7 @@ struct WriteNegotiator {
         case .rightsChanged(let update):
             rights.holders.apply(update)
             if case .restored = update { catchUp.wasRestored = true }
+        case .counterScopesListed(let listing): catchUp.evidence.didList(listing)
         case .stopping: handover.stop(rights.holders.directory, now: now, &out)
         case .rightsTransferred(let id): rights.transferFinished(on: id)
         case .fence(let round):
@@ -47,7 +48,7 @@ struct WriteNegotiator {
 
     mutating func receive(
         _ message: LinkMessage, on link: Link, routes: RightsRoutes, roster: Roster,
-        selfCheck: SelfCheck, tracker: inout CounterSyncTracker, now: Instant, _ out: inout Output
+        selfCheck: SelfCheck, inclusions: inout Inclusions, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         let isRevoked: Bool = roster.isSelfRevoked
         switch message {
@@ -65,7 +66,7 @@ struct WriteNegotiator {
             handover.receive(message, on: link, canBorrow: canBorrow, &out)
         case .catchingUp, .centreConfirmed:
             catchUp.receive(
-                message, on: link, membership: routes.membership, tracker: &tracker, &out)
+                message, on: link, links: routes.links, inclusions: &inclusions, now: now, &out)
         default: try fences.receive(message, on: link, &out)
         }
     }

@@ -65,7 +65,16 @@ package enum LinkMessage: Hashable, Sendable {
     /// A server's signed acknowledgement that it has stored a log.
     case ack([UInt8])
     /// Requests all records of the commit at a sequence number, in order to acknowledge it.
+    /// Only a server below wire version 6 responds.
     case wantCommit(LogName, UInt64)
+    /// Asks whether the receiver, or a server across the WAN, covers some records of a scope.
+    case probe([UInt8])
+    /// A server's signed response to `probe`.
+    case probeReply([UInt8])
+    /// Asks the receiver to run a barrier towards the sender.
+    case barrierWanted(UInt64, Scope)
+    /// The response to the `barrierWanted` with this number, and the state of the sender's copy.
+    case barrierPassed(UInt64, Scope, isFilled: Bool, hasHoles: Bool)
     /// Requests some of the receiver's *rights*: the amount it may subtract from a bounded counter.
     case rights([UInt8])
     /// The same request between servers that are not linked.
@@ -165,6 +174,10 @@ package enum LinkMessage: Hashable, Sendable {
         case acceptsRights = 104
         case catchingUp = 106
         case centreConfirmed = 108
+        case probe = 114
+        case probeReply = 116
+        case barrierWanted = 118
+        case barrierPassed = 120
     }
 
     package var encoded: [UInt8] {
@@ -205,6 +218,14 @@ package enum LinkMessage: Hashable, Sendable {
         case .window(let count): Self.put(&writer, .window) { $0.u32(count) }
         case .ackRequest(let bytes): Self.put(&writer, .ackRequest) { $0.append(bytes) }
         case .ack(let bytes): Self.put(&writer, .ack) { $0.append(bytes) }
+        case .probe(let bytes): Self.put(&writer, .probe) { $0.append(bytes) }
+        case .probeReply(let bytes): Self.put(&writer, .probeReply) { $0.append(bytes) }
+        case .barrierWanted(let number, let scope):
+            Self.put(&writer, .barrierWanted) { $0.barrier(number, scope, flags: []) }
+        case .barrierPassed(let number, let scope, let isFilled, let hasHoles):
+            Self.put(&writer, .barrierPassed) {
+                $0.barrier(number, scope, flags: [isFilled, hasHoles])
+            }
         case .catchingUp(let value): Self.put(&writer, .catchingUp) { $0.u8(value ? 1 : 0) }
         case .centreConfirmed(let scopes):
             Self.put(&writer, .centreConfirmed) { writer in
@@ -295,12 +316,16 @@ package enum LinkMessage: Hashable, Sendable {
         case .key: self = .key(try reader.bytes32())
         case .window: self = .window(try reader.u32())
         case .ackRequest: self = .ackRequest(try reader.take(reader.left))
+        case .probe: self = .probe(try reader.take(reader.left))
+        case .probeReply: self = .probeReply(try reader.take(reader.left))
+        case .barrierWanted: self = .barrierWanted(try reader.u64(), try reader.scope())
+        case .barrierPassed:
+            self = .barrierPassed(
+                try reader.u64(), try reader.scope(), isFilled: try reader.boolean("filled"),
+                hasHoles: try reader.boolean("has holes"))
         case .catchingUp: self = .catchingUp(try reader.boolean("catching up"))
         case .centreConfirmed where reader.left == 0: self = .centreConfirmed(nil)
-        case .centreConfirmed:
-            let count: Int = try reader.count("scopes", limit: Self.confirmedMax)
-            self = .centreConfirmed(
-                try (0..<count).map { _ throws(WireError) in try reader.scope() })
+        case .centreConfirmed: self = .centreConfirmed(try reader.scopes(limit: Self.confirmedMax))
         case .stopping: self = .stopping
         case .acceptsRights: self = .acceptsRights(try reader.boolean("accepts rights"))
         case .routedRights: self = .routedRights(try reader.take(reader.left))
@@ -314,11 +339,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .addresses: self = .addresses(try reader.bytes32(), try reader.addresses())
         case .relay: self = .relay(try RelayFrame(from: &reader))
         case .ack: self = .ack(try reader.take(reader.left))
-        case .noKey:
-            guard let reason = KeyRefusal(rawValue: try reader.u8()) else {
-                throw .invalid("reason")
-            }
-            self = .noKey(reason)
+        case .noKey: self = .noKey(try reader.keyRefusal())
         }
         try reader.finish()
     }
@@ -329,6 +350,12 @@ extension WireWriter {
         append(node)
         count(list.count)
         for address in list { short(address.description.utf8) }
+    }
+
+    fileprivate mutating func barrier(_ number: UInt64, _ scope: Scope, flags: [Bool]) {
+        u64(number)
+        self.scope(scope)
+        for flag in flags { u8(flag ? 1 : 0) }
     }
 
     fileprivate mutating func certificates(_ list: [[UInt8]]) {
@@ -359,6 +386,17 @@ extension WireReader {
             list.append(address)
         }
         return list
+    }
+
+    fileprivate mutating func keyRefusal() throws(WireError) -> LinkMessage.KeyRefusal {
+        guard let reason = LinkMessage.KeyRefusal(rawValue: try u8()) else {
+            throw .invalid("reason")
+        }
+        return reason
+    }
+
+    fileprivate mutating func scopes(limit: Int) throws(WireError) -> [Scope] {
+        try (0..<count("scopes", limit: limit)).map { _ throws(WireError) in try scope() }
     }
 
     fileprivate mutating func boolean(_ name: String) throws(WireError) -> Bool {

@@ -15,9 +15,15 @@ package struct PurgeConditions: Sendable {
     /// Servers that have left, or whose site has just proved to be in sync with this server. If
     /// this server lacks a record that they wrote, the record was superseded, not lost in transit.
     package var syncedOrDeparted: Set<NodeID> = []
+    /// Further servers of which the same is known for one scope only.
+    package var syncedByScope: [Scope: Set<NodeID>] = [:]
 
     /// Nothing is known, so nothing is purged by age.
     package init() {}
+
+    package func hasAllRecords(of author: NodeID, in scope: Scope) -> Bool {
+        syncedOrDeparted.contains(author) || syncedByScope[scope]?.contains(author) == true
+    }
 
     package func trustsClockFor(_ period: Duration) -> Bool {
         isClockConfirmed || clockSteadyFor >= period

@@ -36,8 +36,6 @@ package enum StreamRequest: Hashable, Sendable {
     case history(Scope, Author, after: UInt64)
     /// Like `history`, for a range that a neighbour requests again because a relay omitted part.
     case backfill(Scope, Author, after: UInt64, through: UInt64)
-    /// One commit with its superseded records, for a replica that is asked to acknowledge it.
-    case wholeCommit(Scope, Author, containing: UInt64)
     /// Individual records of a log, grouped by Merkle leaf.
     case dots(Scope, Author, [SyncPart.LeafEntry])
 
@@ -58,8 +56,7 @@ package enum StreamRequest: Hashable, Sendable {
     package var scope: Scope? {
         switch self {
         case .tail(let scope, _, _), .dots(let scope, _, _), .commits(let scope, _, _, _),
-            .evidence(let scope, _), .history(let scope, _, _), .backfill(let scope, _, _, _),
-            .wholeCommit(let scope, _, _):
+            .evidence(let scope, _), .history(let scope, _, _), .backfill(let scope, _, _, _):
             scope
         case .losers: nil
         }

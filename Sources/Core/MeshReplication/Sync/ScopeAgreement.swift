@@ -19,7 +19,7 @@ package struct ScopeAgreement: Sendable {
 
     private let finding: Finding
     private let salt: Salt
-    package let isCompared: @Sendable (Scope) -> Bool
+    private let isCompared: @Sendable (Scope) -> Bool
 
     /// Returns nil for a message that does not compare scopes.
     ///
@@ -42,11 +42,6 @@ package struct ScopeAgreement: Sendable {
         }
         salt = session.salt
         self.isCompared = isCompared
-    }
-
-    /// Whether `isEqual` can be asked again later, to see if the missing records have arrived.
-    package var canRecheck: Bool {
-        if case .roots = finding { true } else { false }
     }
 
     /// Whether this server's copy of a scope equals the peer's; nil if the message cannot tell.

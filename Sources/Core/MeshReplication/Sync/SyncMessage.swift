@@ -86,6 +86,11 @@ package enum SyncPart: Hashable, Sendable {
     package struct LeafEntry: Hashable, Sendable {
         package let leaf: UInt64
         package var bits: LeafBits
+
+        /// Bounded: the decoder rejects any leaf beyond the highest valid sequence number.
+        package var sequences: [UInt64] {
+            bits.offsets.map { leaf * DigestTree.leafSpan + 1 + UInt64($0) }
+        }
     }
 }
 
@@ -175,6 +180,10 @@ extension SyncPart {
         writer.u8(tag.rawValue)
         writer.count(scope)
         writer.u48(author)
+        encode(entries, to: &writer)
+    }
+
+    static func encode(_ entries: [LeafEntry], to writer: inout WireWriter) {
         writer.count(entries.count)
         var next: UInt64 = 0
         for entry in entries {
@@ -264,10 +273,12 @@ extension SyncPart {
         return .subtrees(scope: scope, author: author, level: level, entries)
     }
 
-    private static func leaves(_ reader: inout WireReader) throws(WireError) -> [LeafEntry] {
+    static func leaves(
+        _ reader: inout WireReader, limit: Int = SyncSpecification.entriesMax
+    ) throws(WireError) -> [LeafEntry] {
         var entries: [LeafEntry] = []
         var next: UInt64 = 0
-        for _ in 0..<(try reader.count("leaves", limit: SyncSpecification.entriesMax)) {
+        for _ in 0..<(try reader.count("leaves", limit: limit)) {
             let leaf = try reader.index(from: &next)
             entries.append(LeafEntry(leaf: leaf, bits: try LeafBits(from: &reader)))
         }
@@ -276,6 +287,8 @@ extension SyncPart {
 }
 
 extension WireWriter {
+    mutating func flag(_ value: Bool) { u8(value ? 1 : 0) }
+
     mutating func u48(_ value: UInt64) {
         u32(UInt32(truncatingIfNeeded: value))
         u16(UInt16(truncatingIfNeeded: value >> 32))
@@ -290,6 +303,12 @@ extension WireWriter {
 }
 
 extension WireReader {
+    mutating func flag(_ name: String) throws(WireError) -> Bool {
+        let byte: UInt8 = try u8()
+        guard byte <= 1 else { throw .invalid(name) }
+        return byte == 1
+    }
+
     mutating func u48() throws(WireError) -> UInt64 {
         UInt64(try u32()) | UInt64(try u16()) << 32
     }

@@ -35,8 +35,8 @@ package struct SyncSession: Sendable {
         package var pausedCount = 0
         /// Which individual scopes are equal, if this message shows that.
         package var scopeAgreement: ScopeAgreement?
-        /// The store adds this if the session has `comparesCounters`.
-        package var counters: CounterComparison?
+        /// The store adds those of the session's `awaitedScopes` that are equal.
+        package var equalScopes: Set<Scope> = []
         /// Ranges to fetch again from the logs of this site's other servers, including overwritten
         /// counter records. These records reveal when two servers applied one retry.
         package var backfills: [LogName: ClosedRange<UInt64>] = [:]
@@ -61,8 +61,8 @@ package struct SyncSession: Sendable {
     package var peerSites: Set<String>?
     /// Scopes in which only frontiers are compared. Both ends still send the tails of their logs.
     package var frontierOnlyScopes: Set<Scope> = []
-    /// Whether the store should also report in which counter scopes this server has caught up.
-    package var comparesCounters: Bool = false
+    /// The scopes in which this server waits to catch up with the peer.
+    package var awaitedScopes: Set<Scope> = []
 
     let salt: Salt
     package let mayShare: @Sendable (Scope) -> Bool

@@ -49,6 +49,10 @@ struct CommitMerger {
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
         let (commit, header) = (admitted.commit, admitted.commit.header)
+        // A fork's winner may begin behind the frontier and end beyond it.
+        if !isBehindFrontier, header.first <= work.head(header.log).frontier {
+            work.revisions.add(header.log, at: header.last)
+        }
         // When a corrupt commit is deleted, its records stay. So rows may exist without `stored`.
         var rows: [UInt64: StoredCommit.Row] = stored?.rows ?? work.rows(of: header)
         for (index, sequence) in commit.sequences.enumerated() {

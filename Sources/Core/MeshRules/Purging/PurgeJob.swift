@@ -14,7 +14,8 @@ package enum PurgeJob: Sendable {
     case rows(LogName, ClosedRange<UInt64>, [(row: StoredRow, action: PurgeRule.Action)])
     /// Restores hidden rows that no list names any more.
     case restore([ScopedVersion])
-    /// Marks corrupt records as repaired because they are purged, so no peer could resend them.
+    /// Marks corrupt records as repaired because no peer would resend them: they are purged or
+    /// superseded.
     case abandonRepair(LogName, SequenceSet)
     /// Replaces a commit that lost a fork with a copy that lacks the erased records.
     case replaceLoser(Digest, with: CommitsMessage)

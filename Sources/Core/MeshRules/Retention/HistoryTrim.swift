@@ -19,20 +19,22 @@ struct HistoryTrim {
     private(set) var trimmedLogs: Set<LogName> = []
 
     /// Whether enough has accumulated to make a trim worthwhile.
-    static func isDue(in work: Workspace) -> Bool {
+    static func isDue(in work: Workspace, _ context: RuleContext) -> Bool {
         work.undoClassUsage.contains { undoClass, usage in
-            usage.rows > undoClass.capacity.rows + Trim.slack
-                || usage.bytes > undoClass.capacity.bytes + undoClass.capacity.bytes / 64
+            let capacity: UndoUsage = undoClass.capacity(dividedBy: context.undoDivisor)
+            return usage.rows > capacity.rows + Trim.slack / context.undoDivisor
+                || usage.bytes > capacity.bytes + capacity.bytes / 64
         }
     }
 
     /// Returns nil if every bucket is within its quota.
-    init?(_ buckets: [UndoBucket: UndoUsage]) {
+    init?(_ buckets: [UndoBucket: UndoUsage], _ context: RuleContext) {
         var excess: [UndoBucket: UndoUsage] = [:]
         var reads = ReadSet()
         for undoClass in UndoClass.allCases {
             let over = Trim.excess(
-                of: buckets.filter { $0.key.undoClass == undoClass }, capacity: undoClass.capacity)
+                of: buckets.filter { $0.key.undoClass == undoClass },
+                capacity: undoClass.capacity(dividedBy: context.undoDivisor))
             excess.merge(over) { first, _ in first }
             for (bucket, rows) in Trim.rows(of: over) {
                 guard let usage = buckets[bucket], let surplus = over[bucket] else { continue }

@@ -22,6 +22,12 @@ package enum UndoClass: UInt8, CaseIterable, Sendable {
         case .mesh: UndoUsage(rows: 512, bytes: 4 << 20)
         }
     }
+
+    /// The capacity under `RuleContext.undoDivisor`, which spares the system namespaces.
+    func capacity(dividedBy divisor: Int) -> UndoUsage {
+        guard self != .mesh else { return capacity }
+        return UndoUsage(rows: capacity.rows / divisor, bytes: capacity.bytes / divisor)
+    }
 }
 
 /// The superseded records of one class that have the same author and the same superseding node.

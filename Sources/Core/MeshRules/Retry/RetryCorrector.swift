@@ -26,7 +26,7 @@ struct RetryCorrector {
         _ repair: RetryRepair, deferred: inout DeferredDuplicates, with writer: inout LogWriter,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
-        let unverified: Int = repair.unverifiedCount(work)
+        let unverified: Int = repair.unverifiedCount(work, context)
         work.counts.retriesUnverified += unverified
         // Save when and where each duplicated request was applied, for future repairs. These
         // entries are never replayed to a client, so they have no content hash or receipts.

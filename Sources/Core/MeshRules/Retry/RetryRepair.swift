@@ -214,11 +214,11 @@ struct RetryRepair {
     /// other server does the check, using old versions of this node's cell. This node has limited
     /// space for old versions. Once the space is 90% full, assume that some were evicted, so
     /// that increments from before the oldest retained version can no longer be checked.
-    func unverifiedCount(_ work: Workspace) -> Int {
+    func unverifiedCount(_ work: Workspace, _ context: RuleContext) -> Int {
         guard let oldest = work.oldestSuperseded.first, let usage = work.undoClassUsage[.own] else {
             return 0
         }
-        let capacity = UndoClass.own.capacity
+        let capacity = UndoClass.own.capacity(dividedBy: context.undoDivisor)
         let isNearlyFull: Bool =
             usage.rows >= capacity.rows * 9 / 10 || usage.bytes >= capacity.bytes * 9 / 10
         guard isNearlyFull else { return 0 }

@@ -14,6 +14,10 @@ package struct Receipt: Sendable {
     package let isNew: Bool
     /// Whether an earlier attempt of the request made the write. This is not stored.
     package private(set) var isReplayed: Bool = false
+    /// Whether the write has just made its records, and its result rests on no earlier ones. An
+    /// object with unchanged fields does rest on them. This is not stored.
+    package var isSelfContained: Bool { dot != nil && !isReplayed && !keepsVersions }
+    var keepsVersions: Bool = true
     /// For a counter, its value at this node after the write.
     package let value: Int64?
     /// The consecutive number for a sales receipt, if the write asked for one.
@@ -34,6 +38,11 @@ package struct Receipt: Sendable {
     }
 
     package var etag: String { tag ?? EntityTag.of(live) }
+
+    /// The versions on which the write's result rests, as far as this receipt lists them.
+    package var versionsOfResult: [Dot] {
+        (dot.map { [$0] } ?? []) + (dot == nil || (keepsVersions && !isReplayed) ? live : [])
+    }
 
     var replayed: Receipt {
         var receipt: Receipt = self

@@ -251,13 +251,15 @@ struct RequestWriter {
             lastDot = dot
             value = work.counter(name, writer: dot.author.generation).value
         }
-        if isNewKey, target.merge != .fields, let lastDot {
-            return Receipt(
-                dot: lastDot, live: [lastDot], isNew: true, value: value, number: target.serial)
-        }
-        return Receipt(
-            dot: lastDot, live: work.liveVersions(key, in: scope).map(\.dot),
-            isNew: lastDot != nil && isNewKey, value: value, number: target.serial)
+        let isOnlyVersion: Bool = isNewKey && target.merge != .fields
+        let live: [Dot] =
+            lastDot.flatMap { isOnlyVersion ? [$0] : nil }
+            ?? work.liveVersions(key, in: scope).map(\.dot)
+        var receipt = Receipt(
+            dot: lastDot, live: live, isNew: lastDot != nil && isNewKey, value: value,
+            number: target.serial)
+        receipt.keepsVersions = target.merge == .fields && !isNewKey && live.count > 1
+        return receipt
     }
 
     private func append(

@@ -6,7 +6,7 @@ internal import MeshReplication
 /// Decides whether a register's stored version can stand in for a put, which then needs no record.
 ///
 /// The version must be this server's own. Revoking another server could remove that server's
-/// version, and only a version's author can collect acknowledgements for it.
+/// version.
 struct UnchangedPuts {
     let author: Author
     /// A connector recognises its records by their origin, so that must be equal too.

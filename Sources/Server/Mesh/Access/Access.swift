@@ -2,6 +2,8 @@
 
 internal import MeshAPI
 package import MeshReplication
+internal import MeshStore
+internal import MeshTrust
 
 /// The client on whose behalf a service acts.
 package enum Access: Sendable, Equatable {
@@ -89,8 +91,12 @@ extension AppToken {
 
 extension MeshError {
     /// The server is new, restored or rebuilt, and may lack the records that decide a request.
-    static func catchingUp(_ subject: String) -> MeshError {
-        MeshError(
+    static func catchingUp(_ subject: String, in store: StoreReader) -> MeshError {
+        let isCentral: Bool = store.identity.certificate.ticket.isCentral
+        if !isCentral, let reason = store.repairs.firstFillReason(awaiting: subject) {
+            return MeshError(StoreError.notFilled(reason))
+        }
+        return MeshError(
             .damaged,
             "this server has not yet received all \(subject) from its peers; try again or use another server"
         )

@@ -30,7 +30,7 @@ package struct TokenRegistry: Sendable {
         let mayAccept = store.accessScopes.mayAcceptTokens(uptime: clock.uptime)
         let token = try SiteTokens(store: store).token(withSecret: secret)
         guard token == nil ? isComplete : mayAccept else {
-            throw MeshError.catchingUp("tokens and revocations")
+            throw MeshError.catchingUp("tokens and revocations", in: store)
         }
         return token
     }
@@ -52,7 +52,9 @@ package struct TokenRegistry: Sendable {
 
     /// One page of the tokens of all sites that this server holds. No site spans two pages.
     package func page(after previous: String?) throws -> TokensView {
-        guard store.accessScopes.hasAllTokens else { throw MeshError.catchingUp("tokens") }
+        guard store.accessScopes.hasAllTokens else {
+            throw MeshError.catchingUp("tokens", in: store)
+        }
         let authors: [NodeID: String] = try serverNames()
         var page = TokensView(tokens: [])
         for site in try SiteTokens(store: store).sites() where site > previous ?? "" {
@@ -122,7 +124,9 @@ package struct TokenRegistry: Sendable {
             }
             changes.append(.expiry(expiry))
         }
-        guard store.accessScopes.hasAllTokens else { throw MeshError.catchingUp("tokens") }
+        guard store.accessScopes.hasAllTokens else {
+            throw MeshError.catchingUp("tokens", in: store)
+        }
         guard
             try await SiteTokens(store: store).amend(
                 named: name, changes, of: try resolve(site), using: writer)
@@ -173,7 +177,7 @@ package struct TokenRegistry: Sendable {
             try await SiteTokens(store: store).revoke(
                 named: name, of: try resolve(site), using: writer)
         else {
-            guard isComplete else { throw MeshError.catchingUp("tokens") }
+            guard isComplete else { throw MeshError.catchingUp("tokens", in: store) }
             throw Self.unknown(name)
         }
     }

@@ -54,6 +54,7 @@ public struct ChangeService: Sendable {
         _ filter: ChangeFilter, since text: String?, follows: Bool
     ) throws -> ChangeReader {
         let filter = try excludingFormerGroups(filter)
+        if !follows { try requireFilled(filter) }
         var start: ConsumerStart? = ConsumerStart(at: text == nil ? .beginning : store.lastPosition)
         if let text, text != "now" {
             let cursor = try FeedCursor(text)
@@ -75,6 +76,7 @@ public struct ChangeService: Sendable {
     ) throws -> (pager: FeedPager, filter: ChangeFilter, warning: String?) {
         let request = try FeedRequestReader(request)
         let (filter, warning) = try self.filter(of: request, access: access, siteRange: siteRange)
+        if !request.subscription.follows { try requireFilled(filter) }
         let feed = try PagedFeed(store, request.subscription, filter: filter.storeFilter)
         let wantsErasures: Bool = request.subscription.wantsErasures
         // The consumer's progress covers all keys, so wake the consumer even for keys outside the
@@ -113,6 +115,16 @@ public struct ChangeService: Sendable {
         filter.siteRange = siteRange
         let warning: String? = try checkSelection(filter, awaitsNamespaces: false)
         return (try excludingFormerGroups(filter), warning)
+    }
+
+    /// A feed that ends is a list, and must be complete. One that follows delivers the rest later.
+    private func requireFilled(_ filter: ChangeFilter) throws {
+        guard let reason = store.repairs.firstFillReason() else { return }
+        if filter.namespaces.isEmpty { throw StoreError.notFilled(reason) }
+        let site: String? = filter.sites.count == 1 ? filter.sites.first : nil
+        for name in filter.namespaces {
+            try store.repairs.requireFilled(namespace: name, site: site)
+        }
     }
 
     /// When a site leaves a group, the group's records stay on disk. Keeps them out of the feed.

@@ -85,8 +85,8 @@ struct ConnectorScan: Sendable {
     /// Reports an error instead of throwing it, which would hide the server's other health facts.
     private static func attempt<Value>(in store: StoreReader, _ read: () throws -> Value) -> Value?
     {
-        do { return try read() } catch StoreError.repairing {
-            // Keep the last results. The running repair is reported as a separate health issue.
+        do { return try read() } catch StoreError.repairing, StoreError.notFilled {
+            // Keep the last results. The repair or the fill is reported as a separate health issue.
         } catch {
             store.report(operation: "read the status of the connectors", error: error)
         }

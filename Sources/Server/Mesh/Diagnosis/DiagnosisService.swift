@@ -41,6 +41,9 @@ struct DiagnosisService {
         if health.fleet.servers.contains(where: { $0.facts.status.site == subject }) {
             throw MeshError(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
         }
+        if !store.accessScopes.hasAllPolicies, let reason = store.repairs.firstFillReason() {
+            throw MeshError(.notFilled, "'\(subject)' is not known here yet: \(reason)")
+        }
         throw MeshError(
             .notFound,
             "'\(subject)' is not a known server, scope, namespace or dialled address (run: meshctl peers)"
@@ -60,6 +63,7 @@ struct DiagnosisService {
         var facts = health.assessment.facts
         if facts.corruptRecords > 0 { facts.corruptRecords = try store.lostRecordCount(in: scope) }
         let replicas = health.fleet.servers.filter { $0.certificate.allows(.read, scope) }
+        facts.firstFillReason = store.repairs.firstFillReason(of: scope)
         return Diagnosis(Assessment(facts)).scope(
             scope, replicas: Set(replicas.map(\.facts.id)),
             hasPolicy: try store.policies.current(of: scope.namespace) != nil)

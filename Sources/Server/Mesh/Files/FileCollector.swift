@@ -57,7 +57,7 @@ struct FileCollector: Sendable {
                 // If `sweep` is skipped or fails, remember missing content but forget the orphans.
                 pending[scope] = PendingCopies(headsWithoutContent: earlier.headsWithoutContent)
                 do {
-                    if try store.repairs.isRepairing(scope) { continue }
+                    if try store.repairs.isIncomplete(scope) { continue }
                     pending[scope] = try await sweep(
                         scope, earlier, mesh: mesh, centreAliveFor: centreAliveFor)
                 } catch {

@@ -90,6 +90,7 @@ struct HealthSnapshot: Sendable {
         (facts.unsent, facts.missingRecords) = (snapshot.unsent, snapshot.missing)
         facts.hasUnusableCounterRights = stored.strandedRights.isStranded
         facts.notReady = sources.monitor.unready
+        facts.firstFillReason = store.repairs.firstFillReason()
         facts.dataDirectory = sources.dataDirectory
         facts.clients = sources.clients.facts
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)

@@ -3,6 +3,7 @@
 package import MeshAPI
 internal import MeshMembership
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
@@ -32,7 +33,9 @@ package struct SiteDirectory: Sendable {
             let states = [Member.State.alive, .suspect].map(\.rawValue)
             return (view.here ? 0 : 1 + (states.firstIndex(of: view.state) ?? 2), view.server)
         }
-        return ServersView(site: site, servers: servers.sorted { rank($0) < rank($1) })
+        var view = ServersView(site: site, servers: servers.sorted { rank($0) < rank($1) })
+        view.filled = store.firstFill.isOver
+        return view
     }
 
     package func urls() throws -> [String] {

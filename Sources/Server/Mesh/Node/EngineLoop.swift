@@ -91,7 +91,8 @@ struct EngineLoop {
             .compactMap { engine.membership.member($0) }
         return Neighbours(
             linked: Set(site.filter(\.isLinked).map(\.node)),
-            alive: Set(site.filter { $0.state == .alive }.map(\.node)))
+            alive: Set(site.filter { $0.state == .alive }.map(\.node)),
+            isOwnGateway: engine.membership.gateway == own.node)
     }
 
     private func snapshot(_ engine: Engine) -> NodeSnapshot {

@@ -24,7 +24,7 @@ struct NodeRunner: Sendable {
         self.parts = parts
         storageMonitor = StorageMonitor(
             storage: parts.storage, writer: parts.store.writer, index: parts.queryEngine.index,
-            engine: parts.engine, lifecycle: parts.lifecycle, logger: parts.logger)
+            lifecycle: parts.lifecycle, logger: parts.logger)
         fleetRecorder = FleetRecorder(
             writer: parts.store.writer, directory: parts.configuration.directory,
             logger: parts.logger)
@@ -123,6 +123,7 @@ struct NodeRunner: Sendable {
             parts.lifecycle.fail(error)
             parts.engine.close()
         }
+        observers.writesLost = { logger.log(.writesLost, "After the rebuild, \($0)") }
         observers.operationFailed = { failures.record($0, $1, at: parts.clock.uptime) }
         observers.mayWait = { MultiThreadedEventLoopGroup.currentEventLoop == nil }
         return observers

@@ -53,4 +53,6 @@ package struct Neighbours: Sendable {
     package var linked: Set<NodeID> = []
     /// Those that the failure detector considers alive, directly or through other servers.
     package var alive: Set<NodeID> = []
+    /// Whether this server is the one that links the site to the centre.
+    var isOwnGateway: Bool = false
 }

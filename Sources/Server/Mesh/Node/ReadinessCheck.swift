@@ -2,7 +2,9 @@
 
 internal import MeshCore
 internal import MeshEngine
+internal import MeshRules
 internal import MeshStore
+internal import MeshTrust
 internal import Synchronization
 
 /// Decides whether applications should use this server.
@@ -35,6 +37,12 @@ struct ReadinessCheck: Sendable {
         if store.statistics.isDiskFull.load(ordering: .relaxed) {
             return "the disk is full, so writes fail"
         }
+        let firstFill: FirstFill = store.firstFill
+        guard firstFill.isOver else {
+            return firstFill.hasMetCentre || store.identity.certificate.ticket.isCentral
+                ? "the server is still receiving its records for the first time"
+                : "the server has never reached the centre"
+        }
         guard store.accessScopes.mayAcceptTokens(uptime: clock.uptime) else {
             return "the server is still catching up on tokens and revocations"
         }
@@ -45,14 +53,15 @@ struct ReadinessCheck: Sendable {
             ? "the server is still catching up with the other servers of its site" : nil
     }
 
-    /// Whether this server has yet to be in sync with any linked neighbour. The timeout does not
-    /// apply while peers may still supply records that a database rebuild lost (`awaitsRefill`).
+    /// Whether a linked neighbour may have records that this server has lost, or missed while it
+    /// was off. A server that is cut off serves what it has.
     private func isCatchingUp() async -> Bool {
-        let neighbours: Set<NodeID> = await engine.neighbours().linked
-        guard clock.uptime < Self.catchUpTimeout || storage.recoveryStatus.awaitsRefill,
-            !neighbours.isEmpty
-        else { return false }
+        let neighbours: Neighbours = await engine.neighbours()
+        if neighbours.linked.isEmpty { return false }
+        if storage.recoveryStatus.awaitsRefill { return true }
+        // The gateway does not wait, or a backlog after a power cut would leave no server ready.
+        guard clock.uptime < Self.catchUpTimeout, !neighbours.isOwnGateway else { return false }
         let states: [NodeID: PeerSyncState] = await engine.snapshot().syncStates
-        return neighbours.allSatisfy { states[$0]?.lastInSync == nil }
+        return neighbours.linked.allSatisfy { states[$0]?.lastInSync == nil }
     }
 }

@@ -92,6 +92,8 @@ public struct QueryService: Sendable {
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
         for namespace in query.namespaces {
             _ = try ScopeResolver(store: store).scope(of: namespace, site: site)
+            // The definition of the index may be missing too, which must not cause `needs_index`.
+            try store.repairs.requireFilled(namespace: namespace, site: site)
         }
         return access.mayRead(query.namespace) ? query : query.confined
     }

@@ -2,32 +2,30 @@
 
 internal import MeshAPI
 internal import MeshCore
-internal import MeshReplication
+package import MeshReplication
 internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
-internal import MeshTrust
-internal import Synchronization
 
-/// Waits until enough servers have stored a write.
+/// Validates the acknowledgement level of a request, and names the servers that have reached it.
 package struct Acknowledger: Sendable {
     struct Requirement: Sendable {
         let level: AckLevel
         let wait: Duration
     }
 
-    private typealias AckStatus = AckTracker.Status
-
     private static let defaultWait = Duration.milliseconds(500)
     private static let waitMax = Duration.seconds(30)
 
     let store: StoreReader
-    let writes: WriteCoordinator
+    private let confirmer: Confirmer
     private let names: ServerNames
     private let sites: KnownSites
 
     init(store: StoreReader, writes: WriteCoordinator, sites: KnownSites) {
-        (self.store, self.writes, names) = (store, writes, ServerNames(store: store))
+        self.store = store
+        confirmer = writes.confirmer
+        names = ServerNames(store: store)
         self.sites = sites
     }
 
@@ -69,29 +67,25 @@ package struct Acknowledger: Sendable {
         }
     }
 
-    /// Waits again for earlier writes of this node. Reads the database.
+    /// Waits again for an earlier request to this node. Reads the database.
     package func status(
-        of positions: Set<LogPosition>, _ options: MeshWriteOptions, as access: Access
+        of pending: PendingRequest, _ options: MeshWriteOptions, as access: Access
     ) async throws -> Acknowledgement {
-        let positions = positions.sorted { ($0.scope, $0.dot) < ($1.scope, $1.dot) }
-        for position in positions {
-            let (scope, dot) = (position.scope, position.dot)
-            guard access.hasAnyGrant(scope.namespace) else {
-                throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
-            }
-            guard try store.logs.holds(dot.sequence, of: LogName(scope: scope, author: dot.author))
-            else {
-                try store.repairs.requireComplete(scope)
-                throw MeshError(
-                    .notFound, "this server has no such write in \(scope); ask the one that made it"
-                )
-            }
+        let scopes: [Scope] = pending.parts.map(\.scope)
+        for scope in scopes where !access.hasAnyGrant(scope.namespace) {
+            throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
+        }
+        guard try confirmer.knows(pending) else {
+            for scope in scopes { try store.repairs.requireComplete(scope) }
+            throw MeshError(.notFound, "this server has no such write; ask the one that made it")
         }
         var options: MeshWriteOptions = options
-        if case .site(let site) = positions.first?.scope.audience { options.site = site }
-        let required = try requirement(options, for: positions.map(\.scope))
+        if case .site(let site) = scopes.first?.audience { options.site = site }
+        let required = try requirement(options, for: scopes)
         return await withCheckedContinuation { continuation in
-            wait(for: positions, until: required) { continuation.resume(returning: $0) }
+            confirmer.confirm(pending, at: required.level, within: required.wait) {
+                respond(with: $0, at: required.level) { continuation.resume(returning: $0) }
+            }
         }
     }
 
@@ -102,138 +96,28 @@ package struct Acknowledger: Sendable {
         for receipts: [Receipt], of request: WriteRequest, until required: Requirement,
         done: @escaping @Sendable (Acknowledgement) -> Void
     ) {
-        if required.level == .local { return wait(for: [], until: required, done: done) }
-        if receipts.count == 1, request.others.isEmpty, let dot = receipts[0].dot {
-            let position = LogPosition(scope: request.first.scope, dot: dot)
-            return wait(for: [position], until: required, done: done)
-        }
-        var positions: [LogPosition] = []
-        var rest = receipts[...]
-        for part in [request.first] + request.others {
-            // A write that changed nothing has no dot (author and sequence number) of its own, so
-            // wait for the key's existing versions instead.
-            let dots = rest.prefix(part.writes.count).flatMap { $0.dot.map { [$0] } ?? $0.live }
-            rest = rest.dropFirst(part.writes.count)
-            var last: [Author: Dot] = [:]
-            for dot in dots { last[dot.author] = max(last[dot.author] ?? dot, dot) }
-            positions += last.values.sorted().map { LogPosition(scope: part.scope, dot: $0) }
-        }
-        // The site may have a key that this server found absent, and is told nothing.
-        if positions.isEmpty, required.level == .delivered,
-            case .site(let site) = request.first.scope.audience, !sites.isOwn(site)
-        {
+        guard required.level != .local else {
             return done(
                 Acknowledgement(
-                    level: .delivered, isReached: false, servers: names.onlyOwn, pending: []))
+                    level: .local, isReached: true, servers: names.onlyOwn, pending: nil))
         }
-        guard request.skipsUnchanged, receipts.contains(where: { $0.dot == nil }) else {
-            return wait(for: positions, until: required, done: done)
-        }
-        // Replicas acknowledge only whole commits, and a skipped put's may have been trimmed.
-        // They store a log in order, so an acknowledgement of the log's end covers that put too.
-        Task(executorPreference: store.readers) { [positions] in
-            wait(for: positions.map(logEnd), until: required, done: done)
-        }
-    }
-
-    private func logEnd(of position: LogPosition) -> LogPosition {
-        let log = LogName(scope: position.scope, author: position.dot.author)
-        // If the log is unreadable, the position itself can still be acknowledged or time out.
-        guard let end = try? store.logs.end(of: log), end.through > position.dot.sequence else {
-            return position
-        }
-        return LogPosition(scope: log.scope, dot: Dot(author: log.author, sequence: end.through))
-    }
-
-    private func wait(
-        for positions: [LogPosition], until required: Requirement,
-        done: @escaping @Sendable (Acknowledgement) -> Void
-    ) {
-        let own: NodeID = names.ownNode
-        let level: AckLevel = required.level
-        guard level != .local, let first = positions.first else {
-            return done(
-                Acknowledgement(level: level, isReached: true, servers: names.onlyOwn, pending: []))
-        }
-        if positions.count == 1 {
-            return wait(for: first, until: required) { result in
-                respond(
-                    level, holders: result.holders, missing: result.isMet ? [] : positions,
-                    done: done)
-            }
-        }
-        let results = Results()
-        for position in positions {
-            wait(for: position, until: required) { result in
-                guard let all = results.add(result, at: position, of: positions.count) else {
-                    return
-                }
-                let missing = positions.filter { all[$0]?.isMet == false }
-                let holders = (all[first]?.holders ?? [own]).filter { holder in
-                    all.values.allSatisfy { $0.holders.contains(holder) }
-                }
-                respond(level, holders: holders, missing: missing, done: done)
-            }
+        confirmer.confirm(receipts, of: request, at: required.level, within: required.wait) {
+            respond(with: $0, at: required.level, done: done)
         }
     }
 
     private func respond(
-        _ level: AckLevel, holders: [NodeID], missing: [LogPosition],
+        with confirmation: Confirmation, at level: AckLevel,
         done: @escaping @Sendable (Acknowledgement) -> Void
     ) {
-        let own: [LogPosition] = missing.filter { $0.dot.author.node == names.ownNode }
-        // A poll covers only this server's logs, so it must not confirm a delivery that needs more.
-        let pending: [LogPosition] = level == .delivered && own.count < missing.count ? [] : own
         @Sendable func finish(_ servers: [Acknowledgement.Server]) {
             done(
                 Acknowledgement(
-                    level: level, isReached: missing.isEmpty, servers: servers, pending: pending))
+                    level: level, isReached: confirmation.isMet, servers: servers,
+                    pending: confirmation.pending))
         }
-        if let servers = names.cached(holders) { return finish(servers) }
+        if let servers = names.cached(confirmation.holders) { return finish(servers) }
         // This may be the engine's thread, which must not read the database.
-        Task(executorPreference: store.readers) { finish(holders.map(names.load)) }
-    }
-
-    private func wait(
-        for position: LogPosition, until required: Requirement,
-        done: @escaping @Sendable (AckStatus) -> Void
-    ) {
-        let author: NodeID = position.dot.author.node
-        var collectsAcks: Bool = author == names.ownNode
-        if required.level == .delivered, case .site(let site) = position.scope.audience {
-            if sites.isOwn(site) { return done(AckStatus(holders: [names.ownNode], isMet: true)) }
-            // A site also confirms the write of another central server, as a retry here needs.
-            collectsAcks = collectsAcks || names.ticket(of: author)?.site != site
-        }
-        if collectsAcks {
-            return writes.acknowledge(
-                position.dot, in: position.scope, required.level, within: required.wait, reply: done
-            )
-        }
-        // The write is another server's, and only its author can collect acknowledgements. So just
-        // two copies are known: the author's and this one.
-        let (ticket, own) = (names.ticket(of: author), store.fleetConfig.certificate)
-        let isMet =
-            switch required.level {
-            case .local: true
-            case .site(let count): count <= (ticket?.site == own.ticket.site ? 2 : 1)
-            case .central: own.ticket.isCentral || ticket?.isCentral == true
-            case .delivered: ticket.map { Audience.site($0.site) } == position.scope.audience
-            }
-        done(AckStatus(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
-    }
-
-    private final class Results: Sendable {
-        private let all = Mutex<[LogPosition: AckTracker.Status]>([:])
-
-        /// - Returns: all results, once there are `count` of them.
-        func add(
-            _ result: AckTracker.Status, at position: LogPosition, of count: Int
-        ) -> [LogPosition: AckTracker.Status]? {
-            all.withLock { all in
-                all[position] = result
-                return all.count == count ? all : nil
-            }
-        }
+        Task(executorPreference: store.readers) { finish(confirmation.holders.map(names.load)) }
     }
 }

@@ -35,7 +35,9 @@ struct Definitions: Sendable {
     }
 
     func document(_ name: String) throws -> [UInt8] {
+        let unfilledReason: String? = store.repairs.firstFillReason(of: scope)
         guard let value = try state(of: name)?.value else {
+            if let unfilledReason { throw MeshError(StoreError.notFilled(unfilledReason)) }
             throw MeshError(.notFound, "no \(kind) is defined for '\(name)'")
         }
         return value.record.body

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import MeshAPI
-package import MeshCore
+internal import MeshCore
 package import MeshReplication
 internal import MeshRules
 
@@ -64,28 +64,17 @@ public struct Acknowledgement: Sendable {
     public let isReached: Bool
     /// The servers that are known to have stored the write, this node first.
     public let servers: [Server]
-    /// The positions in this node's logs that have not reached the level.
-    package let pending: [LogPosition]
+    /// What a poll has to present; nil if the level is reached.
+    package let pending: PendingRequest?
     /// `Level` lacks `delivered`, because a new case would break its users' exhaustive switches.
     package let required: AckLevel
 
-    init(level: AckLevel, isReached: Bool, servers: [Server], pending: [LogPosition]) {
+    init(level: AckLevel, isReached: Bool, servers: [Server], pending: PendingRequest?) {
         self.level = Level(level)
         self.isReached = isReached
         self.servers = servers
         self.pending = pending
         required = level
-    }
-}
-
-/// The position of a write in the log of a scope.
-package struct LogPosition: Hashable, Sendable {
-    package let scope: Scope
-    package let dot: Dot
-
-    package init(scope: Scope, dot: Dot) {
-        self.scope = scope
-        self.dot = dot
     }
 }
 

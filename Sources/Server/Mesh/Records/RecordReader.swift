@@ -61,9 +61,13 @@ package struct RecordReader: Sendable {
         try access.requireReading(namespace, key.utf8)
         let scope = try ScopeResolver(store: store).scope(of: namespace, site: site)
         let validity: Validity? = watches ? store.validity(of: key, in: scope) : nil
+        let unfilledReason: String? = store.repairs.firstFillReason(of: scope)
         if let state = try store.get(key, in: scope) {
             // Counters and field maps merge several records, so they may be wrong during a repair.
-            if state.versions.contains(where: { $0.merge == .counter || $0.merge == .fields }) {
+            // In a first fill they only lag, as at any server that is behind.
+            if unfilledReason == nil,
+                state.versions.contains(where: { $0.merge == .counter || $0.merge == .fields })
+            {
                 try store.repairs.requireComplete(scope)
             }
             let epoch = store.epoch
@@ -73,6 +77,7 @@ package struct RecordReader: Sendable {
             if let validity { versions.isCurrent = { validity.isValid } }
             return versions
         }
+        if let unfilledReason { throw MeshError(StoreError.notFilled(unfilledReason)) }
         if try store.repairs.isRepairing(scope) {
             throw MeshError(
                 .damaged,

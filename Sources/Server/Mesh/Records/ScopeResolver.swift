@@ -70,7 +70,7 @@ struct ScopeResolver {
     func policy(of namespace: String) throws -> NamespacePolicy {
         if let policy = try store.policies.current(of: namespace) { return policy }
         guard store.accessScopes.hasAllPolicies else {
-            throw MeshError.catchingUp("namespaces")
+            throw MeshError.catchingUp("namespaces", in: store)
         }
         // The policy may have arrived between the lookup and that check.
         if let policy = try store.policies.current(of: namespace) { return policy }

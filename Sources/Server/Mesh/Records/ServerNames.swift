@@ -50,7 +50,7 @@ final class ServerNames: Sendable {
     }
 
     /// Reads the database.
-    func ticket(of node: NodeID) -> Ticket? {
+    private func ticket(of node: NodeID) -> Ticket? {
         store.attempt("read a certificate") { try store.certificates.latest(of: node) }??.ticket
     }
 }

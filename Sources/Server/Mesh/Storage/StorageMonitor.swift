@@ -7,9 +7,8 @@ internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
 
-/// Maintains a running node's storage, and restarts the node to rebuild a corrupt database. After a
-/// rebuild it waits until peers have resent the missing records (the refill), and logs what stays
-/// lost. It also logs retried writes that arrived too late to be deduplicated.
+/// Maintains a running node's storage, and restarts the node to rebuild a corrupt database. It
+/// recounts what a rebuild lost, and logs retried writes that arrived too late to be deduplicated.
 struct StorageMonitor {
     private static let interval = Duration.seconds(1)
     /// How often a reported loss is recounted, in case another peer has returned records.
@@ -19,7 +18,6 @@ struct StorageMonitor {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     let index: FieldIndex
-    let engine: EngineHandle
     let lifecycle: Lifecycle
     let logger: Logger
 
@@ -61,14 +59,9 @@ struct StorageMonitor {
             writer.retries.reconcileDeferred()
             logUnverifiedRetries(since: &unverified)
             storage.recoveryStatus.dismissIfRemoved()
-            let isRecountDue: Bool = nextRecount <= scheduler.now
-            if storage.recoveryStatus.awaitsRefill ? await hasCaughtUp() : isRecountDue {
-                // If the disk fails here, the status is unchanged and the next round tries again.
-                let losses = store.attempt("count what a rebuild lost") {
-                    try storage.recoveryStatus.finishRefill(of: store)
-                }
-                if losses != nil { nextRecount = scheduler.now.advanced(by: Self.recountInterval) }
-                for loss in losses ?? [] { logger.log(.writesLost, "After the rebuild, \(loss)") }
+            if nextRecount <= scheduler.now, !storage.recoveryStatus.awaitsRefill {
+                nextRecount = scheduler.now.advanced(by: Self.recountInterval)
+                store.attempt("count what a rebuild lost", store.accessScopes.finishRefill)
             }
             // An error that corruption has caused is logged elsewhere.
             if storage.corruption == nil { try upkeep.get() }
@@ -108,17 +101,5 @@ struct StorageMonitor {
         logger.log(.databaseCorrupt, "Restarting to rebuild the database: \(corruption.cause)")
         lifecycle.requestRestart()
         return true
-    }
-
-    /// Whether this node is in sync with a server of its site, or else with all linked servers.
-    private func hasCaughtUp() async -> Bool {
-        let snapshot = await engine.snapshot()
-        if snapshot.peers.isEmpty {
-            return !Task.isCancelled && snapshot.addresses.isEmpty
-                && store.attempt("load the known servers") { try store.certificates.latest().count }
-                    == 1
-        }
-        return SyncedPeers(snapshot.peers, exchanges: snapshot.syncStates, site: store.site)
-            .sufficeForCatchUp
     }
 }

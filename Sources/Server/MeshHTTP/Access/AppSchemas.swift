@@ -34,6 +34,7 @@ enum AppSchemas {
                 "v": .count("The version of the API."), "site": .text("The site."),
                 "servers": .list(
                     server, "The responding server, followed by the reachable ones."),
+                "filled": .flag("Whether the responding server has finished its first fill."),
             ], required: ["v", "site", "servers"])
     }()
 }

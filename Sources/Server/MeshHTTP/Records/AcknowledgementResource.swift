@@ -7,30 +7,19 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// `/v1/acknowledgements`: how far an earlier write has replicated. The URL identifies the write by
-/// its log position, `GENERATION-SEQUENCE`, which the API calls a place.
+/// `/v1/acknowledgements`: how far an earlier request has replicated.
 struct AcknowledgementResource: Sendable {
-    private static let positionsMax = 64
-
     let acknowledger: Acknowledger
     let node: NodeID
     /// Whether `http.legacy` is set, which names servers without their site.
     let isLegacy: Bool
 
     func get(_ call: Call) async throws -> Response {
-        var positions: Set = [try position(call.lastPathVariable, in: call.name)]
-        let others = (call.request.parameter("also") ?? "").split(separator: ",")
-        for text in others {
-            let parts = text.split(separator: ":", omittingEmptySubsequences: false)
-            guard parts.count == 2, others.count < Self.positionsMax else {
-                throw Problem(
-                    .badPlace,
-                    "'also' takes up to \(Self.positionsMax - 1) items like SCOPE:POSITION")
-            }
-            positions.insert(try position(String(parts[1]), in: String(parts[0])))
-        }
+        let pending: PendingRequest = try PollURL(node: node).request(
+            scope: call.name, place: call.lastPathVariable, also: call.request.parameter("also"),
+            at: call.request.parameter("at"))
         let status = try await acknowledger.status(
-            of: positions, try MeshWriteOptions(call), as: call.access)
+            of: pending, try MeshWriteOptions(call), as: call.access)
         return try .json(view(status), status: status.isReached ? .ok : .accepted)
     }
 
@@ -40,35 +29,9 @@ struct AcknowledgementResource: Sendable {
             durableOn: acknowledgement.servers.map { isLegacy ? $0.name : $0.description })
     }
 
-    /// The URL to poll; nil if the level is reached or this server cannot track it.
-    static func url(of acknowledgement: Acknowledgement) -> String? {
-        if acknowledgement.pending.isEmpty { return nil }
-        let items = acknowledgement.pending.prefix(positionsMax).map { position in
-            let scope = position.scope.description.split(separator: "/").joined(separator: "%2F")
-            return (
-                scope: scope, position: "\(position.dot.author.generation)-\(position.dot.sequence)"
-            )
-        }
-        guard let first = items.first else { return nil }
-        let also = items.dropFirst().map { "\($0.scope):\($0.position)" }.joined(separator: ",")
-        return
-            "/v1/acknowledgements/\(first.scope)/\(first.position)?ack=\(acknowledgement.required.name)"
-            + (also.isEmpty ? "" : "&also=\(also)")
-    }
-
-    private func position(_ text: String, in scope: String) throws -> LogPosition {
-        guard let scope = Scope(scope) else {
-            throw Problem(.badScope, "'\(scope)' is not a scope such as orders@site/s12")
-        }
-        let parts = text.split(separator: "-", omittingEmptySubsequences: false)
-        guard parts.count == 2, let generation = UInt64(parts[0], radix: 16),
-            let sequence = UInt64(parts[1]), (1...Dot.sequenceMax).contains(sequence)
-        else {
-            throw Problem(
-                .badPlace, "'\(text)' is not a log position; use the URL that the write returned")
-        }
-        let author = Author(node: node, generation: WriterGeneration(generation))
-        return LogPosition(scope: scope, dot: Dot(author: author, sequence: sequence))
+    /// The URL to poll; nil if the level is reached.
+    func url(of acknowledgement: Acknowledgement) -> String? {
+        acknowledgement.pending.map { PollURL(node: node).text($0, at: acknowledgement.required) }
     }
 }
 
@@ -83,6 +46,9 @@ extension AcknowledgementResource {
                 .query(
                     "also", "Further sequence numbers of the request, from its response.",
                     schema: .string(matching: "\(Syntax.scope):\(Syntax.logPosition)")),
+                .query(
+                    "at", "The server and the time of the request, from its response.",
+                    schema: .string(matching: "[0-9a-f]{16}-[0-9a-f]{1,16}")),
             ],
             responses: [
                 .json(

@@ -205,7 +205,7 @@ final class WriteResource: Sendable {
         mayPoll: Bool, headers: consuming Fields
     ) -> Response {
         let (ack, values) = (acknowledgements.view(result.acknowledgement), result.counterValues)
-        let url: String? = mayPoll ? AcknowledgementResource.url(of: result.acknowledgement) : nil
+        let url: String? = mayPoll ? acknowledgements.url(of: result.acknowledgement) : nil
         if let url { headers[.location] = url }
         var json = JSONWriter()
         var view = WriteView(

@@ -193,6 +193,18 @@ final class PostgresSnapshot: RecordSnapshot {
         return rows.map(\.withPosition)
     }
 
+    func liveIDs(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> [(sequence: UInt64, id: Digest)] {
+        try session.rows(
+            """
+            SELECT sequence, id FROM holdfast.record
+            WHERE sequence NOT IN (SELECT sequence FROM holdfast.hole WHERE \(session.within(log)))
+            AND \(live(in: log, after: sequence, limit: limit))
+            """
+        ).map { ($0["sequence"].unsigned, $0["id"].digest) }
+    }
+
     func firstFeedPosition(
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> (position: FeedPosition?, count: Int) {
@@ -268,6 +280,17 @@ final class PostgresSnapshot: RecordSnapshot {
     /// How many records must be refetched from peers because of corruption.
     func lostRecordCount(in scope: Scope?) throws -> Int {
         try session.rows("SELECT count(*) FROM holdfast.hole WHERE \(within(scope))")[0].only.int
+    }
+
+    func holes(in log: LogName, limit: Int) throws -> [UInt64] {
+        try session.rows(
+            """
+            SELECT sequence FROM holdfast.hole AS lost WHERE \(session.within(log)) AND sequence > 0
+            AND NOT EXISTS (SELECT FROM holdfast.record
+            WHERE \(session.within(log)) AND sequence = lost.sequence)
+            ORDER BY sequence LIMIT \(limit)
+            """
+        ).map { $0["sequence"].unsigned }
     }
 
     /// The size of the tables, which all stores of the database share.

@@ -138,6 +138,19 @@ extension SQLiteSnapshot {
         } ?? 0
     }
 
+    func holes(in log: LogName, limit: Int) throws -> [UInt64] {
+        guard let key = try caches.key(db, log) else { return [] }
+        let sequences: [UInt64] = try db.rows(
+            """
+            SELECT sequence FROM damage WHERE scope = ?1 AND author = ?2 AND NOT EXISTS (
+            SELECT 1 FROM record WHERE scope = ?1 AND author = ?2 AND sequence = damage.sequence)
+            ORDER BY sequence LIMIT ?3
+            """, .int(key.scope), .int(key.author), .int(Int64(limit))
+        ) { $0.only.sequence }
+        // The table has no checksums.
+        return sequences.filter { (1...Dot.sequenceMax).contains($0) }
+    }
+
     /// The logs with signed proof of their length, or of a fork (two commits at one position).
     func logsWithEvidence(in scope: Scope?) throws -> [LogName] {
         let id = try scope.map { try caches.scopeID(db, $0) ?? 0 }  // No row has the scope ID 0.

@@ -60,6 +60,25 @@ final class SQLiteSnapshot: RecordSnapshot {
             .map { ($0.version, FeedPosition(column: $0.feedPosition)) }
     }
 
+    func liveIDs(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> [(sequence: UInt64, id: Digest)] {
+        guard let key = try caches.key(db, log) else { return [] }
+        let rows: [(sequence: UInt64, id: Digest)] = try db.rows(
+            """
+            SELECT sequence, id FROM record INDEXED BY record_dot
+            WHERE scope = ?1 AND author = ?2 AND sequence > ?3 AND gone IS NULL
+            AND sequence NOT IN (SELECT sequence FROM damage WHERE scope = ?1 AND author = ?2)
+            ORDER BY sequence LIMIT ?4
+            """, .int(key.scope), .int(key.author), .sequence(sequence), .int(Int64(limit))
+        ) { ($0["sequence"].sequence, $0["id"].digest) }
+        // A corrupt index may lead to other rows, which the scrubber reports.
+        return rows.reduce(into: []) { ascending, row in
+            let last: UInt64 = ascending.last?.sequence ?? sequence
+            if row.sequence > last, row.sequence <= Dot.sequenceMax { ascending.append(row) }
+        }
+    }
+
     func commit(of log: LogName, containing sequence: UInt64) throws -> StoredCommit? {
         try verifier.commit(of: log, containing: sequence)
     }

@@ -2,6 +2,7 @@
 
 internal import MeshCore
 internal import MeshCrypto
+internal import MeshReplication
 internal import MeshRules
 internal import MeshSQL
 internal import MeshStore
@@ -15,6 +16,8 @@ struct DatabaseRebuild {
         /// Live records by scope number; nil if the stored counts are lost or unreliable.
         var liveCounts: [Int64: Int]?
         var hasLogHeads = false
+        /// The counts no longer include these, so they cannot show whether any was a lost write.
+        var ownHoles: [LogName: SequenceSet] = [:]
     }
 
     private static let repairsPerTransaction = 1024
@@ -40,6 +43,11 @@ struct DatabaseRebuild {
             var report = RecoveryReport(time: now, cause: corruption.cause)
             report.isExtentUnknown = corruption.hidesLoss || image.audit.isTruncated
             try measureLoss(db, against: expected, into: &report)
+            var holes: [LogName: SequenceSet] = try tables.holes(of: identity.certificate.node)
+            for (log, earlier) in expected.ownHoles {
+                holes[log] = holes[log]?.subtracting(earlier)
+            }
+            report.setOwnHoles(holes)
             return (report, repairs)
         }
     }
@@ -60,6 +68,7 @@ struct DatabaseRebuild {
         var expected = Expectation()
         if !rows.usedOlderPages { expected.liveCounts = try LiveCounts.allStored(db) }
         expected.hasLogHeads = try tables.restoreHeads() && !tables.logs().isEmpty
+        expected.ownHoles = try tables.holes(of: identity.certificate.node)
         try tables.supersedeStaleVersions()
         let corruptItems = try tables.markForRefetch(corruptRecords: rows.corruptRecords)
         try tables.resetDerivedState()

@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import MeshCore
+internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 internal import Synchronization
@@ -80,6 +81,18 @@ final class RecoveryJournal: RecoveryStatus {
         try updateGaps(in: isEqual) { $0.removeHarmlessGaps() }
     }
 
+    func didRefill(_ scopes: Set<Scope>) { published.withLock { $0.missing.refilled = scopes } }
+
+    func harmlessHoles(in log: LogName) -> SequenceSet {
+        let current: Published = published.withLock { $0 }
+        let holes: [RecoveryReport.LogGaps] = current.reports
+            .filter { !$0.awaitsRefill && !$0.isExtentUnknown }
+            .flatMap { $0.ownHoles?["\(log.scope)"] ?? [] }
+            .filter { $0.log(of: node, in: log.scope) == log }
+        return SequenceSet(holes.flatMap(\.ranges))
+            .subtracting(SequenceSet(current.missing.ownWrites[log] ?? []))
+    }
+
     /// Records that peers have sent what they hold, and counts what is still missing.
     ///
     /// Call again later: a peer that was unreachable may have returned more.
@@ -138,6 +151,10 @@ final class RecoveryJournal: RecoveryStatus {
     private func publish(_ reports: [RecoveryReport]) {
         var missing = MissingRecords()
         for report in reports { report.add(to: &missing, of: node) }
-        published.withLock { [missing] in $0 = Published(reports: reports, missing: missing) }
+        published.withLock { [missing] published in
+            let refilled: Set<Scope> = published.missing.refilled
+            published = Published(reports: reports, missing: missing)
+            published.missing.refilled = refilled
+        }
     }
 }

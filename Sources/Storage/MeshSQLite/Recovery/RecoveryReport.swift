@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import MeshCore
+internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
@@ -59,6 +60,8 @@ struct RecoveryReport: Codable, Equatable, Sendable {
     var isRefilled = false
     /// By scope, an upper bound on this server's own writes that no peer has returned.
     var lostWrites: [String: Int] = [:]
+    /// By scope, the holes that this rebuild made in this server's logs. Earlier releases omit it.
+    var ownHoles: [String: [LogGaps]]?
 
     /// Whether records are missing that peers may still supply.
     var awaitsRefill: Bool { !isRefilled && (isExtentUnknown || !shortfalls.isEmpty) }
@@ -82,6 +85,17 @@ struct RecoveryReport: Codable, Equatable, Sendable {
             shortfalls[shortfalls.count - 1].ownLogs = []
             isExtentUnknown = true
         }
+    }
+
+    /// Beyond the limit none are listed, so that they stay open.
+    mutating func setOwnHoles(_ holes: [LogName: SequenceSet]) {
+        guard holes.values.reduce(0, { $0 + $1.ranges.count }) <= Self.maxRanges else { return }
+        var byScope: [String: [LogGaps]] = [:]
+        for (log, set) in holes.sorted(by: { $0.key < $1.key }) where !set.ranges.isEmpty {
+            byScope["\(log.scope)", default: []].append(
+                LogGaps(life: log.author.generation.value, ranges: set.ranges))
+        }
+        ownHoles = byScope
     }
 
     /// Adds what this rebuild may have lost of `node`'s database.

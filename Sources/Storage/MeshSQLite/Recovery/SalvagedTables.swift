@@ -158,6 +158,15 @@ struct SalvagedTables {
         return gaps
     }
 
+    /// The lost records of one node's logs that are marked to be fetched again.
+    func holes(of node: NodeID) throws -> [LogName: SequenceSet] {
+        var holes: [LogName: SequenceSet] = [:]
+        for (_, log) in try logs() where log.author.node == node {
+            holes[log] = SequenceSet(try snapshot.holes(in: log, limit: .max).map { $0...$0 })
+        }
+        return holes
+    }
+
     private func sequences(of key: LogKey, in range: ClosedRange<UInt64>) throws -> [UInt64] {
         try db.rows(
             """

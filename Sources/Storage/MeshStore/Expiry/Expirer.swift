@@ -178,7 +178,8 @@ package struct Expirer {
                 .leaving?:
                 break
             // A namespace that takes no deletions must not hold up the timers of the others.
-            case .refused(.unknownNamespace)?, .refused(.wrongMerge)?, .repairing?: break
+            case .refused(.unknownNamespace)?, .refused(.wrongMerge)?, .repairing?, .notFilled?:
+                break
             // Drop the update. The timer stays due, so each step fails until the cause is fixed.
             default: (updates[id], failure) = (nil, error)
             }

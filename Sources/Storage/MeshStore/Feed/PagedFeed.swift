@@ -245,7 +245,7 @@ package struct PagedFeed: Sendable {
         let scopeSnapshot = ScopeSnapshot(
             heads: heads.reversed(), declaredEnds: try snapshot.summarisedLogs(in: scope),
             revoked: try snapshot.fetch(ReadSet()).revokedLogs,
-            isRepairing: try store.repairs.isRepairing(scope, in: snapshot),
+            isRepairing: try store.repairs.isIncomplete(scope, in: snapshot),
             localAuthor: store.author)
         if skippingExisting {
             followers[scope]?.skipExisting(scopeSnapshot)

@@ -2,7 +2,7 @@
 
 internal import Dispatch
 package import MeshCore
-internal import MeshReplication
+package import MeshReplication
 package import MeshRules
 internal import Synchronization
 
@@ -28,6 +28,14 @@ package struct PurgeJobs: Sendable {
     }
 
     func run(_ job: PurgeJob) throws(StoreError) { try wait { .purge(job, $0) } }
+
+    /// Stops waiting for corrupt records that were superseded. This does not block.
+    package func closeHoles(_ holes: SequenceSet, of log: LogName) {
+        writer.submit(
+            .purge(.abandonRepair(log, holes)) { [store] in
+                store.report($0, of: "close the holes of a log")
+            })
+    }
 
     func write(_ requests: [WriteRequest]) throws(StoreError) {
         for request in requests { _ = try wait { .write(request, $0) } }

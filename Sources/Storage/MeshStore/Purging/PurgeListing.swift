@@ -19,7 +19,7 @@ struct PurgeListing {
     var isUpToDateWithAuthors: Bool { scan.logs.allSatisfy { isUpToDate($0.log.author.node) } }
 
     private func isUpToDate(_ node: NodeID) -> Bool {
-        conditions.syncedOrDeparted.contains(node) || writer.reader.revoked.contains(node)
+        conditions.hasAllRecords(of: node, in: scope) || writer.reader.revoked.contains(node)
     }
 
     func addLogEntries(olderThan period: Duration) throws {

@@ -9,32 +9,24 @@ internal import Synchronization
 /// Tracks whether the scopes that decide access are complete: tokens, revocations and policies.
 ///
 /// A new, restored or rebuilt database may lack records of these scopes, so the server might accept
-/// a revoked token. Anti-entropy reports when a scope has the same records as at a peer. This type
-/// passes those reports to `CatchUp`, which decides when the scope is confirmed as complete.
+/// a revoked token. This type holds the store's `CatchUp`, which decides when a scope is complete.
 package struct AccessScopes {
-    struct State {
-        fileprivate var catchUp = CatchUp()
-        /// A peer's last Merkle roots for each unconfirmed scope, which `recheck` compares again.
-        fileprivate var pendingComparisons: [Scope: ScopeAgreement] = [:]
-    }
-
     let store: StoreReader
 
     private var tokenScope: Scope {
         Scope(namespace: AppToken.namespace, audience: .site(store.defaultSite))
     }
-    private var lostInRebuilds: MissingRecords {
-        store.recovery.withLock { $0 }?.missing ?? MissingRecords()
-    }
-    private var catchUp: CatchUp { store.accessState.withLock { $0.catchUp } }
+    /// Nil unless the store belongs to a serving node.
+    package var recovery: (any RecoveryStatus)? { store.recovery.withLock { $0 } }
+    private var lostInRebuilds: MissingRecords { recovery?.missing ?? MissingRecords() }
+    package var catchUp: CatchUp { store.catchUp.withLock { $0 } }
 
+    package var all: [Scope] { [NamespacePolicy.scope, Revocation.scope, tokenScope] }
     package var missingRecords: MissingRecords { catchUp.missing(given: lostInRebuilds) }
 
     package var unconfirmed: [Scope] {
         let (catchUp, lostInRebuilds) = (catchUp, lostInRebuilds)
-        return [NamespacePolicy.scope, Revocation.scope, tokenScope].filter {
-            !catchUp.isComplete($0, given: lostInRebuilds)
-        }
+        return all.filter { !catchUp.isComplete($0, given: lostInRebuilds) }
     }
 
     /// Whether the database is new or restored, and has not caught up with a peer since.
@@ -60,69 +52,41 @@ package struct AccessScopes {
         try store.liveCount(in: NamespacePolicy.scope) > 0
     }
 
+    func isFilled(_ scope: Scope) -> Bool { catchUp.isFilled(scope, given: lostInRebuilds) }
+
     /// Call this before the server serves or links.
-    package func start(isNewOrRestored: Bool, isEmpty: Bool) {
-        store.accessState.withLock {
-            ($0.catchUp.isNewOrRestored, $0.catchUp.startedEmpty) = (isNewOrRestored, isEmpty)
+    package func start(isNewOrRestored: Bool, isEmpty: Bool, firstFill: FirstFill = .over) {
+        store.catchUp.withLock {
+            $0.isNewOrRestored = isNewOrRestored
+            $0.startedEmpty = isEmpty
+            $0.firstFill = firstFill
         }
+    }
+
+    /// Returns whether every scope has caught up. Calls must not overlap.
+    package func advance(_ survey: CatchUp.Survey) -> Bool {
+        // Requests take the lock too, and a survey may be large.
+        var advanced: CatchUp = catchUp
+        let isDone: Bool = advanced.advance(survey)
+        store.catchUp.withLock { [advanced] in $0 = advanced }
+        recovery?.didRefill(advanced.confirmed)
+        return isDone
     }
 
     /// Call this when a new or restored database has everything that its peers have.
-    package func finish() {
-        store.accessState.withLock {
-            ($0.catchUp.isNewOrRestored, $0.pendingComparisons) = (false, [:])
-        }
-    }
+    package func finish() { store.catchUp.withLock { $0.finish() } }
 
-    /// Treats a scope as complete, because no other server can supply it.
-    package func confirm(_ scope: Scope) { saveFinding(.confirmed, of: scope) }
-
-    /// Checks whether the records that a peer was seen to have are now stored here too.
-    package func recheck() throws {
-        let pendingComparisons = store.accessState.withLock { $0.pendingComparisons }
-        if pendingComparisons.isEmpty { return }
-        try store.readDigests { index in
-            for (scope, agreement) in pendingComparisons {
-                guard let finding = try Self.finding(in: agreement, for: scope, index),
-                    finding != .differs
-                else { continue }
-                saveFinding(finding, of: scope, awaiting: agreement)
-            }
-        }
-    }
-
-    func record(_ agreement: ScopeAgreement, in index: some RecordIndex) throws {
-        for scope in unconfirmed {
-            guard let finding = try Self.finding(in: agreement, for: scope, index) else { continue }
-            // A comparison can be repeated later only if the peer sent its Merkle roots.
-            saveFinding(finding, of: scope, awaiting: agreement.canRecheck ? agreement : nil)
-        }
-    }
-
-    private func saveFinding(
-        _ finding: CatchUp.Finding, of scope: Scope, awaiting agreement: ScopeAgreement? = nil
-    ) {
-        store.accessState.withLock { state in
-            state.catchUp.record(finding, of: scope)
-            state.pendingComparisons[scope] = finding == .confirmed ? nil : agreement
-        }
-    }
-
-    /// Returns nil if the peer's message says nothing about `scope`, so the last finding stands.
-    private static func finding(
-        in agreement: ScopeAgreement, for scope: Scope, _ index: some RecordIndex
-    ) throws -> CatchUp.Finding? {
-        guard let isEqual = try agreement.isEqual(scope, in: index) else { return nil }
-        guard isEqual else { return .differs }
-        // Agreement counts only with policies present, as two empty new servers would agree too.
-        let policies = NamespacePolicy.scope
-        if try index.trie(of: policies).states.isEmpty { return .unknown }
-        return try agreement.isEqual(policies, in: index) == false ? .unknown : .confirmed
+    /// Ends the refill of a rebuilt database, and reports the writes that stay lost.
+    package func finishRefill() throws {
+        for loss in try recovery?.finishRefill(of: store) ?? [] { store.observers.writesLost(loss) }
     }
 }
 
 extension StoreReader {
-    /// Responds to a peer's anti-entropy message, and records which scopes it proves complete here.
+    /// Does no I/O.
+    package var firstFill: FirstFill { catchUp.withLock { $0.firstFill } }
+
+    /// Responds to a peer's anti-entropy message.
     package func answer(_ message: SyncMessage, in session: inout SyncSession) throws
         -> SyncSession.Outcome
     {
@@ -131,8 +95,8 @@ extension StoreReader {
             // At the start of a round, ask again for the missing parts of counter logs.
             if session.messagesReceived == 1 { outcome.backfills = historyGaps }
             guard let agreement = outcome.scopeAgreement else { return outcome }
-            try accessScopes.record(agreement, in: index)
-            // After a rebuild, a gap that the peer has too may turn out not to be a loss.
+            // After a rebuild, a gap that the peer has too may turn out not to be a loss. An
+            // inclusion cannot show that, because the peer may not have got as far as the gap.
             try recovery.withLock { $0 }?.peerAgrees {
                 try agreement.isEqual($0, in: index) == true
             }

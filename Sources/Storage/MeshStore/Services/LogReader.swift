@@ -36,21 +36,12 @@ package struct LogReader: Sendable {
         }
     }
 
-    /// Finds the commit at a sequence number by its header, whichever of its records remain.
-    package func commit(at sequence: UInt64, of log: LogName) throws -> CommitLookup {
-        guard try end(of: log) != nil else { return .unavailable }
-        let header: CommitHeader? = try source.read {
-            try $0.commit(of: log, containing: sequence)?.header ?? $0.end(of: log)?.header
-        }
-        guard let header, header.range.contains(sequence) else { return .unavailable }
-        return .found(range(of: header))
-    }
-
-    /// Whether this server counts as a copy of its own write: it has the write or a successor.
+    /// Whether this server counts as a copy of a write: it has the write or a successor.
     package func holds(_ sequence: UInt64, of log: LogName) throws -> Bool {
         let head: LogHead = try source.read { try $0.head(of: log) }
         // Unless records were lost, an absent one was superseded.
-        if head.isIntact, source.accessScopes.missingRecords.ownWrites[log] == nil {
+        let isIntact: Bool = head.firstCorrupt == nil && sequence < head.forkStart ?? .max
+        if isIntact, source.accessScopes.missingRecords.ownWrites[log] == nil {
             return sequence <= head.frontier
         }
         guard case .found = try completeCommit(at: sequence, of: log) else { return false }

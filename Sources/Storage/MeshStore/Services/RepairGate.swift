@@ -3,13 +3,15 @@
 package import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshTrust
 internal import Synchronization
 
-/// Refuses operations that would mistake lost records for absent ones while a scope is repaired.
+/// Refuses operations that would mistake lost or awaited records for absent ones.
 ///
-/// Records are lost to a corrupt row, or when a damaged database is rebuilt. After a rebuild, a
-/// scope awaits a *refill*, in which peers send its records again. System namespaces are exempt
-/// from the gate, because a server needs them to repair itself.
+/// A new server awaits the *first fill* of each scope. Records are lost to a corrupt row, or when a
+/// damaged database is rebuilt. After a rebuild, a scope awaits a *refill*, in which peers send its
+/// records again. System namespaces are exempt from the gate, because a server needs them to fill
+/// and repair itself.
 package struct RepairGate: Sendable {
     /// How long a corrupt row counts as under repair. Every peer may lack the row too, so without a
     /// limit the scope could stay blocked forever.
@@ -46,8 +48,44 @@ package struct RepairGate: Sendable {
         return try (snapshot?.lostRecordCount(in: scope) ?? store.lostRecordCount(in: scope)) > 0
     }
 
+    /// Whether a scope is being repaired, or awaits its first fill.
+    package func isIncomplete(_ scope: Scope, in snapshot: (any RecordSnapshot)? = nil) throws
+        -> Bool
+    {
+        try firstFillReason(of: scope) != nil || isRepairing(scope, in: snapshot)
+    }
+
+    /// Why this server may lack `subject`; nil once its whole first fill is over. Does no I/O.
+    package func firstFillReason(awaiting subject: String = "records") -> String? {
+        guard !store.firstFill.isOver, recoveryStatus != nil else { return nil }
+        return store.firstFill.hasMetCentre
+            ? "this server is still receiving \(subject) for the first time"
+            : "this server has never reached the centre, and may lack \(subject)"
+    }
+
+    /// Nil once the scope is filled. Ask before a read, because the fill may end during it.
+    package func firstFillReason(of scope: Scope) -> String? {
+        store.firstFill.isPending(scope) ? firstFillReason(awaiting: scope.namespace) : nil
+    }
+
     package func requireComplete(_ scope: Scope) throws {
-        if try !scope.isBuiltIn && isRepairing(scope) { throw StoreError.repairing(scope) }
+        if scope.isBuiltIn { return }
+        if let reason = firstFillReason(of: scope) { throw StoreError.notFilled(reason) }
+        if try isRepairing(scope) { throw StoreError.repairing(scope) }
+    }
+
+    /// Like `requireComplete`, for a read that a repair does not affect.
+    ///
+    /// - Parameter site: Whose scope to check; nil for every scope of the namespace.
+    package func requireFilled(namespace: String, site: String?) throws {
+        guard let reason = firstFillReason(awaiting: namespace) else { return }
+        guard let policy = try store.policies.current(of: namespace) else { return }
+        let scope: Scope = policy.scope(of: namespace, site: site ?? store.defaultSite)
+        // A central server cannot know whose scopes are still to come.
+        let spansSites: Bool =
+            site == nil && policy.audience == .site
+            && store.fleetConfig.certificate.ticket.isCentral
+        if spansSites || store.firstFill.isPending(scope) { throw StoreError.notFilled(reason) }
     }
 
     package func requireComplete(namespaces: some Sequence<String>, site: String?) throws {
@@ -56,6 +94,7 @@ package struct RepairGate: Sendable {
 
     /// - Parameter site: Whose scope to check; nil for every scope of the namespace.
     package func requireComplete(namespace: String, site: String?) throws {
+        try requireFilled(namespace: namespace, site: site)
         guard recoveryStatus != nil, !isIdle else { return }
         var scopes = try site == nil ? store.scopes().filter { $0.namespace == namespace } : []
         if let policy = try store.policies.current(of: namespace) {
@@ -64,27 +103,31 @@ package struct RepairGate: Sendable {
         for scope in scopes { try requireComplete(scope) }
     }
 
-    /// Submits a write without doing I/O. After a rebuild, a key may look absent only because peers
-    /// have not resent it yet. A conditional write that would depend on such an absence is refused.
+    /// Submits a write without doing I/O. A key may look absent only because peers have not sent it
+    /// yet, so that is never reported as a failed condition. A write that requires the absence is
+    /// refused after a rebuild. It is taken in a first fill, because a new shop must sell.
     func submitIfSafe(
         _ request: WriteRequest, to queue: WriterQueue,
         done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {
-        guard let recoveryStatus, recoveryStatus.awaitsRefill else {
+        guard let recoveryStatus, recoveryStatus.awaitsRefill || !store.firstFill.isOver else {
             return queue.submit(.write(request, done))
         }
-        let atRisk = ([request.first] + request.others).filter { part in
+        let conditional = ([request.first] + request.others).filter { part in
             part.writes.contains { $0.condition != .none } && !part.scope.isBuiltIn
-                && recoveryStatus.awaitsRefill(of: part.scope)
         }
-        guard let scope = atRisk.first?.scope else { return queue.submit(.write(request, done)) }
+        let atRisk = conditional.filter { recoveryStatus.awaitsRefill(of: $0.scope) }
+        let unfilled: [String] = conditional.compactMap { firstFillReason(of: $0.scope) }
+        let refusals: [StoreError] =
+            atRisk.map { .repairing($0.scope) } + unfilled.map { .notFilled($0) }
+        guard let refusal = refusals.first else { return queue.submit(.write(request, done)) }
         if atRisk.contains(where: { $0.writes.contains(where: \.condition.acceptsAbsentKey) }) {
-            return done(.failure(.repairing(scope)))
+            return done(.failure(refusal))
         }
         let keyAbsent: StoreError = .refused(.preconditionFailed(current: nil))
         queue.submit(
             .write(request) { result in
-                done(result.mapError { $0.cause == keyAbsent ? .repairing(scope) : $0 })
+                done(result.mapError { $0.cause == keyAbsent ? refusal : $0 })
             })
     }
 }

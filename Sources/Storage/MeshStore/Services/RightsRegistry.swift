@@ -35,9 +35,15 @@ package struct RightsRegistry: Sendable {
     }
 
     package func counterScopes(of site: String) throws -> [Scope] {
+        try counterScopes(ofSites: [site]).filter {
+            store.fleetConfig.certificate.allows(.read, $0)
+        }
+    }
+
+    private func counterScopes(ofSites sites: Set<String>) throws -> [Scope] {
         let scopes: [Scope] = try store.policies.all().filter { $0.policy.merge == .counter }
-            .map { $0.policy.scope(of: $0.namespace, site: site) }
-        return Set(scopes).sorted().filter { store.fleetConfig.certificate.allows(.read, $0) }
+            .flatMap { known in sites.map { known.policy.scope(of: known.namespace, site: $0) } }
+        return Set(scopes).sorted()
     }
 
     /// Returns the number of counters in which each group of servers holds rights, ignoring loans
@@ -73,37 +79,12 @@ package struct RightsRegistry: Sendable {
 
     // MARK: Waiting for the decrements that a new or restored server has missed
 
-    /// Finds the counter scopes in which this server has the same records as the session's peer.
-    /// Returns nil unless the session was asked to compare counters.
-    package func compare(_ agreement: ScopeAgreement?, of session: SyncSession) throws
-        -> CounterComparison?
-    {
-        guard let agreement, session.comparesCounters else { return nil }
-        func equal(among scopes: Set<Scope>) throws -> Set<Scope> {
-            try store.readDigests { index in
-                try scopes.filter { try agreement.isEqual($0, in: index) == true }
-            }
-        }
-        // Two system scopes say which counters exist and who may decrement them. Compare them
-        // before reading the policies, so that no policy can arrive unnoticed.
-        let prerequisites: Set<Scope> = Set(
-            [NamespacePolicy.scope, rightsScope].filter(session.mayShare))
-        let equalPrerequisites: Set<Scope> = try equal(among: prerequisites)
-        var sites: Set<String> = (session.peerSites ?? []).union([store.defaultSite])
-        if session.peerSites == nil {
-            for case .site(let site) in try store.scopes().map(\.audience) { sites.insert(site) }
-        }
-        let counters: Set<Scope> = Set(try sites.flatMap(counterScopes).filter(session.mayShare))
-        var comparison = CounterComparison(
-            counterScopes: counters, prerequisites: prerequisites,
-            caughtUp: equalPrerequisites.union(try equal(among: counters)))
-        // A round of sync fetches the records after the end of each local log. Records that
-        // corruption has removed from the middle of a log stay missing, so exclude their scopes.
-        let holes: MissingRecords? = store.recovery.withLock { $0 }?.missing
-        comparison.coveredByRound = counters.union([rightsScope]).filter {
-            agreement.isCompared($0) && holes?.mayAffect($0) != true
-        }
-        return comparison
+    /// The counter scopes that sites share, and those of `sites` and of every site with records
+    /// here. This server may not be allowed to read all of them.
+    package func allCounterScopes(including sites: Set<String>) throws -> [Scope] {
+        var sites: Set<String> = sites.union([store.defaultSite])
+        for case .site(let site) in try store.scopes().map(\.audience) { sites.insert(site) }
+        return try counterScopes(ofSites: sites)
     }
 
     /// Ends the wait for missed decrements, so that rights can be used; nil stands for all scopes.
@@ -173,7 +154,8 @@ package struct RightsRegistry: Sendable {
 
     // MARK: Releases
 
-    private var rightsScope: Scope {
+    /// The scope of this site's releases and custody records.
+    package var rightsScope: Scope {
         Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
     }
 

@@ -22,9 +22,16 @@ final class History {
     var unfencedSites: Set<String> = []
     /// The high-traffic counter of each site, which tests retries.
     var busyCounter = CounterLedger()
+    /// Whether a trim of superseded records has relaxed the oracle.
+    private(set) var hasTrimmed: Bool = false
     private var retriable: [Oracle.DiskID: [Retriable]] = [:]
-    private var disksWithLoss: Set<Oracle.DiskID> = []
+    private var lossCounts: [Oracle.DiskID: Int] = [:]
+    private var rolledBack: Set<Oracle.DiskID> = []
+    /// How many superseded records each process had trimmed when it was last seen.
+    private var trimCounts: [Oracle.DiskID: Int] = [:]
     private var heldWhenCorrupted: [Oracle.DiskID: Set<Oracle.WriteID>] = [:]
+    /// For each fork of a server's logs, the frontiers up to which both branches agree.
+    private var forks: [NodeID: [[LogName: UInt64]]] = [:]
 
     init(stock: StockAudit) { self.stock = stock }
 
@@ -50,7 +57,8 @@ final class History {
         at node: SimulatedNode, keeping kept: Set<Oracle.WriteID> = [],
         because reason: Exemption = .lostDisk, fault: StockLedger.Fault = .silent
     ) {
-        disksWithLoss.insert(node.index)
+        lossCounts[node.index, default: 0] += 1
+        if reason != .corruption { rolledBack.insert(node.index) }
         retriable[node.index] = nil
         oracle.recordLoss(node.index, keeping: kept, because: reason)
         stock.record(fault, at: node)
@@ -68,7 +76,30 @@ final class History {
         unfencedSites.insert(node.site)
     }
 
-    func hasLostData(_ node: SimulatedNode) -> Bool { disksWithLoss.contains(node.index) }
+    func recordFork(of node: SimulatedNode, after frontiers: [LogName: UInt64]) {
+        forks[node.id, default: []].append(frontiers)
+    }
+
+    /// Whether this position of a log may have several records.
+    func mayBeForked(_ sequence: UInt64, of log: LogName) -> Bool {
+        forks[log.author.node, default: []].contains { sequence > $0[log, default: 0] }
+    }
+
+    func hasLostData(_ node: SimulatedNode) -> Bool { lossCount(of: node) > 0 }
+
+    /// Whether a disk was ever wiped or rolled back, as opposed to corrupted.
+    func wasRolledBack(_ node: SimulatedNode) -> Bool { rolledBack.contains(node.index) }
+
+    func lossCount(of node: SimulatedNode) -> Int { lossCounts[node.index] ?? 0 }
+
+    /// Tells the oracle if a server has trimmed superseded records since the last call.
+    func recordTrims(at node: SimulatedNode) {
+        let count: Int = node.store?.reader.statistics.counts.supersededTrimmed ?? 0
+        let last: Int? = trimCounts.updateValue(count, forKey: node.index)
+        guard count > 0, count != last else { return }
+        hasTrimmed = true
+        oracle.recordTrim(on: node.index, reads: node.reads)
+    }
 
     /// Any write on the disk may have been hit, so all count as lost.
     func recordCorruption(at node: SimulatedNode) {

@@ -26,7 +26,7 @@ final class ServerMonitor {
         (\.commitsDeferred, .logWaited), (\.commitsRebuilt, .signedAgain),
         (\.rightsTransfers, .rightsGiven), (\.lineageSummaries, .sealed),
         (\.logsRemoved, .logForgotten),
-        (\.retriesReconciled, .retryReconciled),
+        (\.retriesReconciled, .retryReconciled), (\.supersededTrimmed, .trimmed),
     ]
     private let log: RunLog
     private let fleet: Fleet

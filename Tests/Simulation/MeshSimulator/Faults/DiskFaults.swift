@@ -35,6 +35,8 @@ package enum CorruptionTarget: Sendable, Equatable {
     case value(key: String)
     /// The record that replicates the first revocation.
     case revocation
+    /// The whole page of a superseded record of the namespace `notes`.
+    case superseded
     /// Rows of commits, whose pages keep valid checksums.
     case commits
     case file(SideFile)
@@ -42,6 +44,7 @@ package enum CorruptionTarget: Sendable, Equatable {
     init(_ word: String) {
         switch word {
         case "revocation": self = .revocation
+        case "superseded": self = .superseded
         case "commits": self = .commits
         default: self = SideFile(rawValue: word).map(Self.file) ?? .value(key: word)
         }
@@ -84,6 +87,7 @@ struct DiskFaults {
                 if state == nil { log.fail("\(node.name) has no revocation to corrupt") }
                 return state
             }
+        case .superseded: corruptSuperseded(of: node)
         case .commits: corruptCommits(of: node)
         case .file(let file): corruptFile(file, of: node)
         }
@@ -92,6 +96,24 @@ struct DiskFaults {
     private func corruptRecord(of node: SimulatedNode, _ read: (Store) throws -> KeyState?) {
         let bytes: [UInt8]? = node.readStore(reportingTo: log, read)?.value?.record.encoded
         corruptStopped(node) { file in bytes.flatMap { node.disk.corrupt(file, in: $0) } }
+    }
+
+    private func corruptSuperseded(of node: SimulatedNode) {
+        let rows: [StoredRow]? = node.readStore(reportingTo: log) { store -> [StoredRow]? in
+            try store.reader.read { snapshot -> [StoredRow] in
+                var rows: [StoredRow] = []
+                for (name, head) in try snapshot.heads(in: ClientModel.notes, limit: .max)
+                where head.frontier > 0 {
+                    rows += try snapshot.rows(of: name, in: 1...head.frontier)
+                }
+                return rows.filter { !$0.isLive }
+            }
+        }
+        guard let rows, !rows.isEmpty else { return }
+        let bytes: [UInt8] = scheduler.pick(rows).bytes
+        let seed: UInt64 = scheduler.random.next()
+        // After a mere bit flip, the rebuild would still read that the record was superseded.
+        corruptStopped(node) { node.disk.destroyPages(of: $0, with: bytes, seed: seed) }
     }
 
     /// The server stops for this, because pages in its write-ahead log would hide the damage.

@@ -16,6 +16,13 @@ final class MachineFaults {
         let isCorrupt: Bool
     }
 
+    private struct Snapshot {
+        let image: Image
+        let process: SimulatedNode.SavedProcess
+        /// The ends of the server's own logs.
+        let frontiers: [LogName: UInt64]
+    }
+
     private let scheduler: Scheduler
     private let log: RunLog
     private let trust: SimulatedTrust
@@ -24,7 +31,7 @@ final class MachineFaults {
     private let servers: Servers
     private let history: History
     private var images: [Int: Image] = [:]
-    private var snapshots: [Int: (image: Image, process: SimulatedNode.SavedProcess)] = [:]
+    private var snapshots: [Int: Snapshot] = [:]
 
     init(
         scheduler: Scheduler, log: RunLog, trust: SimulatedTrust, fleet: Fleet,
@@ -81,7 +88,21 @@ final class MachineFaults {
     func takeSnapshot(of node: SimulatedNode) {
         guard let store = node.store else { return }
         let process = SimulatedNode.SavedProcess(start: store.resumedState, wall: node.clock.wall)
-        snapshots[node.index] = (image(of: node), process)
+        snapshots[node.index] = Snapshot(
+            image: image(of: node), process: process, frontiers: ownFrontiers(of: node))
+    }
+
+    /// Returns none for a corrupt disk, whose logs may end earlier than they seem to.
+    private func ownFrontiers(of node: SimulatedNode) -> [LogName: UInt64] {
+        if node.isCorrupt { return [:] }
+        var frontiers: [LogName: UInt64] = [:]
+        _ = node.readStore(reportingTo: log) { store -> Void? in
+            for entry in try store.reader.logs.userLogs(by: { $0 == node.id }) {
+                frontiers[entry.log] = entry.frontier
+            }
+            return ()
+        }
+        return frontiers
     }
 
     /// Continues the saved process.
@@ -89,15 +110,17 @@ final class MachineFaults {
     /// - Parameter withClock: Whether the wall clock goes back too. The server then cannot notice
     ///   the restore, and forks its log by reusing sequence numbers.
     func restoreSnapshot(of node: SimulatedNode, withClock: Bool) {
-        guard let (image, process) = snapshots[node.index] else { return }
+        guard let snapshot = snapshots[node.index] else { return }
+        let process: SimulatedNode.SavedProcess = snapshot.process
         servers.crash(node)
-        restore(image, at: node)
+        restore(snapshot.image, at: node)
         if withClock { node.clock.set(to: process.wall) }
         // The server must notice a jump of more than two seconds, and then keeps every guarantee.
         if abs(node.clock.wall.distance(to: process.wall)) > 2000 {
             log.mark(.clockSkipped)
         } else {
-            history.oracle.recordFork(fleet.disks(of: node), keeping: image.held)
+            history.oracle.recordFork(fleet.disks(of: node), keeping: snapshot.image.held)
+            history.recordFork(of: node, after: snapshot.frontiers)
         }
         servers.start(node, continuing: process)
     }

@@ -94,6 +94,7 @@ struct RandomFaults {
         case 18: clone(node, for: duration)
         case 19, 20: impairDisk(of: name, for: duration)
         case 21, 22:
+            if scheduler.flip(0.5) { perform(.rot(name, .superseded)) }
             for _ in 0..<4 { perform(.rot(name, .database)) }
             later(.scrub(name))
         case 23, 24, 25: lie(from: name)

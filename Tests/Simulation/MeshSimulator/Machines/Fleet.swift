@@ -14,6 +14,8 @@ final class Fleet {
     private(set) var revocations: [Revocation] = []
     /// The servers that were excluded by a rotation of the enrolment key.
     private var excluded: Set<NodeID> = []
+    /// The limits of the machines that are added from now on.
+    var limits: SizeLimits = SizeLimits()
     private let scheduler: Scheduler
 
     init(scheduler: Scheduler) { self.scheduler = scheduler }
@@ -29,6 +31,7 @@ final class Fleet {
         let node = SimulatedNode(
             index: nodes.count, name: name, identity: identity,
             clock: scheduler.makeWallClock(at: wall))
+        node.limits = limits
         nodes.append(node)
         return node
     }
@@ -47,6 +50,19 @@ final class Fleet {
 
     func isRevoked(_ node: SimulatedNode) -> Bool {
         excluded.contains(node.id) || revocations.contains { $0.node == node.id }
+    }
+
+    /// Whether a revocation or an exclusion has voided this position of a log.
+    func isCutOff(_ sequence: UInt64, of log: LogName) -> Bool {
+        if excluded.contains(log.author.node) { return true }
+        let name = Revocation.Log(scope: log.scope, generation: log.author.generation)
+        return revocations.contains { revocation in
+            guard revocation.node == log.author.node, revocation.span.contains(name) else {
+                return false
+            }
+            let through: UInt64 = revocation.cutoffs.first(where: { $0.log == name })?.through ?? 0
+            return sequence > through
+        }
     }
 
     func node(named name: String) -> SimulatedNode? { nodes.first { $0.name == name } }

@@ -10,6 +10,7 @@ internal import Synchronization
 final class SimulatedDisk: Sendable {
     /// The unit of atomic writes.
     static let sectorByteCount = 512
+    private static let pageByteCount: Int = 4096
     private static let prefix = "/simulated/"
 
     enum WriteResult: Sendable {
@@ -127,6 +128,24 @@ final class SimulatedDisk: Sendable {
                 $0.upperBound - 1
             }
             for position in positions { state.files[name]?.bytes[position] ^= 3 }
+            return positions.first
+        }
+    }
+
+    /// Overwrites with random bytes every page of a database in which `pattern` begins.
+    ///
+    /// - Returns: The offset of the first occurrence, or nil if there is none.
+    func destroyPages(of name: String, with pattern: [UInt8], seed: UInt64) -> Int? {
+        state.withLock { state in
+            var random = SeededGenerator(seed: seed)
+            let bytes: [UInt8] = state.files[name]?.bytes ?? []
+            let positions: [Int] = bytes.ranges(of: pattern).map(\.lowerBound)
+            for position in positions {
+                let start: Int = position - position % Self.pageByteCount
+                for offset in start..<min(bytes.count, start + Self.pageByteCount) {
+                    state.files[name]?.bytes[offset] = UInt8(truncatingIfNeeded: random.next())
+                }
+            }
             return positions.first
         }
     }

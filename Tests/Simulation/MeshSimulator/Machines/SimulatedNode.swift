@@ -46,6 +46,7 @@ final class SimulatedNode {
     let machine = Memory()
     /// The number of writer generations (sets of logs, begun at a reboot) in one summary.
     var lineageLengthMax: Int
+    var limits: SizeLimits = SizeLimits()
     /// Whether the disk was cloned from another machine, whose identity this one shares.
     var isClone: Bool = false
     /// Changes when the database is replaced by another file, but not with an image of the disk.
@@ -120,7 +121,7 @@ final class SimulatedNode {
                     records: records, localState: notes, identity: identity, lock: nil,
                     cipher: storageKey,
                     random: host.random, wallMilliseconds: { clock.wall }, watermarkStore: machine,
-                    resumedState: memory?.start, lineageLengthMax: lineageLengthMax)
+                    resumedState: memory?.start, lineageLengthMax: lineageLengthMax, limits: limits)
             }
         } catch { throw StoreError(error) }
         storage.store.identifyCopy(as: "\(inode)")

@@ -97,6 +97,14 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case acknowledged
     /// A write reached fewer replicas than requested.
     case acknowledgedLess = "acknowledged-less"
+    /// A poll found that a request had reached its level after a 202.
+    case pollResolved = "poll-resolved"
+    /// A fault kept the audit from judging a server that a response had named.
+    case replicaExempt = "replica-exempt"
+    /// A client saved a value, or some fields of an object, unchanged.
+    case resaved
+    /// A server discarded superseded records, because they exceeded their quota.
+    case trimmed
     /// A server transferred part of its share of a bounded counter to a neighbour.
     case rightsGiven = "rights-given"
     /// A decrement was refused at a counter's lower bound.

@@ -4,15 +4,22 @@ internal import MeshCore
 
 /// A timed script of requests and faults, parsed from a file that also runs on real processes.
 ///
-/// A line is `sites N [servers N]`, `centres N`, `marks NAME…`, `end TIME` or `at TIME ACTION`; `#`
-/// begins a comment. The centre is `centre`; sites are `s1`, `s2`, …; their servers are `s1-1`,
-/// `s1-2`, ….
+/// A line is `sites N [servers N]`, `centres N`, `limits CHOICE`, `marks NAME…`, `end TIME` or
+/// `at TIME ACTION`; `#` begins a comment. The centre is `centre`; sites are `s1`, `s2`, …; their
+/// servers are `s1-1`, `s1-2`, ….
 package struct Scenario: Sendable {
     /// A client's request, an operator's command or a fault.
     ///
     /// An unlabelled `String` is the name of a node.
     package enum Action: Sendable, Equatable {
         case write(node: String, namespace: String, count: Int)
+        case request(node: String, ScriptedRequest)
+        /// Writes `count` new keys, one in each request.
+        case fill(node: String, namespace: String, count: Int)
+        /// Sets the acknowledgement level of all later requests.
+        case ack(AckChoice)
+        /// A client resends the node's latest request to a neighbour.
+        case failOver(String)
         /// Clients resend earlier requests to the node or to a neighbour.
         case retry(node: String, count: Int)
         /// Requests to the node are delayed, and retried at a neighbour meanwhile.
@@ -118,6 +125,7 @@ package struct Scenario: Sendable {
     /// How many servers a site has.
     package private(set) var servers = 2...2
     package private(set) var centres = 1...1
+    private(set) var limits: LimitChoice = .real
     /// The coverage marks that a run must reach in order to pass.
     package private(set) var marks: [CoverageMark] = []
     /// Sorted by time.
@@ -158,6 +166,11 @@ package struct Scenario: Sendable {
                 return false
             }
             self.centres = centres
+        case "limits":
+            guard words.count == 2, let choice = LimitChoice(rawValue: words[1]) else {
+                return false
+            }
+            limits = choice
         case "marks":
             for word in words.dropFirst() {
                 guard let mark = CoverageMark(rawValue: word) else {
@@ -189,6 +202,7 @@ package struct Scenario: Sendable {
         if let action = parseRequests(words[0], rest) ?? parseTrustChange(words[0], rest) {
             return action
         }
+        if let action = parseScriptedRequest(words[0], rest) { return action }
         switch (words[0], rest.count) {
         case ("wan", 2):
             guard rest[0] == "cut" || rest[0] == "heal" else { return nil }
@@ -267,6 +281,21 @@ package struct Scenario: Sendable {
         }
     }
 
+    private static func parseScriptedRequest(_ verb: String, _ rest: [String]) -> Action? {
+        switch (verb, rest.count) {
+        case ("ack", 1): return AckChoice(rawValue: rest[0]).map { .ack($0) }
+        case ("failover", 1): return .failOver(rest[0])
+        case ("put", 3...):
+            return .request(node: rest[0], .put(namespace: rest[1], keys: Array(rest[2...])))
+        case ("resave", 3...4):
+            let field: String? = rest.dropFirst(3).first
+            let namespaces: [String] = rest[1].split(separator: ",").map(String.init)
+            return .request(
+                node: rest[0], .resave(namespaces: namespaces, key: rest[2], changing: field))
+        default: return nil
+        }
+    }
+
     /// Parses the actions of clients, which end in a number of requests.
     private static func parseRequests(_ verb: String, _ rest: [String]) -> Action? {
         guard let count = rest.last.flatMap({ Int($0) }), (1...1000).contains(count) else {
@@ -274,6 +303,7 @@ package struct Scenario: Sendable {
         }
         switch (verb, rest.count) {
         case ("write", 3): return .write(node: rest[0], namespace: rest[1], count: count)
+        case ("fill", 3): return .fill(node: rest[0], namespace: rest[1], count: count)
         case ("delay", 3): return .delay(node: rest[0], namespace: rest[1], count: count)
         case ("retry", 2): return .retry(node: rest[0], count: count)
         case ("supply", 2): return .supply(site: rest[0], amount: count)

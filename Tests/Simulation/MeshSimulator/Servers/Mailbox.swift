@@ -26,7 +26,7 @@ final class Mailbox: RuntimeScheduler {
         var isReadyToStop: Bool = false
         var storeWork: [@Sendable () -> Void] = []
         var responses: [(call: Int, response: Servers.Response)] = []
-        var acknowledgements: [(call: Int, reached: AckTracker.Status)] = []
+        var confirmations: [(call: Int, confirmation: Confirmation)] = []
         var failures: [(operation: String, error: any Error)] = []
     }
 

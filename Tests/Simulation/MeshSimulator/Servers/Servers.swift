@@ -36,10 +36,18 @@ final class Servers {
         let responded: (Response) -> Void
         /// Runs instead if the process ends between the commit and the response.
         let died: () -> Void
+        /// Runs as soon as the write has succeeded, before the store changes again.
+        var stored: ([Receipt]) -> Void = { _ in }
+        var wait: Wait?
     }
 
-    /// How long a client lets a write wait for other servers.
-    private static let clientTimeout: Duration = .seconds(5)
+    /// A client's wait for an acknowledgement level.
+    struct Wait {
+        let level: AckLevel
+        let duration: Duration
+        /// Does not run if the process ends first.
+        let confirmed: (Confirmation) -> Void
+    }
 
     var observer: (Event, SimulatedNode) -> Void = { _, _ in }
 
@@ -304,11 +312,10 @@ final class Servers {
             if node.acceptLostNote(operation, error) { continue }
             log.fail("\(node.name) cannot \(operation): \(error)")
         }
-        for (number, reached) in mail.acknowledgements {
-            log.debug("\(node.name) acknowledges \(number) as on \(reached.holders.count) disks")
-            server.ackWaiters.removeValue(forKey: number)?(reached)
-        }
         if !mail.responses.isEmpty { respond(mail.responses, from: server, at: node) }
+        for (number, confirmation) in mail.confirmations {
+            server.ackWaiters.removeValue(forKey: number)?(confirmation)
+        }
     }
 
     private func arm(_ timer: Mailbox.Timer, after delay: Duration, at node: SimulatedNode) {
@@ -376,22 +383,11 @@ final class Servers {
         guard let server = node.server, !calls.isEmpty,
             node.disk.fault != .hung || server.store.reader.suspension != nil
         else { return }
-        let requests: [(number: Int, request: WriteRequest)] = calls.map { call in
-            let number: Int = server.nextCallNumber()
-            server.calls[number] = call
-            return (number, call.request)
-        }
-        let (store, mailbox, writes) = (server.store, server.mailbox, server.runtime.writes)
+        let submissions: [ServerProcess.Submission] = calls.map(server.register)
+        let (store, mailbox) = (server.store, server.mailbox)
         let transactions: Int = store.reader.transactionCount
         let inputs: [Input] = mailbox.intercept {
-            writes.write(requests[0].request, within: Self.clientTimeout) { response in
-                mailbox.add { $0.responses.append((requests[0].number, response)) }
-                for (number, request) in requests.dropFirst() {
-                    writes.write(request, within: Self.clientTimeout) { response in
-                        mailbox.add { $0.responses.append((number, response)) }
-                    }
-                }
-            }
+            submissions[0].start { for other in submissions.dropFirst() { other.start() } }
             store.writer.waitUntilIdle()
         }
         guard noteChanges(of: store, at: node) else { return }
@@ -411,7 +407,12 @@ final class Servers {
     ) {
         let process: Int = node.process
         let completed: [(Call, Response)] = responses.compactMap { number, response in
-            server.calls.removeValue(forKey: number).map { ($0, response) }
+            guard let call = server.calls.removeValue(forKey: number) else { return nil }
+            if case .success(let receipts) = response {
+                call.stored(receipts)
+                server.ackWaiters[number] = call.wait?.confirmed
+            }
+            return (call, response)
         }
         scheduler.schedule(after: .microseconds(100 + scheduler.draw(below: 3000))) {
             for (call, response) in completed {
@@ -426,19 +427,10 @@ final class Servers {
         }
     }
 
-    func awaitReplicas(
-        of dot: Dot, in scope: Scope, level: AckLevel, at node: SimulatedNode,
-        then waiter: @escaping (AckTracker.Status) -> Void
-    ) {
-        schedule(after: .microseconds(scheduler.draw(below: 2000)), on: node) {
-            guard let server = node.server else { return }
-            let (number, mailbox) = (server.nextCallNumber(), server.mailbox)
-            server.ackWaiters[number] = waiter
-            server.runtime.writes.acknowledge(dot, in: scope, level, within: Self.clientTimeout) {
-                reached in mailbox.add { $0.acknowledgements.append((number, reached)) }
-            }
-            self.drain(node)
-        }
+    /// Waits again for a request that the server knows.
+    func poll(_ pending: PendingRequest, _ wait: Wait, at node: SimulatedNode) {
+        node.server?.poll(pending, wait)
+        drain(node)
     }
 
     /// A failure of the disk is no error here, because the operator imports the revocation again.

@@ -10,7 +10,7 @@ internal import MeshStore
 extension ClientModel {
     /// Each increment sets a bit of its own, and a counter's value has 53 bits.
     private static let incrementsMax = 52
-    private static let fields = ["a", "b", "c", "d"]
+    static let fields: [String] = ["a", "b", "c", "d"]
 
     // MARK: Reading
 

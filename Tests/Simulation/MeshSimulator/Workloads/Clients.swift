@@ -20,6 +20,7 @@ final class Clients {
     private let history: History
     private let model: ClientModel
     private let acks: AckChecker
+    private let levels: AckClients
     private let delayer: RequestDelayer
     /// The dots under which a second server has applied a retried write.
     private var duplicates: [Scope: Set<Dot>] = [:]
@@ -27,11 +28,12 @@ final class Clients {
     init(
         scheduler: Scheduler, log: RunLog, fleet: Fleet, network: SimulatedNetwork,
         servers: Servers, history: History, model: ClientModel, acks: AckChecker,
-        delayer: RequestDelayer
+        levels: AckClients, delayer: RequestDelayer
     ) {
         (self.scheduler, self.log, self.fleet, self.network) = (scheduler, log, fleet, network)
         (self.servers, self.history, self.model) = (servers, history, model)
         (self.acks, self.delayer) = (acks, delayer)
+        self.levels = levels
     }
 
     // MARK: First attempts
@@ -45,6 +47,16 @@ final class Clients {
                     .map { call(for: $0, at: node) }
             }
             servers.submit(calls, to: node)
+        } catch { servers.storeFailed(at: node, with: error) }
+    }
+
+    func send(_ request: ScriptedRequest, to node: SimulatedNode) {
+        guard let store = node.store else { return }
+        do {
+            let builder = ScriptedRequestBuilder(model: model, node: node, store: store)
+            guard let prepared = try builder.prepare(request) else { return }
+            if case .resave = request { log.mark(.resaved) }
+            servers.submit([call(for: prepared, at: node)], to: node)
         } catch { servers.storeFailed(at: node, with: error) }
     }
 
@@ -76,7 +88,7 @@ final class Clients {
 
     private func call(for prepared: ClientModel.Prepared, at node: SimulatedNode) -> Servers.Call {
         log.debug("\(model.summary) as \(prepared.ids)")
-        return Servers.Call(request: prepared.request) { [self] response in
+        let call = Servers.Call(request: prepared.request) { [self] response in
             switch response {
             case .success(let receipts): acknowledged(prepared, with: receipts, by: node)
             case .failure(let error):
@@ -86,13 +98,14 @@ final class Clients {
         } died: { [self] in
             if let other = fleet.neighbour(of: node) { resend(prepared, to: other) }
         }
+        return levels.audited(call, writing: prepared.ids, at: node)
     }
 
     private func acknowledged(
         _ prepared: ClientModel.Prepared, with receipts: [Receipt], by node: SimulatedNode
     ) {
         for id in prepared.ids { history.oracle.acknowledge(id) }
-        sometimesAwaitReplicas(of: prepared, receipts: receipts, at: node)
+        recordCommit(of: prepared, receipts: receipts, at: node)
         if prepared.request.idempotency != nil {
             history.record(History.Retriable(prepared: prepared, receipts: receipts), at: node)
         }
@@ -104,22 +117,18 @@ final class Clients {
         }
     }
 
-    /// One client in four wants its write on a neighbour's or a central server's disk too.
-    private func sometimesAwaitReplicas(
+    /// Tells `AckChecker` which writes an acknowledgement of the first scope's commit covers.
+    private func recordCommit(
         of prepared: ClientModel.Prepared, receipts: [Receipt], at node: SimulatedNode
     ) {
-        guard let dot = receipts.compactMap(\.dot).max(), dot.author.node == node.id else { return }
+        let own: ArraySlice<Receipt> = receipts.prefix(prepared.request.first.writes.count)
+        guard let dot = own.compactMap(\.dot).max(), dot.author.node == node.id else { return }
         let name = LogName(scope: prepared.request.scope, author: dot.author)
         let end = node.readStore(reportingTo: log) { try $0.reader.logs.end(of: name) }
         guard let end, end.through >= dot.sequence else { return }
-        let ids: [Oracle.WriteID] = zip(prepared.parts, receipts).filter { $0.1.dot != nil }
+        let ids: [Oracle.WriteID] = zip(prepared.parts, own).filter { $0.1.dot != nil }
             .flatMap { $0.0.map(\.id) }
         acks.record(ids, in: name, through: end.through, commit: end.commit)
-        guard scheduler.draw(below: 4) == 0 else { return }
-        let level: AckLevel = scheduler.pick([.site(2), .central])
-        servers.awaitReplicas(of: dot, in: name.scope, level: level, at: node) { [acks] in
-            acks.check($0, of: name, through: dot.sequence, level: level, at: node)
-        }
     }
 
     // MARK: Retries
@@ -134,12 +143,20 @@ final class Clients {
             guard let other = fleet.neighbour(of: node) else { return }
             return resend(first.prepared, to: other, firstReceipts: first.receipts)
         }
-        servers.write(first.prepared.request, at: node) { [log] response in
+        levels.write(first.prepared.request, at: node) { [log] response in
             log.mark(.retried)
             if case .success(let receipts) = response, receipts != first.receipts {
                 log.fail("\(node.name) applied a retried request twice")
             }
         }
+    }
+
+    /// Sends a server's latest request with an idempotency key to a neighbour.
+    func failOver(from node: SimulatedNode) {
+        guard let last = history.retriableRequests(at: node).last,
+            let other = fleet.neighbour(of: node)
+        else { return log.fail("\(node.name) has no request to retry, or no neighbour") }
+        resend(last.prepared, to: other, firstReceipts: last.receipts)
     }
 
     /// Delays a request on its way to `node`. Its client times out and sends it to a neighbour, and
@@ -174,7 +191,7 @@ final class Clients {
         } catch { return servers.storeFailed(at: node, with: error) }
         let site: Set<Oracle.DiskID> = fleet.disks(at: node.site)
         let authorBefore: Author = store.reader.author
-        servers.write(prepared.request, at: node) { [self] response in
+        levels.write(prepared.request, at: node) { [self] response in
             if case .failure(.refused(.idempotencyMismatch)) = response {
                 return log.fail("\(node.name) mistakes a retry for a different request")
             }

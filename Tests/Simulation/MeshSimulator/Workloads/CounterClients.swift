@@ -20,6 +20,7 @@ struct CounterClients {
     let fleet: Fleet
     let servers: Servers
     let history: History
+    let levels: AckClients
     let delayer: RequestDelayer
 
     /// Subtracts from the bounded counter or, one time in four, adds to it.
@@ -45,7 +46,7 @@ struct CounterClients {
             idempotency: (name, Blake2b.hash(Array(name.utf8))))
         let id: StockLedger.ID = Increment.id(of: RequestInfo.id(of: name), at: 0)
         history.stock.ledgers[site, default: StockLedger()].request(id, amount: amount)
-        servers.write(request, at: node) { response in
+        levels.write(request, at: node) { response in
             switch response {
             case .success: history.stock.ledgers[site]?.respond(to: id, isApplied: true)
             case .failure(let error):
@@ -105,7 +106,7 @@ struct CounterClients {
             history.busyCounter.recordRequest(1, at: node.site)
             var isAcknowledged: Bool = false
             let send = { (server: SimulatedNode) in
-                servers.write(request, at: server) { response in
+                levels.write(request, at: server) { response in
                     guard case .success = response, !isAcknowledged else { return }
                     isAcknowledged = true
                     history.busyCounter.recordResponse(1, at: node.site, isApplied: true)

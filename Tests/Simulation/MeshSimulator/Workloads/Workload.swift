@@ -7,6 +7,7 @@ struct Workload {
     let scheduler: Scheduler
     let fleet: Fleet
     let clients: Clients
+    let levels: AckClients
     let counters: CounterClients
     let ttlClients: TTLClients
     let receipts: ReceiptClients
@@ -44,11 +45,22 @@ struct Workload {
             case 6, 7, 8:
                 clients.writeDelayed(
                     to: scheduler.pick(["desk", "desk", "notes", "cards", "stock"]), at: node)
+            case 9, 10, 11, 12: clients.send(randomResave(), to: node)
             default: write(to: namespace, at: node)
             }
         }
         scheduler.schedule(after: scheduler.jittered(.milliseconds(400), by: 0.9)) {
             runRandomly(until: end)
         }
+    }
+
+    private func randomResave() -> ScriptedRequest {
+        let number: Int = scheduler.draw(below: 4)
+        let namespace: String = scheduler.pick(["cards", "cards", "notes", "desk"])
+        guard namespace == "cards" else {
+            return .resave(namespaces: [namespace], key: "k/\(number)", changing: nil)
+        }
+        let field: String? = scheduler.flip(0.5) ? scheduler.pick(ClientModel.fields) : nil
+        return .resave(namespaces: [namespace], key: "o/\(number)", changing: field)
     }
 }

@@ -22,7 +22,7 @@ from harness import BIN
 from .checker import Kind, summarize
 from .cluster import Cluster
 from .faults import CENTRE_FAULTS, SITE_FAULTS
-from .options import programs
+from .options import programs, release_or_programs
 from .run import Run
 
 KINDS = [*SITE_FAULTS, *CENTRE_FAULTS]
@@ -36,7 +36,7 @@ def parse() -> argparse.Namespace:
     add("--sales", type=int, default=2000, metavar="N", help="run for at least N sales (default 2000)")
     add("--seed", type=int, default=int.from_bytes(os.urandom(3)), metavar="N", help="default: random")
     add("--programs", type=programs, default=str(BIN), metavar="DIR", help="default: $HOLDFAST_BIN or .build/debug")
-    add("--upgrade-from", type=programs, metavar="DIR", help="start with these programs and upgrade under load")
+    add("--upgrade-from", type=release_or_programs, metavar="RELEASE|DIR", help="start on these and upgrade under load")
     add("--skip", action="append", default=[], choices=KINDS, metavar="FAULT", help=f"one of {', '.join(KINDS)}")
     add("--keep", type=Path, metavar="DIR", help="after a failure, save logs, data and history in this new directory")
     options = parser.parse_args()
@@ -75,6 +75,7 @@ def main() -> int:
         violations = run.perform(upgrade_to=options.programs if options.upgrade_from else None)
         failures = [summarize(violations)] if violations else []
         failures += [f"{kind} never took effect" for kind in run.ineffective]
+        failures += run.clients.auditor.tally.shortfalls
         if violations:
             print_recoveries(cluster)
         if failures and options.keep:
@@ -86,6 +87,8 @@ def main() -> int:
             print(f"{violation.kind}: {violation.subject}: {violation.detail}")
     print("faults that took effect:", ", ".join(f"{count} {kind}" for kind, count in sorted(run.effective.items())))
     clients = run.clients
+    print(f"confirmations: {clients.auditor.tally}")
+    print(f"202 responses: {clients.pending}")
     print(
         f"chaos: {'FAILED: ' + ', '.join(failures) if failures else 'ok'}; {clients.sales} sales, "
         f"{len(clients.history)} writes, {clients.retried} retried, {run.effective.total()} faults, "

@@ -10,7 +10,19 @@ from .receipts import Number, check_series
 
 Value = Mapping[str, object]
 Kind = Literal[
-    "lost", "doubled", "revived", "phantom", "conflict", "diverged", "refused", "unavailable", "crashed", "misnumbered"
+    "lost",
+    "doubled",
+    "revived",
+    "phantom",
+    "conflict",
+    "diverged",
+    "refused",
+    "unavailable",
+    "crashed",
+    "misnumbered",
+    "misconfirmed",
+    "unmet",
+    "unresolved",
 ]
 
 

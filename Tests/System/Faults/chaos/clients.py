@@ -12,10 +12,13 @@ from dataclasses import replace
 from itertools import count
 from random import Random
 
+from .auditor import Attempt, Auditor, reading
 from .checker import Value, Violation, Write
-from .cluster import HTTP_PORT
+from .cluster import HTTP_PORT, Cluster
+from .pending import Pending
+from .promises import Level
 from .receipts import Number, numbers
-from .workload import Request, documents, files, holds, receipts, sales
+from .workload import Request, documents, files, holds, products, receipts, sales
 
 SELLERS_PER_SERVER = 4
 TIMEOUT_SECONDS = 1.0
@@ -26,14 +29,21 @@ EDIT_PAUSE_SECONDS = 0.1
 FILE_PAUSE_SECONDS = 1.0
 ABANDONED = 0.01
 """The share of attempts whose response is lost, so that the retry races the first attempt."""
+IMPATIENT = {"local": 0.0, "site:2": 0.03, "central": 0.2}
+"""The share of first attempts that do not wait for their level, so that polls and retries occur without a fault too."""
+CENTRAL_ATTEMPTS = 3
+"""After so many a client settles for `site:2`, because the centre may be away for long. Its 202s stay pending."""
 
 
 class Clients:
     """The client threads, their history, and the controls that faults need."""
 
-    def __init__(self, servers: Sequence[str], token: str, seed: int) -> None:
-        self.servers = servers
-        self.token = token
+    def __init__(self, cluster: Cluster, seed: int) -> None:
+        self.servers = cluster.site
+        self.token = cluster.token
+        self.auditor = Auditor(cluster)
+        self.pending = Pending(cluster, self.auditor)
+        self.is_audited = False
         self.history: list[Write] = []
         self.violations: list[Violation] = []
         self.sales = 0
@@ -53,13 +63,24 @@ class Clients:
         self._suspended = False
         self._stopped = False
         random = Random(seed)
-        for home in range(len(servers)):
+        for home in range(len(self.servers)):
             for number in range(SELLERS_PER_SERVER):
-                requests = sales(f"pos{home}.{number}", Random(random.random()), replicated=number % 2 == 0)
+                requests = sales(f"pos{home}.{number}", Random(random.random()), "local" if number % 2 else "site:2")
                 self._spawn(Session(self, home, Random(random.random())), requests, pause=0)
             for namespace in ("carts", "tabs"):
                 requests = documents(f"{namespace}{home}", namespace, Random(random.random()))
                 self._spawn(Session(self, home, Random(random.random())), requests, pause=EDIT_PAUSE_SECONDS)
+
+    def audit_confirmations(self, random: Random) -> None:
+        """Check every confirmation and follow every 202 from now on, and add the clients that ask for `central`."""
+        with self.suspended():
+            self.is_audited = True
+        for home in range(len(self.servers)):
+            for requests in (
+                sales(f"office{home}", Random(random.random()), "central"),
+                products(f"products{home}", Random(random.random())),
+            ):
+                self._spawn(Session(self, home, Random(random.random())), requests, EDIT_PAUSE_SECONDS)
 
     def use_recent_features(self, random: Random) -> None:
         """Add clients for receipt numbers, expiry and files, which servers before 0.3.0 refuse."""
@@ -106,6 +127,7 @@ class Clients:
                 tolerant = self.expect_duplicates
             failure: Violation | None = Violation("crashed", request.write.id, "the client failed")
             try:
+                self.auditor.begin(request)
                 failure = session.perform(request)
                 if request.write.numbers is not None:
                     request = replace(request, write=replace(request.write, numbers=session.numbers))
@@ -141,7 +163,7 @@ class Session:
         self._random = random
         self._round = clients.round
         self._server = home
-        self._connection = http.client.HTTPConnection(clients.servers[home], HTTP_PORT, TIMEOUT_SECONDS)
+        self._connection = http.client.HTTPConnection(clients.servers[home].ip, HTTP_PORT, TIMEOUT_SECONDS)
         self._has_last_write = False
         self._repeatable: list[Value] = []
         """Earlier states of the current key that a late attempt can restore."""
@@ -154,9 +176,11 @@ class Session:
         if self._round != self._clients.round and self._server != self._home:
             self._connect(self._home, TIMEOUT_SECONDS)
         self._round = self._clients.round
+        if request.moves:
+            self._connect((self._server + 1) % len(self._clients.servers), TIMEOUT_SECONDS)
         began = time.monotonic()
         for attempt in count(1):
-            server = self._clients.servers[self._server]
+            server = self._clients.servers[self._server].ip
             repeatable = self._repeatable if time.monotonic() > began + REVERTED_SECONDS else []
             try:
                 status, body = self._attempt(request, repeatable)
@@ -183,7 +207,7 @@ class Session:
 
     def _connect(self, server: int, timeout: float) -> None:
         self._connection.close()
-        self._connection = http.client.HTTPConnection(self._clients.servers[server], HTTP_PORT, timeout)
+        self._connection = http.client.HTTPConnection(self._clients.servers[server].ip, HTTP_PORT, timeout)
         self._server = server
         self._has_last_write = False
 
@@ -197,28 +221,38 @@ class Session:
             body = current.read()
             if not _is_caught_up(current, body, request, repeatable):
                 return 0, b"the server lacks the previous write: %d %b" % (current.status, body)
-        ack = "site:2" if request.replicated or self._clients.always_replicate else "local"
-        headers |= {"Idempotency-Key": request.write.id, "Content-Type": request.content_type}
+        level, host = self._level(request), self._clients.servers[self._server]
+        attempt = self._clients.auditor.attempt(request, host, level, "retry" if self.sent else "first attempt")
+        is_impatient = self._clients.is_audited and not self.sent and self._random.random() < IMPATIENT[level]
         self.sent += 1
-        self._connection.request(
-            request.method, f"{request.path}?ack={ack}&wait=500ms{request.parameters}", request.body, headers
-        )
+        request.send(self._connection, level, "0ms" if is_impatient else "500ms", headers)
         if self._random.random() < ABANDONED:
             return 0, b"abandoned"
         response = self._connection.getresponse()
-        return response.status, response.read()
+        body = response.read()
+        if self._clients.is_audited and level != "local":
+            self._audit(attempt, response.status, body)
+        return response.status, body
+
+    def _level(self, request: Request) -> Level:
+        if request.level == "local":
+            return "site:2" if self._clients.always_replicate else "local"
+        return request.level if self.sent < CENTRAL_ATTEMPTS else "site:2"
+
+    def _audit(self, attempt: Attempt, status: int, body: bytes) -> None:
+        if status in (200, 201):
+            self._clients.auditor.check(attempt, body)
+        elif status == 202:
+            self._clients.pending.add(attempt, body)
 
 
 def _is_caught_up(response: http.client.HTTPResponse, body: bytes, request: Request, repeatable: list[Value]) -> bool:
     """Whether a key holds the write that the request replaces, an attempt of the request, or a repeatable state."""
     (result,) = request.write.sets.values()
-    if response.status != 200:
-        return result is None and response.status == 404 and "ETag" in response.headers
-    members: list[tuple[str, object]] = []
-    for version in json.loads(body)["records"]:
-        if version["deleted"]:
-            return result is None
-        if text := version["text"]:
-            members += [(version["field"], json.loads(text))] if "field" in version else json.loads(text).items()
+    if response.status not in (200, 404):
+        return False
+    found = reading(response.status, response.headers, body)
+    if found.is_deleted:
+        return result is None
     accepted = (request.replaces, result, *repeatable)
-    return any(all(member in members for member in value.items()) for value in accepted if value)
+    return any(all(member in found.members for member in value.items()) for value in accepted if value)

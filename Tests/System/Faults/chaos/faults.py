@@ -2,6 +2,7 @@
 """Faults as context managers: each starts on entry, and on exit checks that it took effect and heals."""
 
 import errno
+import math
 import shutil
 import signal
 import time
@@ -139,6 +140,7 @@ def damage(it: Injection) -> Iterator[None]:
     it.detail = f"{fault.name}, {fault.state}"
     path = it.host.data / fault.file
     logs = {it.host.log: it.host.log.stat().st_size}
+    it.host.intact_since = math.inf
     if fault.state != "running":
         it.host.stop(signal.SIGKILL if fault.state == "killed" else signal.SIGTERM)
     if path.stat().st_size > PAGE:
@@ -154,6 +156,7 @@ def damage(it: Injection) -> Iterator[None]:
     with it.clients.suspended():
         assert wait_for_equal_digests(it.cluster.site, 120), f"{it.host.name} did not refill in 120 s"
         it.clients.always_replicate = False
+        it.host.intact_since = time.monotonic()
     it.took_effect = any(b"database_rebuilt" in log.read_bytes()[start:] for log, start in logs.items())
 
 

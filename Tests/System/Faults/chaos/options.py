@@ -6,6 +6,8 @@ import os
 import subprocess
 from pathlib import Path
 
+from harness import TOP, old_programs
+
 
 def programs(text: str) -> Path:
     path = Path(text).resolve()
@@ -14,6 +16,19 @@ def programs(text: str) -> Path:
     return path
 
 
+def release_or_programs(text: str) -> Path:
+    """A release's version or commit stands for its programs, which are built from git at their first use."""
+    for line in (TOP / "Tests/Compatibility/Releases/list").read_text().splitlines():
+        commit = line.split()[0]
+        if text == commit or line.startswith(f"{commit} {text},"):
+            return old_programs(commit)
+    return programs(text)
+
+
+def version(folder: Path) -> str:
+    return subprocess.check_output([folder / "meshd", "--version"], text=True).strip()
+
+
 def has_recent_features(folder: Path) -> bool:
     """Whether the programs have files, expiry and receipt numbers."""
-    return subprocess.check_output([folder / "meshd", "--version"], text=True).strip() not in ("0.1.0", "0.2.0")
+    return version(folder) not in ("0.1.0", "0.2.0")

@@ -15,12 +15,15 @@ from .checker import Snapshot, Violation, check
 from .clients import TIMEOUT_SECONDS, Clients
 from .cluster import HOLDS, Cluster, Host, wait_for_equal_digests
 from .faults import CENTRE_FAULTS, SITE_FAULTS, Injection
-from .options import has_recent_features
+from .options import has_recent_features, version
 from .workload import SHORT_HOLD
 
 TRIES = 4
 """How often a kind of fault may miss before the run fails for it."""
 HEAL_SECONDS = 180
+COVERAGE_SECONDS = 30
+"""How long the clients may go on after the last fault, until enough confirmations are checked."""
+RESOLVE_SECONDS = 90
 UPGRADE_FAULTS = ("pause", "kill", "partition", "cable")
 
 
@@ -41,7 +44,7 @@ def _versions(hosts: Sequence[Host]) -> list[object] | None:
 class Run:
     def __init__(self, cluster: Cluster, sales: int, seed: int, kinds: Collection[str]) -> None:
         self.cluster = cluster
-        self.clients = Clients([host.ip for host in cluster.site], cluster.token, seed)
+        self.clients = Clients(cluster, seed)
         self.effective = Counter[str]()
         self._tried = Counter[str]()
         self._violations: list[Violation] = []
@@ -58,25 +61,37 @@ class Run:
         try:
             if upgrade_to:
                 self._upgrade(upgrade_to)
+            if not self.clients.is_audited:
+                self.clients.audit_confirmations(Random(self._seed))
             if has_recent_features(self.cluster.centre.programs):
                 self.clients.use_recent_features(Random(self._seed))
             self._inject_faults()
+            self._await_coverage()
         except (AssertionError, OSError) as error:
             self._violations.append(Violation("unavailable", "cluster", str(error)))
         self.clients.stop()
         self._say("healing")
-        snapshots = self._read_servers()
-        return self._violations + self.clients.violations + check(self.clients.history, snapshots)
+        running = self._resume_servers()
+        self.clients.pending.finish(RESOLVE_SECONDS)
+        snapshots = self._read_servers(running)
+        told = self.clients.violations + self.clients.auditor.violations + self.clients.pending.violations
+        return self._violations + told + check(self.clients.history, snapshots)
 
     def _upgrade(self, programs: Path) -> None:
-        """Upgrade one server per round. Until the last is done a retry may count twice, as in the old release."""
-        self.clients.expect_duplicates = True
-        self.clients.expect_reverts = self.cluster.sandbox.run("meshd", "--version").stdout.strip() == "0.1.0"
+        """Upgrade one server per round. Before 0.4.0, retries may count twice and confirmations go unchecked."""
+        release = version(self.cluster.centre.programs)
+        self.clients.expect_duplicates = release in ("0.1.0", "0.2.0", "0.3.0")
+        self.clients.expect_reverts = release == "0.1.0"
+        for host in self.cluster.hosts:
+            host.is_old = True
+        if not self.clients.expect_duplicates:
+            self.clients.audit_confirmations(Random(self._seed))
         faults = _deck([kind for kind in UPGRADE_FAULTS if kind in self._kinds], self._random)
         for host in self._random.sample(self.cluster.hosts, len(self.cluster.hosts)):
             self._round(next(faults, None), None)
             host.stop()
             host.programs = programs
+            host.is_old = False
             host.start()
             self._say(f"upgraded {host.name}")
         with self.clients.suspended():
@@ -95,6 +110,11 @@ class Run:
                 self._round(at_site, next((kind for kind in missing if kind in CENTRE_FAULTS), None))
             else:
                 return
+
+    def _await_coverage(self) -> None:
+        end = time.monotonic() + COVERAGE_SECONDS
+        while self.clients.auditor.tally.shortfalls and time.monotonic() < end and not self.clients.gave_up.wait(0.2):
+            pass
 
     def _round(self, at_site: str | None, at_centre: str | None) -> None:
         random = Random(self._random.random())
@@ -130,13 +150,16 @@ class Run:
             )
             host.start()
 
-    def _read_servers(self) -> dict[str, Snapshot]:
+    def _resume_servers(self) -> list[Host]:
         running = [host for host in self.cluster.hosts if host.process.poll() is None]
         for host in self.cluster.hosts:
             if host in running:
                 host.process.send_signal(signal.SIGCONT)
             else:
                 self._violations.append(Violation("unavailable", host.name, "not running at the end"))
+        return running
+
+    def _read_servers(self, running: Sequence[Host]) -> dict[str, Snapshot]:
         self._await_expiry(running)
         snapshots: dict[str, Snapshot] = {}
         # Late corrections, or a rebuild that the reading triggers, can change a server. All are then read again.

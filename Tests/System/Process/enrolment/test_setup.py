@@ -44,7 +44,7 @@ class Setup(unittest.TestCase):
     def test_an_edge_server_alone_is_not_healthy(self):
         shop = Mesh(self.sandbox).join("shop", "s1")
         shop.start()
-        self.assertIn("no peer is linked", shop.ctl("check", check=False).stdout)
+        self.assertRegex(shop.ctl("check", check=False).stdout, "^CRITICAL.*has never reached the centre")
 
     def test_a_locked_server_stops_cleanly(self):
         shop = Mesh(self.sandbox).join("shop", "s1", sealed=True)

@@ -218,6 +218,7 @@ class CentralSeeds(Shop):
         self.seeds_become({self.second.address})
 
     def test_the_only_survivor_does_not_dial_the_revoked_centre(self):
+        eventually(lambda: self.second.http("GET", "/readyz").status == 200, "the first fill")
         self.centre.stop()
         self.second.ctl("revoke", "hq/centre", "--confirm=centre", "--erase")
         self.second.ctl("seeds", "set", self.second.address)

@@ -49,3 +49,15 @@ class Acknowledgements(unittest.TestCase):
         for turn in range(10):
             self.write(new, f"new{turn}", [old])
             self.write(old, f"old{turn}", [new])
+
+    @pytest.mark.release
+    def test_a_retry_stays_unconfirmed_until_the_neighbour_is_upgraded(self):
+        new, old = self.start_site(None, old_programs("a2088b0d"))
+        self.write(old, "cart", [new])
+        retry = new.http("PUT", "/v1/records/carts/cart?ack=site:2&wait=1s", 1, {"Idempotency-Key": "cart"})
+        self.assertEqual((retry.status, retry.json()["durable_on"]), (202, ["hq/n0"]))
+        self.assertEqual(new.http("GET", retry.json()["ask"]).status, 202)
+        old.stop()
+        old.programs = new.programs
+        old.start("--mesh-seeds", new.address)
+        self.assertEqual(new.http("GET", retry.json()["ask"] + "&wait=30s").status, 200)

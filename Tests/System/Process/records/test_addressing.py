@@ -118,24 +118,25 @@ class Delivery(Case):
     def test_a_write_for_an_offline_shop_is_confirmed_only_after_its_return(self):
         self.start_mesh()
         self.shop.stop()
-        self.assertEqual(self.centres[0].http("DELETE", f"/v1/records/orders/absent?{DELIVERED}").status, 202)
+        absent = self.centres[0].http("DELETE", "/v1/records/orders/absent?site=bistro&ack=delivered&wait=100ms")
+        self.assertEqual(absent.status, 202)
 
         def order(centre, key, wait):
             path = f"/v1/records/orders/{key}?site=bistro&ack=delivered&wait={wait}"
             return centre.http("PUT", path, 1, {"Idempotency-Key": key})
 
-        pairs, polls = [self.centres, self.centres[::-1]], []
+        pairs, polls = [self.centres, self.centres[::-1]], [(self.centres[0], absent.json()["ask"])]
         for author, other in pairs:
             first, path = order(author, author.name, "100ms"), f"/v1/records/orders/{author.name}?site=bistro"
             eventually(lambda o=other, p=path: o.http("GET", p).status == 200, "the order")
             retry = order(other, author.name, "100ms")
             self.assertEqual((first.status, retry.status, retry.json()["etags"]), (202, 202, first.json()["etags"]))
-            polls.append(first.json()["ask"])
-            # The shop catches up without the overwritten order, and has to fetch it.
+            polls += [(author, first.json()["ask"]), (other, retry.json()["ask"])]
+            # The shop catches up without the overwritten order, so its successor has to count for it.
             overwrite = author.ctl("put", "orders", author.name, "2", "--site=bistro", "--ack=delivered", check=False)
             self.assertEqual(overwrite.returncode, ExitCode.DEGRADED, overwrite.stderr)
 
-        # A repeated deletion waits for the first server's, which a poll at the second would leave out.
+        # A repeated deletion waits for the first server's, and so does its poll at the second.
         path = "/v1/records/orders/old?site=bistro"
         for method, body, status in (("PUT", 1, 200), ("DELETE", None, 404)):
             self.centres[0].http(method, path, body)
@@ -145,11 +146,19 @@ class Delivery(Case):
             "writes": [{"op": "delete", "key": "old"}, {"op": "put", "key": "a", "value": 1}],
         }
         mixed = self.centres[1].http("POST", "/v1/batch?site=bistro&ack=delivered&wait=0s", batch)
-        self.assertEqual((mixed.status, mixed.json()["sequences"][0], mixed.json().get("ask")), (202, 0, None))
+        self.assertEqual((mixed.status, mixed.json()["sequences"][0]), (202, 0))
+        polls.append((self.centres[1], mixed.json()["ask"]))
+        for server, poll in polls:
+            self.assertEqual(server.http("GET", f"{poll}&wait=0s").status, 202)
 
         self.shop.start("--mesh-seeds", self.centres[0].address)
-        for (author, other), poll in zip(pairs, polls, strict=True):
-            self.assert_delivered(author.http("GET", f"{poll}&wait=30s"))
+        for server, poll in reversed(polls):
+            self.assert_delivered(server.http("GET", f"{poll}&wait=30s"))
+            self.assertEqual(self.shop.http("GET", "/v1/records/orders/a").body, b"1")
+            deleted = self.shop.http("GET", "/v1/records/orders/old")
+            self.assertEqual((deleted.status, "ETag" in deleted.headers), (404, True))
+        for author, other in pairs:
+            self.assertEqual(self.shop.http("GET", f"/v1/records/orders/{author.name}").body, b"2")
             self.assert_delivered(order(other, author.name, "30s"))
 
     @pytest.mark.release

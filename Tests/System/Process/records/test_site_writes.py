@@ -2,6 +2,7 @@
 """Acknowledgement levels, batches, retries and conflicts at the two servers of a site."""
 
 import json
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 from harness import ExitCode, eventually
@@ -81,6 +82,10 @@ def test_malformed_levels_waits_and_status_urls_are_refused(centre):
         ("menu/1-1", "bad_scope"),
         ("menu@all/1-99999999999999999999", "bad_place"),
         ("menu@all/1-1", "not_found"),
+        ("menu@all/1-1?at=now", "bad_place"),
+        ("menu@all/0-0", "not_found"),
+        (f"menu@all/{'a' * 64}-1-1", "not_found"),
+        (f"menu@all/0-0?at={'a' * 16}-1", "not_found"),
         ("menu@all/1-1?also=menu@all", "bad_place"),
         ("menu@all/1-1?also=menu@all:1-1,menu@all:1-1", "not_found"),
     ]:
@@ -112,9 +117,10 @@ def test_the_status_url_of_a_batch_covers_all_its_namespaces(centre, second):
     alone = sell(centre, "4", "?ack=site:2&wait=200ms")
     assert outcome(alone, "reached") == (202, False)
     url = alone.json()["ask"]
-    _, others = url.split("also=")
+    (others,) = parse_qs(urlsplit(url).query)["also"]
+    assert len(others.split(",")) == 2
     assert centre.get(url).status == 202
-    assert centre.get(f"{url},{others}").status == 202
+    assert centre.get(url.replace("also=", f"also={others},")).status == 202
     second.start()
     eventually(lambda: centre.get(url).status == 200, "the acknowledgement")
 

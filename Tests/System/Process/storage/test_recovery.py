@@ -259,6 +259,10 @@ class Storage(unittest.TestCase):
     def test_readiness_follows_free_space_without_writes(self) -> None:
         filler = self.mount_small_disk("small") / "filler"
         small = self.mesh.join("small", "s1")
+        small.start("--store-volatile", "--mesh-seeds", self.server.address)
+        wait_for_readiness(small, 200)
+        small.stop()
+        self.server.stop()
         small.start("--store-volatile")
         wait_for_checkpoint(small)
         with self.assertRaises(OSError):

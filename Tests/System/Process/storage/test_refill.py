@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A new, restored or rebuilt server works while its peers hold more than it does."""
 
+import json
 import shutil
 import sqlite3
 import time
@@ -183,6 +184,37 @@ class Counters(SiteTestCase):
         self.assertNotIn("lost", warnings(self.high))
 
 
+class Holes(SiteTestCase):
+    def test_tombstones_are_purged_and_checkpoints_work_after_an_overwritten_record_was_lost(self):
+        self.mesh.namespace(self.centre, "status", "register", audience="all", writers="central")
+        for version in range(3):
+            self.centre.http("PUT", RECORDS + "status/door", version)
+            self.converge(self.centre, *self.site)
+        for server in (self.high, self.centre):
+            self.stop(server)
+            lose(server, "DELETE FROM record WHERE key = 'door' AND sequence = 2")
+            self.start(server)
+            server.wait_for_log("database_rebuilt")
+            eventually(lambda s=server: self.resumes(s), f"{server.name} to accept a checkpoint")
+            self.converge(self.centre, *self.site)
+        self.assertNotIn("lost", warnings(self.centre))
+
+        def live_records():
+            scopes = self.centre.admin("GET", "/v1/digest").json()["digests"]
+            return next(s["records"] for s in scopes if s["scope"] == "status@all")
+
+        self.centre.http("DELETE", RECORDS + "status/door")
+        self.assertEqual(live_records(), 1)
+        self.centre.ctl("namespace", "set", "status", "--retain=1s", f"--keys={self.mesh.keys}")
+        eventually(lambda: live_records() == 0, "the purge of the tombstone")
+
+    def resumes(self, server):
+        """Whether a feed that has read everything from another server can continue at this one."""
+        path, headers = "/v1/changes?follow=false&namespace=status", {"Accept": "application/x-ndjson"}
+        last = self.low.http("GET", path, headers=headers).body.splitlines()[-1]
+        return server.http("GET", f"{path}&since={json.loads(last)['checkpoint']}", headers=headers).status == 200
+
+
 class Exports(SiteTestCase):
     def test_an_export_of_all_sites_is_refused_although_no_record_is_left(self):
         self.stop(self.centre, self.low)
@@ -316,9 +348,11 @@ class Access(SiteTestCase):
         for server in new:
             eventually(lambda s=server: s.http("GET", "/v1/namespaces", headers=own).status == 200, "the token")
             self.assert_undecided(server)
+            self.assertIn(b"never reached the centre", server.http("GET", "/readyz").body)
         self.start(self.centre)
         for server in new:
             self.wait_for_decisions(server)
+            eventually(lambda s=server: s.http("GET", "/readyz").status == 200, "the end of the first fill")
 
     def test_a_new_server_that_restarts_before_it_has_caught_up_accepts_its_tokens(self):
         new = self.mesh.join("three", "s1")

@@ -23,10 +23,13 @@ import Testing
         let neighbour = f.link()
         let target = hasUplink ? f.link(site: "hq") : neighbour
         let message = try f.mesh.message(f.own)
-        var acknowledger = Acknowledger(own: f.own, mesh: EngineHarness.mesh)
+        var acknowledger = Acknowledger(own: f.own, mesh: EngineHarness.mesh, seed: 1)
         acknowledger.didCommit(message)
         let write = AckTracker.PendingWrite(
-            number: 1, log: message.log, through: 1, level: .central,
+            number: 1,
+            parts: [
+                .init(scope: message.scope, ownCommit: Dot(author: message.author, sequence: 1))
+            ], since: f.now, level: .central,
             deadline: f.now.advanced(by: .seconds(5)))
         acknowledger.wait(for: write, links: f.links, now: f.now, &f.out)
         let sent = f.effects().sent
@@ -47,8 +50,7 @@ import Testing
         #expect(f.messages(to: link).isEmpty)
         var outcome = IngestOutcome()
         (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
-        responder.didStore(
-            message, outcome: outcome, isFromAuthor: true, isDraining: isDraining, &f.out)
+        responder.didStore(message, outcome: outcome, isDraining: isDraining, &f.out)
         #expect(f.messages(to: link).count == (isDraining ? 0 : 1))
     }
 

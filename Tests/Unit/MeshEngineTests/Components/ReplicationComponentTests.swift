@@ -82,8 +82,8 @@ import Testing
         inSyncOutcome.isInSync = true
         rounds.add(link, now: f.now)
         rounds.begin(
-            on: link, answering: nil, skipping: [], comparesCounters: false, links: f.links,
-            now: f.now, &f.out)
+            on: link, answering: nil, skipping: [], awaiting: [], links: f.links, now: f.now,
+            &f.out)
         let before = rounds.evaluate(inSyncOutcome, on: link.id)
         rounds.invalidateRound(on: link.id)
         let after = rounds.evaluate(inSyncOutcome, on: link.id)

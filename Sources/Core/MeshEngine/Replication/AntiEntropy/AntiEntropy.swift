@@ -157,10 +157,10 @@ struct AntiEntropy {
     /// - Parameters:
     ///   - message: the initiator's first message; nil if this end initiates.
     ///   - logs: the logs that we cannot store at present. The peer should not send these logs.
-    ///   - comparesCounters: whether to also check that this server has the peer's counter data.
+    ///   - scopes: the scopes whose equality the store should report.
     mutating func begin(
         on link: Link, answering message: SyncMessage?, skipping logs: Set<LogName>,
-        comparesCounters: Bool, links: LinkTable, now: Instant, _ out: inout Output
+        awaiting scopes: Set<Scope>, links: LinkTable, now: Instant, _ out: inout Output
     ) {
         guard var state = states[link.id] else { return }
         (state.pushed, state.isRoundStale) = (PushedRanges(), false)
@@ -178,7 +178,7 @@ struct AntiEntropy {
             role: role, salt: peer.salt, round: state.initiator?.roundsBegun ?? 0, paused: logs,
             wasShared: links.everShared(on: link),
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
-        session.comparesCounters = comparesCounters
+        session.awaitedScopes = scopes
         session.peerSites = peer.certificate.readableSites
         session.frontierOnlyScopes = state.descentPauses.scopes(at: now)
         out.request(.computeSync(link.id, session, message))

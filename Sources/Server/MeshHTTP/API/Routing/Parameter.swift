@@ -60,7 +60,7 @@ enum Syntax {
     static let scope: String = "\(namespace)@(all|(site|group)/\(name))"
     /// Larger numbers are accepted too, up to 3650 days.
     static let ttl: String = "([1-9][0-9]{0,5}[sm]|[1-9][0-9]{0,3}h|[1-9][0-9]{0,2}d)"
-    static let logPosition: String = "[0-9a-f]{1,16}-[1-9][0-9]{0,17}"
+    static let logPosition: String = "(0-0|([0-9a-f]{64}-)?[0-9a-f]{1,16}-[1-9][0-9]{0,17})"
     static let cursor: String = "([0-9a-f]{2})+-[0-9]{1,18}(-[A-Za-z0-9_-]{1,5500})?"
     static let entityTags: String = "(|\\*|\(entityTag)(, ?\(entityTag))*)"
     /// A tag without its quotes is accepted too, because a shell easily removes them.

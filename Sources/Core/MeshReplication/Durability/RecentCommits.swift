@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// This server's latest commits. Only these can be acknowledged without a barrier.
+struct RecentCommits: Sendable {
+    struct Entry: Sendable {
+        let header: CommitHeader
+        /// Whether the broadcast had every record. It omits those that later ones in it supersede.
+        let isWhole: Bool
+        /// Whether a stream has sent it without some records, after which an ack proves nothing.
+        var wasStreamedInPart: Bool = false
+    }
+
+    /// The log of each entry in `entries`, oldest first.
+    private var evictionOrder: ArraySlice<LogName> = []
+    private var entries: [LogName: ArraySlice<Entry>] = [:]
+
+    mutating func add(_ commit: Commit) {
+        let header: CommitHeader = commit.header
+        evictionOrder.append(header.log)
+        entries[header.log, default: []].append(
+            Entry(header: header, isWhole: commit.records.count == header.count))
+        guard evictionOrder.count > AckTracker.commitsMax, let oldest = evictionOrder.popFirst()
+        else { return }
+        _ = entries[oldest]?.popFirst()
+        if entries[oldest]?.isEmpty == true { entries[oldest] = nil }
+    }
+
+    mutating func didStreamInPart(_ header: CommitHeader) {
+        guard let index = index(in: header.log, at: header.last) else { return }
+        entries[header.log]?[index].wasStreamedInPart = true
+    }
+
+    func commit(of log: LogName, at sequence: UInt64) -> Entry? {
+        index(in: log, at: sequence).flatMap { entries[log]?[$0] }
+    }
+
+    private func index(in log: LogName, at sequence: UInt64) -> Int? {
+        guard let list = entries[log] else { return nil }
+        var (low, high) = (list.startIndex, list.endIndex)
+        while low < high {
+            let middle = low + (high - low) / 2
+            if list[middle].header.last < sequence { low = middle + 1 } else { high = middle }
+        }
+        guard low < list.endIndex, list[low].header.range.contains(sequence) else { return nil }
+        return low
+    }
+}

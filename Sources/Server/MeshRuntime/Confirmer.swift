@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshReplication
+package import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Decides what a request has to wait for, and when it has reached its acknowledgement level.
+package struct Confirmer: Sendable {
+    /// It is called once, on any thread.
+    package typealias Reply = @Sendable (Confirmation) -> Void
+
+    let store: StoreReader
+    let writes: WriteCoordinator
+    let scheduler: any RuntimeScheduler
+
+    /// Waits for a request that this server has just stored or replayed. This never blocks.
+    package func confirm(
+        _ receipts: [Receipt], of request: WriteRequest, at level: AckLevel, within wait: Duration,
+        reply: @escaping Reply
+    ) {
+        var parts: [PendingRequest.Part] = []
+        var ownCommits: [Scope: Dot] = [:]
+        var rest: ArraySlice<Receipt> = receipts[...]
+        for part in [request.first] + request.others {
+            let share: ArraySlice<Receipt> = rest.prefix(part.writes.count)
+            rest = rest.dropFirst(part.writes.count)
+            if share.allSatisfy(\.isSelfContained), let dot = share.last?.dot {
+                ownCommits[part.scope] = dot
+                parts.append(PendingRequest.Part(scope: part.scope, dots: [dot]))
+                continue
+            }
+            let dots: [Dot] = Self.dots(of: share)
+            // Deleting an unknown key leaves nothing to store, but the addressee may have that key.
+            if dots.isEmpty, level != .delivered, !share.contains(where: \.isReplayed) { continue }
+            parts.append(PendingRequest.Part(scope: part.scope, dots: dots))
+        }
+        let pending = PendingRequest(parts: parts, time: scheduler.now)
+        self.wait(for: pending, ownCommits: ownCommits, at: level, within: wait, reply: reply)
+    }
+
+    /// Returns the versions that some writes made or kept, with each author's last one in front.
+    private static func dots(of receipts: ArraySlice<Receipt>) -> [Dot] {
+        let all: Set<Dot> = Set(receipts.flatMap(\.versionsOfResult))
+        let last = Dictionary(all.map { ($0.author, $0) }, uniquingKeysWith: max)
+        return last.values.sorted() + all.subtracting(last.values).sorted()
+    }
+
+    /// Whether this server still has an earlier request's records, or their successors. This reads
+    /// the database.
+    package func knows(_ pending: PendingRequest) throws -> Bool {
+        try pending.parts.allSatisfy { part in
+            // A log without holes has everything before a record that it has.
+            let isIntact: Bool = try store.lostRecordCount(in: part.scope) == 0
+            var seen: Set<Author> = []
+            return try part.dots.allSatisfy { dot in
+                let isLast: Bool = seen.insert(dot.author).inserted
+                if !isLast, isIntact { return true }
+                let log = LogName(scope: part.scope, author: dot.author)
+                if try store.logs.holds(dot.sequence, of: log) { return true }
+                // Only this server's last version stands for its whole commit.
+                let isOwn: Bool = dot.author.node == store.identity.certificate.node
+                if isLast, isOwn { return false }
+                return try store.read { snapshot in
+                    // Another server's fork is permanent, so waiting for its end would never stop.
+                    let head: LogHead = try snapshot.head(of: log)
+                    let isInFork: Bool =
+                        dot.sequence >= head.forkStart ?? .max && dot.sequence <= head.frontier
+                    if !isOwn, isInFork, head.firstCorrupt == nil { return true }
+                    return try !snapshot.rows(of: log, in: dot.sequence...dot.sequence).isEmpty
+                }
+            }
+        }
+    }
+
+    /// Waits again for a request that this server `knows`. This never blocks.
+    package func confirm(
+        _ pending: PendingRequest, at level: AckLevel, within wait: Duration, reply: @escaping Reply
+    ) {
+        self.wait(for: pending, ownCommits: [:], at: level, within: wait, reply: reply)
+    }
+
+    private func wait(
+        for pending: PendingRequest, ownCommits: [Scope: Dot], at level: AckLevel,
+        within wait: Duration, reply: @escaping Reply
+    ) {
+        let own: Certificate = store.identity.certificate
+        let ownSites: [Audience] = [.site(own.ticket.site), .site(own.ticket.defaultSite)]
+        let awaited: [PendingRequest.Part] = pending.parts.filter {
+            level != .local && (level != .delivered || !ownSites.contains($0.scope.audience))
+        }
+        guard !awaited.isEmpty else {
+            return reply(Confirmation(holders: [own.node], isMet: true, pending: nil))
+        }
+        let now: Instant = scheduler.now
+        // A time in the future is from before a restart, and so is older than every barrier.
+        let since: Instant = pending.time.map { $0 <= now ? $0 : Instant(nanoseconds: .min) } ?? now
+        let parts: [AckTracker.Part] = awaited.map {
+            AckTracker.Part(scope: $0.scope, ownCommit: ownCommits[$0.scope])
+        }
+        let isFresh: Bool = ownCommits.count == pending.parts.count
+        writes.acknowledge(parts, since: since, level, within: wait) {
+            conclude(pending, from: $0, isFresh: isFresh, reply: reply)
+        }
+    }
+
+    private func conclude(
+        _ pending: PendingRequest, from status: AckTracker.Status, isFresh: Bool,
+        reply: @escaping Reply
+    ) {
+        let (holders, isMet) = (status.holders, status.isMet)
+        let result = Confirmation(holders: holders, isMet: isMet, pending: isMet ? nil : pending)
+        // A barrier covers only what this server has, and corruption may have taken the request.
+        if !isMet || (isFresh && store.repairs.isIdle) { return reply(result) }
+        scheduler.runStoreWork(mayBlock: true) {
+            let isKnown: Bool? = store.attempt("read a log's position") { try knows(pending) }
+            let lost = Confirmation(holders: [holders[0]], isMet: false, pending: pending)
+            reply(isKnown == true ? result : lost)
+        }
+    }
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Finds the holes that corruption has left in the logs, and closes those that `Holes` allows.
+final class HoleMonitor: Sendable {
+    private struct State {
+        var holes: Holes = Holes()
+        /// The count of corruption events at the last two checks. An event is counted before its
+        /// hole is stored, so one check may miss it.
+        var lastEvents: Int?
+        var earlierEvents: Int?
+    }
+
+    /// Further holes of a log wait until these are closed.
+    private static let holesPerLog: Int = 4096
+
+    private let writer: StoreWriter
+    private let state: Mutex<State> = Mutex(State())
+    private var store: StoreReader { writer.reader }
+
+    init(writer: StoreWriter) { self.writer = writer }
+
+    /// The scopes with holes, and the time from which an inclusion counts for them.
+    var awaited: [Scope: Instant] { state.withLock { $0.holes.foundAt } }
+
+    var needsCheck: Bool {
+        let events: Int = store.corruptionEvents
+        return state.withLock { !$0.holes.logs.isEmpty || $0.earlierEvents != events }
+    }
+
+    /// This blocks on the disk.
+    func check(_ evidence: PeerEvidence, clock: some RuntimeScheduler) throws {
+        let events: Int = store.corruptionEvents
+        let current: [LogName: SequenceSet] = try readHoles()
+        let now: Instant = clock.now
+        let holes: Holes = state.withLock { state in
+            state.holes.update(to: current, now: now)
+            state.earlierEvents = state.lastEvents
+            state.lastEvents = events
+            return state.holes
+        }
+        for log in holes.logs.keys.sorted() {
+            let omitted: SequenceSet = holes.omitted(
+                from: log, of: try origin(of: log),
+                witnesses: evidence.witnesses(of: log.scope, needsBarriers: true))
+            if !omitted.ranges.isEmpty { writer.purges.closeHoles(omitted, of: log) }
+        }
+    }
+
+    private func readHoles() throws -> [LogName: SequenceSet] {
+        try store.read { snapshot in
+            var holes: [LogName: SequenceSet] = [:]
+            guard try snapshot.lostRecordCount(in: nil) > 0 else { return holes }
+            for scope in try snapshot.scopes() where try snapshot.lostRecordCount(in: scope) > 0 {
+                for (log, head) in try snapshot.heads(in: scope, limit: .max) where !head.isIntact {
+                    let absent: [UInt64] = try snapshot.holes(in: log, limit: Self.holesPerLog)
+                    if !absent.isEmpty { holes[log] = SequenceSet(absent.map { $0...$0 }) }
+                }
+            }
+            return holes
+        }
+    }
+
+    private func origin(of log: LogName) throws -> Holes.Origin {
+        let own: Certificate = store.identity.certificate
+        if log.author.node == own.node {
+            return .own(harmless: store.accessScopes.recovery?.harmlessHoles(in: log) ?? .init())
+        }
+        guard let author = try store.certificates.latest(of: log.author.node),
+            !store.revoked.contains(author)
+        else { return .revoked }
+        if author.ticket.site == own.ticket.site { return .neighbour }
+        return .remote(site: author.ticket.site, isAcknowledged: own.ticket.isCentral)
+    }
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshLink
+internal import MeshRules
+internal import MeshTrust
+
+/// A copy of the engine's links and inclusions, for use on another thread.
+struct PeerEvidence: Sendable {
+    private let peers: [PeerStatus]
+    private let inclusions: Inclusions
+
+    init(of engine: Engine) {
+        peers = engine.peers
+        inclusions = engine.inclusions
+    }
+
+    var hasLinks: Bool { !peers.isEmpty }
+    /// Whether a linked peer proves an inclusion only by equal digests in an anti-entropy round.
+    var hasOlderPeer: Bool { peers.contains { !Self.hasBarriers($0) } }
+    var hasOlderCentre: Bool {
+        peers.contains { $0.certificate.ticket.isCentral && !Self.hasBarriers($0) }
+    }
+
+    /// - Parameter needsBarriers: whether to leave out the linked peers of earlier releases.
+    func witnesses(of scope: Scope, needsBarriers: Bool) -> [Witness] {
+        var witnesses: [NodeID: Witness] = inclusions[scope].mapValues { inclusion in
+            var witness: Witness = Self.witness(inclusion.peer, hasBarriers: inclusion.hasBarriers)
+            witness.includedSince = inclusion.since
+            witness.condition = inclusion.condition
+            return witness
+        }
+        for peer in peers where peer.certificate.allows(.read, scope) {
+            if needsBarriers, !Self.hasBarriers(peer) { continue }
+            let unproven: Witness = Self.witness(
+                peer.certificate, hasBarriers: Self.hasBarriers(peer))
+            witnesses[peer.certificate.node, default: unproven].isLinked = true
+        }
+        return Array(witnesses.values)
+    }
+
+    private static func hasBarriers(_ peer: PeerStatus) -> Bool {
+        peer.wireVersion >= LinkSpecification.barriersVersion
+    }
+
+    private static func witness(_ peer: Certificate, hasBarriers: Bool) -> Witness {
+        Witness(
+            node: peer.node, site: peer.ticket.site, isCentral: peer.ticket.isCentral,
+            hasBarriers: hasBarriers)
+    }
+}
