@@ -200,6 +200,7 @@ package struct RecordTransaction: Sendable {
                 if revealsRollback(received.message, outcome) {
                     SeriesAllocator.endAllSeries(in: &work)
                 }
+                ReturnMark.renew(after: received.message, outcome, in: &work, context, input: input)
                 jobResult = .ingested(outcome)
             case .malformedMessage:
                 var outcome = IngestOutcome()

@@ -47,42 +47,16 @@ package struct Confirmer: Sendable {
         return last.values.sorted() + all.subtracting(last.values).sorted()
     }
 
-    /// Whether this server still has an earlier request's records, or their successors. This reads
-    /// the database.
-    package func knows(_ pending: PendingRequest) throws -> Bool {
-        try pending.parts.allSatisfy { part in
-            // A log without holes has everything before a record that it has.
-            let isIntact: Bool = try store.lostRecordCount(in: part.scope) == 0
-            var seen: Set<Author> = []
-            return try part.dots.allSatisfy { dot in
-                let isLast: Bool = seen.insert(dot.author).inserted
-                if !isLast, isIntact { return true }
-                let log = LogName(scope: part.scope, author: dot.author)
-                if try store.logs.holds(dot.sequence, of: log) { return true }
-                // Only this server's last version stands for its whole commit.
-                let isOwn: Bool = dot.author.node == store.identity.certificate.node
-                if isLast, isOwn { return false }
-                return try store.read { snapshot in
-                    // Another server's fork is permanent, so waiting for its end would never stop.
-                    let head: LogHead = try snapshot.head(of: log)
-                    let isInFork: Bool =
-                        dot.sequence >= head.forkStart ?? .max && dot.sequence <= head.frontier
-                    if !isOwn, isInFork, head.firstCorrupt == nil { return true }
-                    return try !snapshot.rows(of: log, in: dot.sequence...dot.sequence).isEmpty
-                }
-            }
-        }
-    }
-
-    /// Waits again for a request that this server `knows`. This never blocks.
+    /// Waits again for a request that this server still holds. This never blocks.
     package func confirm(
         _ pending: PendingRequest, at level: AckLevel, within wait: Duration, reply: @escaping Reply
     ) {
-        self.wait(for: pending, ownCommits: [:], at: level, within: wait, reply: reply)
+        self.wait(for: pending, ownCommits: nil, at: level, within: wait, reply: reply)
     }
 
+    /// - Parameter ownCommits: the fresh parts' last records; nil for a poll.
     private func wait(
-        for pending: PendingRequest, ownCommits: [Scope: Dot], at level: AckLevel,
+        for pending: PendingRequest, ownCommits: [Scope: Dot]?, at level: AckLevel,
         within wait: Duration, reply: @escaping Reply
     ) {
         let own: Certificate = store.identity.certificate
@@ -97,26 +71,30 @@ package struct Confirmer: Sendable {
         // A time in the future is from before a restart, and so is older than every barrier.
         let since: Instant = pending.time.map { $0 <= now ? $0 : Instant(nanoseconds: .min) } ?? now
         let parts: [AckTracker.Part] = awaited.map {
-            AckTracker.Part(scope: $0.scope, ownCommit: ownCommits[$0.scope])
+            AckTracker.Part(scope: $0.scope, ownCommit: ownCommits?[$0.scope])
         }
-        let isFresh: Bool = ownCommits.count == pending.parts.count
-        writes.acknowledge(parts, since: since, level, within: wait) {
-            conclude(pending, from: $0, isFresh: isFresh, reply: reply)
+        writes.acknowledge(parts, since: since, level, within: wait) { status in
+            if status.isMet, ownCommits?.count == pending.parts.count, store.repairs.isIdle {
+                return reply(Confirmation(holders: status.holders, isMet: true, pending: nil))
+            }
+            scheduler.runStoreWork(mayBlock: true) {
+                reply(conclude(pending, from: status, isPoll: ownCommits == nil))
+            }
         }
     }
 
-    private func conclude(
-        _ pending: PendingRequest, from status: AckTracker.Status, isFresh: Bool,
-        reply: @escaping Reply
-    ) {
-        let (holders, isMet) = (status.holders, status.isMet)
-        let result = Confirmation(holders: holders, isMet: isMet, pending: isMet ? nil : pending)
+    /// This reads the database.
+    private func conclude(_ request: PendingRequest, from status: AckTracker.Status, isPoll: Bool)
+        -> Confirmation
+    {
+        var pending: PendingRequest = request
         // A barrier covers only what this server has, and corruption may have taken the request.
-        if !isMet || (isFresh && store.repairs.isIdle) { return reply(result) }
-        scheduler.runStoreWork(mayBlock: true) {
-            let isKnown: Bool? = store.attempt("read a log's position") { try knows(pending) }
-            let lost = Confirmation(holders: [holders[0]], isMet: false, pending: pending)
-            reply(isKnown == true ? result : lost)
+        let isHeld: Bool? = store.attempt("look up a request's records") {
+            if !isPoll { pending.returnMark = try store.pending.returnMark() }
+            return try !status.isMet || store.pending.holds(pending)
         }
+        let isMet: Bool = status.isMet && isHeld == true
+        let holders: [NodeID] = isMet || !status.isMet ? status.holders : [status.holders[0]]
+        return Confirmation(holders: holders, isMet: isMet, pending: isMet ? nil : pending)
     }
 }

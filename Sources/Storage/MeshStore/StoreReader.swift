@@ -113,6 +113,7 @@ package final class StoreReader: Sendable {
     /// Which servers may decrement bounded counters.
     package var rights: RightsRegistry { RightsRegistry(store: self) }
     package var logs: LogReader { LogReader(source: self, mesh: identity.root.meshID) }
+    package var pending: PendingReader { PendingReader(store: self) }
     package var barriers: BarrierReader { BarrierReader(store: self) }
     package var streams: CommitStreams { CommitStreams(store: self) }
     package var bookmarks: FeedBookmarks { FeedBookmarks(store: self) }

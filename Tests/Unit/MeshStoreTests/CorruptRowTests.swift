@@ -73,7 +73,11 @@ private let prices = Scope("prices@site/s1")!
         let reopened = try mesh.store(identity)
         try reopened.scrubAll()
         let logs: LogReader = reopened.reader.logs
-        let held: [UInt64] = try (1...5).filter { try logs.holds($0, of: log) }
+        let held: [UInt64] = try (1...5).filter { sequence in
+            let dot = Dot(author: log.author, sequence: sequence)
+            let request = PendingRequest(parts: [.init(scope: prices, dots: [dot])], time: nil)
+            return try reopened.reader.pending.holds(request)
+        }
         #expect(held == [2, 4])
         #expect(try logs.completeCommit(at: 3, of: log) == .incomplete)
         #expect(try logs.completeCommit(at: 5, of: log) == .unavailable)

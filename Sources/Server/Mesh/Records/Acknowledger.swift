@@ -75,9 +75,12 @@ package struct Acknowledger: Sendable {
         for scope in scopes where !access.hasAnyGrant(scope.namespace) {
             throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
         }
-        guard try confirmer.knows(pending) else {
+        guard try store.pending.holds(pending) else {
             for scope in scopes { try store.repairs.requireComplete(scope) }
-            throw MeshError(.notFound, "this server has no such write; ask the one that made it")
+            throw MeshError(
+                .notFound,
+                "this server has no such write, or has lost it; ask the one that made it, or repeat it"
+            )
         }
         var options: MeshWriteOptions = options
         if case .site(let site) = scopes.first?.audience { options.site = site }

@@ -120,25 +120,10 @@ package struct BarrierReader: Sendable {
             }
             budget -= 1
             guard budget >= 0, let row = try snapshot.rows(of: log, in: sequence...sequence).first,
-                try hasSuccessor(row.version, in: log.scope, snapshot)
+                try snapshot.hasSuccessor(of: row.version, in: log.scope)
             else { return false }
             ids.append(row.id)
         }
         return ScopeListing.Log.hash(of: ids) == listed.hash
-    }
-
-    /// A superseded row alone proves nothing, because corruption may have destroyed its successor.
-    private static func hasSuccessor(
-        _ version: RecordVersion, in scope: Scope, _ snapshot: any RecordSnapshot
-    ) throws -> Bool {
-        let key = KeyName(scope: scope, key: version.record.key)
-        var reads = ReadSet()
-        reads.keys = [key]
-        let results: ReadResults = try snapshot.fetch(reads)
-        var generations = ScopeGenerations()
-        for (id, logs) in results.logsByNode { generations[node: id.node] = logs.generations }
-        return (results.keys[key] ?? []).contains {
-            $0.mergeInput.supersedes(version.mergeInput, generations: generations)
-        }
     }
 }

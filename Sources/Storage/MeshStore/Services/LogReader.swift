@@ -36,18 +36,6 @@ package struct LogReader: Sendable {
         }
     }
 
-    /// Whether this server counts as a copy of a write: it has the write or a successor.
-    package func holds(_ sequence: UInt64, of log: LogName) throws -> Bool {
-        let head: LogHead = try source.read { try $0.head(of: log) }
-        // Unless records were lost, an absent one was superseded.
-        let isIntact: Bool = head.firstCorrupt == nil && sequence < head.forkStart ?? .max
-        if isIntact, source.accessScopes.missingRecords.ownWrites[log] == nil {
-            return sequence <= head.frontier
-        }
-        guard case .found = try completeCommit(at: sequence, of: log) else { return false }
-        return true
-    }
-
     private func range(of header: CommitHeader) -> StoredRange {
         StoredRange(after: header.first - 1, through: header.last, commit: header.id(in: mesh))
     }

@@ -163,8 +163,8 @@ final class AckClients {
     private func knows(_ pending: PendingRequest, at node: SimulatedNode) -> Bool? {
         // A read that finds corruption starts a transaction.
         defer { node.store?.writer.waitUntilIdle() }
-        return node.readStore(reportingTo: log) { _ -> Bool? in
-            try node.server?.runtime.writes.confirmer.knows(pending)
+        return node.readStore(reportingTo: log) { store -> Bool? in
+            try store.reader.pending.holds(pending)
         }
     }
 
