@@ -58,9 +58,12 @@ package struct RepairGate: Sendable {
     /// Why this server may lack `subject`; nil once its whole first fill is over. Does no I/O.
     package func firstFillReason(awaiting subject: String = "records") -> String? {
         guard !store.firstFill.isOver, recoveryStatus != nil else { return nil }
-        return store.firstFill.hasMetCentre
-            ? "this server is still receiving \(subject) for the first time"
-            : "this server has never reached the centre, and may lack \(subject)"
+        if store.firstFill.hasMetCentre {
+            return "this server is still receiving \(subject) for the first time"
+        }
+        let isCentral: Bool = store.identity.certificate.ticket.isCentral
+        let source: String = isCentral ? "another server" : "the centre"
+        return "this server has never reached \(source), and may lack \(subject)"
     }
 
     /// Nil once the scope is filled. Ask before a read, because the fill may end during it.
