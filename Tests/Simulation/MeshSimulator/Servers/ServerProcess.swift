@@ -57,6 +57,7 @@ final class ServerProcess {
         throws(StartupError)
     {
         self.storage = storage
+        storage.store.reader.repairs.enable(following: storage.recoveryStatus)
         mailbox = Mailbox(clock: scheduler.clock)
         runtime = NodeRuntime(
             store: storage.store, scheduler: mailbox,
