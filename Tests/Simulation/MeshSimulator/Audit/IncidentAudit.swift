@@ -19,6 +19,8 @@ struct IncidentAudit {
         case .restore, .copyBack, .rot, .disk(_, .lying): justified.formUnion(rollback)
         case .revoke, .rotate(_, excluding: .some):
             justified.formUnion([.discarded, .floorBreached])
+        // A central server has no seeds here, so on an empty disk it counts as the mesh's first.
+        case .wipe(let name) where name.hasPrefix("centre"): justified.formUnion(rollback)
         case .wipe, .replace, .release: justified.insert(.floorBreached)
         default: break
         }
