@@ -102,6 +102,9 @@ class Auditor:
                 self._expiries[request.write.id] = time.monotonic() + SHORT_HOLD_SECONDS - EXPIRY_PRECISION_SECONDS
 
     def attempt(self, request: Request, host: Host, level: Level, route: Route) -> Attempt:
+        if route == "retry":
+            with self._lock:
+                self._ledger.repeat(request.promise)
         old_hosts = [one for one in self._cluster.hosts if one.is_old]
         return Attempt(request, host, level, route, time.monotonic(), old_hosts)
 
@@ -139,7 +142,7 @@ class Auditor:
                 with self._lock:
                     self._ledger.confirm(attempt.request.promise, replica.name)
             return "checked"
-        if is_wiped or self._may_have_expired(attempt.request):
+        if is_wiped or self._may_have_expired(attempt.request) or all(miss.may_be_hidden for miss in misses):
             return "unknown"
         if faults := [miss for miss in misses if not miss.is_known_fault(is_server_old, is_replica_old)]:
             return self._report("misconfirmed", attempt, f"at {replica.name}, {faults[0].detail}")

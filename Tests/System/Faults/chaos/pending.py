@@ -66,7 +66,7 @@ class Pending:
             self._report(entry.attempt, f"unconfirmed {seconds:.0f} s after healing; {entry.ask}: {entry.last}")
 
     def __str__(self) -> str:
-        names = ("received", "resolved by poll", "resolved by retry", "without ask")
+        names = ("received", "resolved by poll", "resolved by retry", "lost with a disk", "without ask")
         return ", ".join(f"{self._counts[name]} {name}" for name in names)
 
     def _ask(self, attempt: Attempt, body: bytes) -> str | None:
@@ -89,6 +89,11 @@ class Pending:
     def _resolve(self, entry: Entry) -> bool:
         """Poll or repeat once, and return whether the entry is finished."""
         first = entry.attempt
+        # A rebuilt server may have lost the idempotency key, and would put the request over its successors.
+        if not entry.ask and first.request.may_be_replaced and first.host.intact_since > first.began:
+            with self._lock:
+                self._counts["lost with a disk"] += 1
+            return True
         attempt = self._auditor.attempt(first.request, first.host, first.level, "poll" if entry.ask else "retry")
         try:
             status, body = self._send(attempt, entry.ask)
@@ -106,7 +111,7 @@ class Pending:
             entry.ask = self._ask(attempt, body)
         elif status >= 400 and is_wiped:
             # A refill may yet return the write.
-            if first.host.intact_since < attempt.began:
+            if status == 404 and first.host.intact_since < attempt.began:
                 entry.ask = None
         elif 400 <= status < 500:
             self._report(attempt, f"{entry.ask}: {entry.last}")

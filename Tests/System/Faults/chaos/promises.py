@@ -18,6 +18,8 @@ CASES = (
     *(f"{level} by {route}" for level in ("site:2", "central") for route in ("first attempt", "retry", "poll")),
     "unchanged fields",
 )
+OBJECTS = "tabs/"
+"""The keys that merge by field."""
 CHECKED_PER_CASE_MIN = 5
 UNKNOWN_SHARE_MAX = 0.2
 
@@ -39,6 +41,8 @@ class Miss:
     """Whether the key had this member before the write."""
     is_overwritten: bool = False
     """Whether another write may have superseded the record."""
+    may_be_hidden: bool = False
+    """Whether the replica may have a tombstone that no read can show."""
 
     def is_known_fault(self, is_server_old: bool, is_replica_old: bool) -> bool:
         """Release 0.4.0 does not wait for unchanged fields, and acknowledges an overwritten record that it lacks."""
@@ -56,6 +60,7 @@ class Ledger:
     def __init__(self) -> None:
         self._states: dict[str, list[Value | None]] = defaultdict(lambda: [None])
         self._positions: dict[tuple[str, str], int] = {}
+        self._repeated: dict[str, list[tuple[str, object]]] = defaultdict(list)
         self._increments = Counter[str]()
         self._confirmed: set[tuple[str, str]] = set()
         self._totals = Counter[tuple[str, str]]()
@@ -65,6 +70,11 @@ class Ledger:
             self._positions[write.id, key] = len(self._states[key])
             self._states[key].append(value)
         self._increments.update(write.adds.keys())
+
+    def repeat(self, write: Write) -> None:
+        """Note that a second server may apply a write."""
+        for key, value in write.sets.items():
+            self._repeated[key] += (member for member in (value or {}).items() if member not in self._repeated[key])
 
     def confirm(self, write: Write, replica: str) -> None:
         if write.adds and (replica, write.id) not in self._confirmed:
@@ -87,14 +97,22 @@ class Ledger:
         before, promised, *later = self._states[key][position - 1 :]
         if found.is_deleted and None in (promised, *later):
             return
+        # A second attempt's fields are concurrent with a deletion until the servers reconcile them, and a read
+        # of an object with a live field omits its tombstone.
+        may_be_hidden = (
+            key.startswith(OBJECTS)
+            and None in (promised, *later)
+            and bool(found.members)
+            and all(member in self._repeated[key] for member in found.members)
+        )
         if promised is None:
             if not any(member in found.members for state in later if state for member in state.items()):
-                yield Miss(f"{key} has no tombstone: {found}", is_overwritten=bool(later))
+                yield Miss(f"{key} has no tombstone: {found}", is_overwritten=bool(later), may_be_hidden=may_be_hidden)
             return
         for name, value in promised.items():
             if not any((name, state.get(name)) in found.members for state in (promised, *later) if state):
                 is_unchanged = before is not None and (name, value) in before.items()
-                yield Miss(f"{key} lacks {name}={value}: {found}", is_unchanged, is_overwritten=bool(later))
+                yield Miss(f"{key} lacks {name}={value}: {found}", is_unchanged, bool(later), may_be_hidden)
 
 
 class Tally:

@@ -49,6 +49,18 @@ def test_a_deletion_needs_a_tombstone_or_a_later_value():
     assert misses(Reading(), DELETED) == misses(shirt("Shirt", 2000), DELETED) == [(False, False)]
 
 
+def test_only_the_fields_of_a_retried_write_may_hide_a_tombstone():
+    def hidden(found, write, repeated):
+        ledger = ledger_of(NAMED, write)
+        for one in repeated:
+            ledger.repeat(one)
+        return [miss.may_be_hidden for miss in ledger.check_record(write, KEY, found)]
+
+    assert hidden(shirt("Shirt", 2000), DELETED, [NAMED]) == [True]
+    assert hidden(shirt("Shirt", 2000), DELETED, []) == hidden(Reading(), DELETED, [NAMED]) == [False]
+    assert hidden(shirt("Shirt", 1), DELETED, [NAMED]) == hidden(shirt("Shirt", 2000), PRICED, [NAMED]) == [False]
+
+
 @pytest.mark.parametrize("sign", [1, -1])
 def test_a_counter_must_include_each_increment_confirmed_at_that_replica(sign):
     first, second = (Write(name, adds={"tea": sign}) for name in "ab")
