@@ -68,7 +68,7 @@ struct ErasureSearch {
                 for version in versions { collector.add(version) }
             }
             guard matches.keys > 0 || scope == alwaysReported else { continue }
-            let heads = try store.read { try $0.heads(in: scope, limit: Erasure.cutoffsMax) }
+            let heads = try store.read { try $0.heads(in: scope, limit: .max) }
             let futureDated: [Dot] = try writer.purges.futureDatedDots(in: scope)
             // The API calls a cutoff a "place". `life` identifies one of the node's logs.
             matches.places = try collector.cutoffs(heads, futureDated: futureDated).map {
@@ -151,7 +151,7 @@ struct ErasureSearch {
                 + logsOfSameNodes.map { Dot(author: $0.log.author, sequence: $0.head.frontier) }
             let all: [Dot] =
                 required.map { Dot(author: $0, sequence: $1) }
-                + precautionary.prefix(ErasureSearch.precautionaryCutoffsMax) + futureDated
+                + futureDated + precautionary.prefix(ErasureSearch.precautionaryCutoffsMax)
             return Context(Array(all.prefix(Erasure.cutoffsMax))).dots
         }
     }
