@@ -171,8 +171,10 @@ public struct StatusView: Codable, Sendable {
     public var scopes: [ScopeView]
     /// The size of the database.
     public var diskBytes: Int
-    /// The free space on its disk.
+    /// The free space on its disk; 0 if `diskFreeUnknown` is set.
     public var diskFreeBytes: Int
+    /// True if the free space could not be measured, and otherwise nil.
+    public var diskFreeUnknown: Bool?
     /// The number of log entries that were lost to corruption and have yet to be refetched.
     public var holes: Int
     /// Interfaces on which beacons are sent.
@@ -187,6 +189,15 @@ public struct StatusView: Codable, Sendable {
     public var health: HealthView?
     /// Why its previous process ended; nil after the first start, or if that was not recorded.
     public var lastExit: ExitView?
+
+    /// The free space on its disk; nil if it could not be measured.
+    package var measuredDiskFreeBytes: Int? {
+        get { diskFreeUnknown == true ? nil : diskFreeBytes }
+        set {
+            diskFreeBytes = newValue ?? 0
+            diskFreeUnknown = newValue == nil ? true : nil
+        }
+    }
 
     /// A scope and its record counts.
     public struct ScopeView: Codable, Sendable {

@@ -43,8 +43,10 @@ struct Check: AsyncParsableCommand {
         var client: NodeClient = client
         if !Console.isErrorTerminal { client.onWarning = nil }
         let status = try await client.status()
+        // Nagios reads U as a value that could not be determined.
+        let free: String = status.measuredDiskFreeBytes.map { "\($0)B" } ?? "U"
         let perfData =
-            "linked=\(status.linked) trouble=\(status.trouble.count) disk_free=\(status.diskFreeBytes)B"
+            "linked=\(status.linked) trouble=\(status.trouble.count) disk_free=\(free)"
             + (status.unsent.map {
                 " unsent=\($0) unsent_age=\(wholeSeconds(status.unsentSeconds))s"
             } ?? "")

@@ -54,6 +54,7 @@ struct Status: AsyncParsableCommand {
     private static func table(_ view: StatusView, isWide: Bool) {
         let health: String? =
             Console.isTerminal ? HealthLabel.of(view.health).text : view.health?.summary
+        let free: String = view.measuredDiskFreeBytes.map { Console.size($0) } ?? "?"
         let rows = [
             ["mesh", "\(view.mesh) \(view.meshId.prefix(16))"],
             ["node", "\(view.node) (\(view.role)) at \(view.site), \(view.id.prefix(16))"],
@@ -65,10 +66,7 @@ struct Status: AsyncParsableCommand {
             ["centre", view.centreReachable.map { $0 ? "reachable" : "unreachable" } ?? "-"],
             ["unsent", Console.unsent(view.unsent, view.unsentSeconds)],
             ["clock", "\(Console.offset(view.clockOffsetSeconds)) (median offset of the peers)"],
-            [
-                "disk",
-                "\(Console.size(view.diskBytes)) used, \(Console.size(view.diskFreeBytes)) free",
-            ],
+            ["disk", "\(Console.size(view.diskBytes)) used, \(free) free"],
             [
                 "beacons",
                 view.interfaces.isEmpty ? "none" : view.interfaces.joined(separator: ", "),

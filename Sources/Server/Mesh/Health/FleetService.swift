@@ -73,11 +73,11 @@ public struct FleetService: Sendable {
                 view.unsent = engineState.unsent?[scope].flatMap { $0.count > 0 ? $0.count : nil }
                 return view
             },
-            diskBytes: health.stored.databaseBytes,
-            diskFreeBytes: Int(clamping: ServerReport.Disk(at: sources.dataDirectory)?.free ?? 0),
-            holes: facts.corruptRecords,
+            diskBytes: health.stored.databaseBytes, diskFreeBytes: 0, holes: facts.corruptRecords,
             interfaces: engineState.discovery.interfaces.map { "\($0.name) \($0.address)" },
             addresses: fleet.addresses.map { AddressView($0) }, trouble: issues.map(\.line))
+        let disk: ServerReport.Disk? = ServerReport.Disk(at: sources.dataDirectory)
+        view.measuredDiskFreeBytes = disk.map { Int(clamping: $0.free) }
         view.issues = issues
         view.health = HealthView(assessment.localHealth)
         view.lastExit = process.lastExit

@@ -9,6 +9,9 @@ import { me } from "./session.js";
 import { badge, button, card, command, empty, facts, heading, known, loaded, muted } from "./widgets.js";
 
 /** @param {Status} status */
+const freeSpace = (status) => (status.disk_free_unknown ? "?" : bytes(status.disk_free_bytes));
+
+/** @param {Status} status */
 const report = (status) =>
   facts([
     ["Health", status.trouble.length ? badge("warn", "Needs attention") : badge("ok", "No problems")],
@@ -16,7 +19,7 @@ const report = (status) =>
     ["Unsent records", status.role === "central" ? muted("–") : known(status.unsent, number)],
     ["Connected servers", number(status.linked)],
     ["Gateway", known(status.gateway, String)],
-    ["Database", [bytes(status.disk_bytes), muted(`, ${bytes(status.disk_free_bytes)} free`)]],
+    ["Database", [bytes(status.disk_bytes), muted(`, ${freeSpace(status)} free`)]],
     ["Running for", duration(status.uptime_seconds)],
     ["Last exit", known(status.last_exit?.detail, String)],
     ["Version", status.version],

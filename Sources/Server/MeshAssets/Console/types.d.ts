@@ -52,6 +52,7 @@ interface Status {
   unsent_seconds?: number;
   disk_bytes: number;
   disk_free_bytes: number;
+  disk_free_unknown?: boolean;
   scopes: { scope: string; records: number; unsent?: number }[];
   issues?: Issue[];
   trouble: string[];

@@ -36,6 +36,7 @@ enum FleetSchemas {
                     "clock_offset_seconds": .real(
                         "How far the peers' clocks are ahead, at the median."),
                     "centre_reachable": .flag("Whether it is central or reaches a central server."),
+                    "disk_free_unknown": .flag("True if the free space could not be measured."),
                     "issues": issues, "health": health, "last_exit": lastExit,
                 ]) { $1 }))
     }()
