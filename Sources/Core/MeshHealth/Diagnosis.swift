@@ -63,8 +63,12 @@ package struct Diagnosis {
         let rules: LocalRules = assessment.localRules
         let outage: HealthIssue? = rules.centreUnreachableIssue(includingSuspect: true)
         if let cause = localFault ?? outage ?? rules.firstFillIssue { return cause }
-        return localStall(in: scope)
-            ?? diagnoseReplicas(name, at: facts.peers.filter { replicas.contains($0.id) })
+        if let stall = localStall(in: scope) { return stall }
+        // Records that are missing from an audience's total may belong to any of its scopes.
+        if facts.missingRecords[Scope.total(of: scope.audience)]?.isStalled == true {
+            return HealthIssue(.lagUnknown, facts.thisServer.name, with: [.namespace: .text(name)])
+        }
+        return diagnoseReplicas(name, at: facts.peers.filter { replicas.contains($0.id) })
     }
 
     /// Diagnoses a namespace that has one scope for each site, from the centre.

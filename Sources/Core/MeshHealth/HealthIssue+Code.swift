@@ -16,6 +16,7 @@ extension HealthIssue {
         case suspect = "suspect"
         case silent = "silent"
         case syncPending = "sync_pending"
+        case lagUnknown = "lag_unknown"
         case linkBlocked = "link_blocked"
         case neighbourUnreachable = "neighbour_unreachable"
         case notReady = "not_ready"
@@ -99,7 +100,7 @@ extension HealthIssue.Code {
         switch self {
         case .unsent, .behind, .centreUnreachable, .noPeers, .contentBehind: .stall
         case .away, .siteVacant, .locked: .outage
-        case .suspect, .silent, .syncPending, .notObserved: .uncertainty
+        case .suspect, .silent, .syncPending, .lagUnknown, .notObserved: .uncertainty
         default: .fault
         }
     }
@@ -107,7 +108,8 @@ extension HealthIssue.Code {
     /// The check that fails; nil for clients, connectors, discovery and the results of a diagnosis.
     package var check: HealthCheck? {
         switch self {
-        case .unsent, .behind, .silent, .syncPending, .notReady, .stockStranded, .incident: .records
+        case .unsent, .behind, .silent, .syncPending, .lagUnknown, .notReady, .stockStranded,
+            .incident: .records
         case .centreUnreachable, .noPeers, .seedSilent, .away, .suspect, .linkBlocked,
             .neighbourUnreachable, .siteVacant, .notObserved: .link
         case .contentBehind, .contentFailed: .content

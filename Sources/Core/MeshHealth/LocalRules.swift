@@ -43,9 +43,18 @@ struct LocalRules: Sendable {
             canWrite ? facts.clients.issues(of: name, at: facts.now) : [],
         ]
         let knowsNewestRelease = canWrite && centreUnreachableIssue(includingSuspect: false) == nil
+        var status: ObservedServer = facts.thisServer.status
+        if status.lag?.count == 0, mayLackUnreportedRecords { status.lag = nil }
         return ServerHealth(
-            status: facts.thisServer.status, issues: issues.flatMap { $0 }, channels: channels,
+            status: status, issues: issues.flatMap { $0 }, channels: channels,
             checksWithoutEvidence: knowsNewestRelease ? [] : [.content])
+    }
+
+    /// A server learns its lag from reports, which it lacks while it is cut off or new.
+    private var mayLackUnreportedRecords: Bool {
+        let isIsolated: Bool = !facts.hasLinks && (facts.hasMembers || !facts.thisServer.isCentral)
+        return isIsolated || centreUnreachableIssue(includingSuspect: true) != nil
+            || facts.firstFillReason != nil
     }
 
     /// Faults that keep this server from replicating with anyone.
@@ -70,10 +79,7 @@ struct LocalRules: Sendable {
     /// User records that are stuck on their way from or to this server, in one scope or in all.
     func stalls(in scope: Scope? = nil) -> [HealthIssue] {
         func stall(_ code: HealthIssue.Code, _ all: [Scope: PendingRecords]) -> [HealthIssue] {
-            // Records that are missing from an audience's total may belong to any of its scopes.
-            let parts = all.filter {
-                scope == nil || $0.key == scope || $0.key.totalledAudience == scope?.audience
-            }
+            let parts = all.filter { scope == nil || $0.key == scope }
             let total = PendingRecords(sum: parts.values)
             return total.isStalled ? [HealthIssue(code, name, records: total)] : []
         }

@@ -160,8 +160,9 @@ struct PeerRules: Sendable {
             let age: HealthIssue.Value? = status.reportAge.map { .seconds($0) }
             return HealthIssue(.silent, server.name, with: [.seconds: age])
         }
-        let isPending: Bool = status.lag == nil && !status.healthCodes.contains(.behind)
-        return isPending ? HealthIssue(.syncPending, server.name) : nil
+        guard status.lag == nil, !status.healthCodes.contains(.behind) else { return nil }
+        // Without a link there is no round to wait for.
+        return HealthIssue(server.isLinked ? .syncPending : .lagUnknown, server.name)
     }
 
     /// The issue of a server that does not respond. Its last reported problems may explain why.

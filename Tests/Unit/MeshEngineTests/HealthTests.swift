@@ -90,6 +90,12 @@ private let replicationCases: [Case] = [
     Case("missing records", issues: [.behind], why: .behind) {
         $0.missingRecords = [orders: stuck]
     },
+    Case("missing records of an unlisted scope", issues: [.behind], why: .lagUnknown) {
+        $0.missingRecords = [Scope.total(of: orders.audience): stuck]
+    },
+    Case("missing records of another audience", issues: [.behind], why: .inSync) {
+        $0.missingRecords = [Scope.total(of: menu.audience): stuck]
+    },
     Case("partition", issues: [.centreUnreachable], why: .centreUnreachable) {
         $0.disconnectCentre()
     },
@@ -219,6 +225,30 @@ private let localCases: [Case] = [
             let cause = Diagnosis(Assessment(example.facts)).server(subject, sharesRecords: true)
             #expect(cause.code == example.why, "\(subject.name)")
         }
+    }
+
+    @Test func `give no own lag of zero to a server that is cut off or new`() {
+        func lag(_ change: (inout HealthFacts) -> Void) -> UInt64? {
+            var facts = replicationCases[0].facts
+            change(&facts)
+            return Assessment(facts).localHealth.status.lag?.count
+        }
+        #expect(lag { _ in } == 0)
+        #expect(lag { $0.disconnectCentre() } == nil)
+        #expect(lag { $0.peers = [] } == nil)
+        #expect(lag { $0.firstFillReason = "no peer has been met" } == nil)
+        var centre = HealthFacts(thisServer: server("centre"))
+        #expect(Assessment(centre).localHealth.status.lag?.count == 0)
+        centre.peers = [server("b", .away)]
+        #expect(Assessment(centre).localHealth.status.lag == nil)
+    }
+
+    @Test func `await no first sync with a relayed server whose lag is unknown`() throws {
+        var relayed = server("b", lacks: nil)
+        relayed.path = .relay("a")
+        let site = try #require(siteHealth([server("a"), relayed]))
+        #expect(site.verdict == .unknown)
+        #expect(site.issues.map(\.code) == [.lagUnknown])
     }
 
     @Test func `give the number and age of stuck writes over all scopes`() {

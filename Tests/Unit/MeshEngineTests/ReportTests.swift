@@ -135,19 +135,48 @@ import Testing
         #expect(reports(harness.step(counted(manyScopes(last: 2)))).isEmpty)
     }
 
-    @Test(arguments: [(10, 9, 4), (10, 10, 0), (10, 11, 0), (20, 10, 0), (20, 11, 4)])
-    func `do not show records as unsent that have arrived since`(
-        seconds: Int, arrived: Int, shown: Int
-    ) {
+    @Test(arguments: [10, 20], [10, 11] as [UInt64])
+    func `show unsent records as unknown on higher counts, and as zero only on proof`(
+        seconds: Int, arrived: UInt64
+    ) throws {
         var content = ServerReport.Content()
         content.recordCounts = [orders: 10, menu: 3]
         content.unsent = PendingRecords(count: 4, age: .seconds(seconds))
         content.healthCodes = seconds > 15 ? [.unsent] : []
-        let harness = observer(of: content, with: [:])
-        let observed = status(harness, delivered: [orders: UInt64(arrived), menu: 3])
-        #expect(observed.unsent?.count == UInt64(shown))
-        #expect(observed.healthCodes == (shown > 0 ? content.healthCodes : []))
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(neighbour.certificate, dialled: false)
+        _ = harness.step(.message(id, reportMessage(bytes { $0 = content }, age: 2000)))
         #expect(status(harness).unsent?.count == 4)
+        #expect(status(harness, delivered: [orders: 9, menu: 3]).unsent?.count == 4)
+
+        let inDoubt = status(harness, delivered: [orders: arrived, menu: 3])
+        #expect(inDoubt.unsent == nil)
+        #expect(inDoubt.healthCodes == content.healthCodes)
+
+        harness.finish(try harness.beginRound(on: id), on: id, peerLacks: 0)
+        let proven = status(harness, delivered: [orders: arrived, menu: 3])
+        #expect(proven.unsent?.count == 0)
+        #expect(proven.healthCodes.isEmpty)
+    }
+
+    @Test(arguments: [(0, 0), (100, nil)] as [(UInt32, UInt64?)])
+    func `vouch for zero unsent records only while they are fresh`(age: UInt32, shown: UInt64?) {
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(neighbour.certificate, dialled: false)
+        let report: [UInt8] = bytes { $0.unsent = PendingRecords.zero }
+        _ = harness.step(.message(id, reportMessage(report, age: age * 1000)))
+        #expect(status(harness).report != nil)
+        #expect(status(harness).unsent?.count == shown)
+    }
+
+    @Test(arguments: [(0, 0, 0), (7, 5, nil), (7, 15, 7)] as [(UInt64, Int, UInt64?)])
+    func `never give a server that lacks records an own lag of zero`(
+        count: UInt64, seconds: Int, shown: UInt64?
+    ) {
+        let observed = ObservedServer(
+            own: "a", site: "s1", EngineHarness(own).engine.reports, unsent: nil,
+            missing: PendingRecords(count: count, age: .seconds(seconds)))
+        #expect(observed.lag?.count == shown)
     }
 
     @Test func `never give a lag of zero for a server that says it is behind`() {

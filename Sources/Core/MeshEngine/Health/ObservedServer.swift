@@ -19,7 +19,7 @@ package struct ObservedServer: Sendable {
     /// How long it has been in `state`. For a server that was already unreachable when this process
     /// started, this is the age of its last report.
     package var inStateFor: Duration?
-    package private(set) var lag: RecordLag?
+    package var lag: RecordLag?
     /// The faults that it reports; empty if its report is stale.
     package let healthCodes: [ServerReport.HealthCode]
     /// Its latest report, however old.
@@ -48,11 +48,13 @@ package struct ObservedServer: Sendable {
         state = memberState == .alive && isDoubtful ? .suspect : memberState
         let entry = reports.all[node]
         var content: ServerReport.Content? = entry?.report.content
+        let isReportOutdated: Bool = syncState?.wasInSync(after: entry?.issuedAt) == true
         if state == .alive, let delivered, let reported = content,
-            reports.isUnsentOutdated(in: reported, delivered: delivered)
+            reports.isUnsentInDoubt(in: reported, delivered: delivered)
         {
-            content?.unsent = .zero
-            content?.healthCodes.removeAll { $0 == .unsent }
+            // Only a later round that ended in sync proves that the records have arrived.
+            content?.unsent = isReportOutdated ? PendingRecords.zero : nil
+            if isReportOutdated { content?.healthCodes.removeAll { $0 == .unsent } }
         }
         report = content
         reportAge = entry.map { max(.zero, now.since($0.issuedAt)) }
@@ -75,7 +77,6 @@ package struct ObservedServer: Sendable {
             reported.count < minimumLag ? RecordLag(count: minimumLag, age: .zero) : reported
         }
         let lacksOwnCount = syncState?.behind == nil
-        let isReportOutdated: Bool = syncState?.wasInSync(after: entry?.issuedAt) == true
         if isLinked, (reportsStall && !isReportOutdated) || (isFresh && lacksOwnCount),
             let reported = entry.flatMap({ Self.lag($0, now) })
         {
@@ -106,10 +107,10 @@ package struct ObservedServer: Sendable {
 
     /// The records of the observed server's site that have not reached the centre; nil if unknown.
     ///
-    /// If an unreachable server last reported zero, this is nil: it may have accepted writes since.
+    /// A zero from an unreachable or silent server gives nil: it may have accepted writes since.
     package var unsent: PendingRecords? {
         guard var unsent = report?.unsent, let reportAge else { return nil }
-        if state == .away, unsent.count == 0 { return nil }
+        if state == .away || !isReportFresh, unsent.count == 0 { return nil }
         if state == .away || unsent.isStalled { unsent.age += reportAge }
         return unsent
     }
@@ -134,7 +135,9 @@ package struct ObservedServer: Sendable {
         self.site = site
         state = .alive
         inStateFor = nil
-        lag = RecordLag(count: missing.isStalled ? missing.count : 0, age: .zero)
+        // Records that are missing only briefly may have arrived since they were counted.
+        let isKnown: Bool = missing.count == 0 || missing.isStalled
+        lag = isKnown ? RecordLag(count: missing.count, age: .zero) : nil
         var content = reports.own?.report.content
         content?.unsent = unsent
         report = content

@@ -221,13 +221,11 @@ package struct ReportTable: Sendable {
         return newest.lag(of: entry.report.content, in: site)
     }
 
-    /// Whether the records that a report calls unsent have all arrived since it was issued.
-    ///
-    /// A higher count may be due to other servers' writes. It is therefore no evidence against a
-    /// report of a stall, or from a server that lacks records.
+    /// Whether the records that a report calls unsent may all have arrived since it was issued.
+    /// The counts do not prove that, because other servers' writes raise them too.
     ///
     /// - Parameter delivered: the current record counts, all of which the centre is known to have.
-    package func isUnsentOutdated(
+    package func isUnsentInDoubt(
         in content: ServerReport.Content, delivered: [Scope: UInt64]
     ) -> Bool {
         guard let unsent = content.unsent, unsent.count > 0 else { return false }
@@ -236,7 +234,6 @@ package struct ReportTable: Sendable {
         }
         let hasTotals: Bool = compared.keys.contains(where: \.isBuiltIn)
         guard !compared.isEmpty, content.isComplete || hasTotals else { return false }
-        let allowsHigher: Bool = !unsent.isStalled && !content.healthCodes.contains(.behind)
         return compared.allSatisfy { scope, theirs in
             var ours: UInt64 = delivered[scope] ?? 0
             if let audience = scope.totalledAudience {
@@ -244,7 +241,7 @@ package struct ReportTable: Sendable {
                     ours = ours.saturatingAdd(delivered[part] ?? 0)
                 }
             }
-            return ours == theirs || (allowsHigher && ours > theirs)
+            return ours >= theirs
         }
     }
 

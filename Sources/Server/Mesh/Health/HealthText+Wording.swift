@@ -20,6 +20,7 @@ extension HealthText {
         case .suspect: ("\(subject) has stopped responding", "in a few seconds, run: meshctl why \(subject)")
         case .silent: ("\(subject) is up but has sent no health report\(span(" for "))", "run: meshctl ask \(subject) status")
         case .syncPending: ("the first sync with \(subject) has not finished", "run 'meshctl sync' and try again")
+        case .lagUnknown: ("the health reports do not show whether \(subject) lacks records\(text(.namespace, " of "))", "compare 'meshctl digest' on that server and at the centre")
         case .linkBlocked: ("\(subject) answers UDP, but\(text(.servers, " ")) cannot connect to its TCP port\(port)", "allow incoming TCP\(port) in the firewall of \(subject)")
         case .neighbourUnreachable: ("\(subject) cannot be reached from its neighbour\(text(.servers, " "))\(issue.text(.address).map { ", which dialled \($0)\(reason)" } ?? "")", "if both are running, the site is split: check the switch, VLANs, Wi-Fi client isolation and firewalls between them")
         case .notReady: ("\(subject) has not been ready for clients\(span(" for "))\(reason)", "run: meshctl ask \(subject) status")

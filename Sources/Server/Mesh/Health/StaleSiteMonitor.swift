@@ -124,14 +124,15 @@ extension StaleSites.Site {
     fileprivate init?(_ health: SiteHealth) {
         guard !health.servers.isEmpty else { return nil }
         let unsent: PendingRecords? = health.unsent
+        let reportsStall: Bool = health.issues.contains { $0.code == .unsent }
         let state: String
         var duration: Duration? = health.outageDuration
         if health.verdict == .dark {
             state = "offline"
         } else if health.verdict == .partly {
             state = "partly_offline"
-        } else if let unsent, unsent.isStalled {
-            (state, duration) = ("behind", unsent.age)
+        } else if unsent?.isStalled == true || reportsStall {
+            (state, duration) = ("behind", unsent?.age)
         } else if health.hasSilentServer {
             state = "silent"
         } else {

@@ -15,6 +15,7 @@ export const WORDS = {
   suspect: ["warn", "% has just stopped responding", "It may be restarting. Wait a minute."],
   silent: ["unknown", "% has not reported its health", "Wait a minute. If this stays, call support."],
   sync_pending: ["unknown", "% has just connected", "Wait a minute. If this stays, call support."],
+  lag_unknown: ["unknown", "% may not have all records", "Wait a few minutes. If this stays, call support."],
   link_blocked: ["warn", "A firewall blocks %", "Ask support to open its port."],
   neighbour_unreachable: ["bad", "% is cut off from its neighbour", "Check the switch and the cables between them."],
   not_ready: ["bad", "% is not ready for use", "Keep the other servers on. If this stays, call support."],

@@ -140,11 +140,15 @@ class Progress(unittest.TestCase):
         self.assert_unhealthy(self.centre, "peers", "sites s1", "check --fleet", "why second")
 
     def test_a_restarted_centre_remembers_what_an_offline_site_had(self):
+        """The site has more scopes than the 57 that a report lists."""
         self.centre.start()
-        self.mesh.namespace(self.centre, "menu", "register")
-        self.centre.http("PUT", "/v1/records/menu/soup", b"1")
+        paths = [f"/v1/records/menu{number}/soup" for number in range(58)]
+        for number, path in enumerate(paths):
+            self.mesh.namespace(self.centre, f"menu{number}", "register")
+            self.assertEqual(self.centre.http("PUT", path, b"1").status, 201)
+        self.mesh.namespace(self.centre, "wines", "register")
         self.first.start("--mesh-seeds", self.centre.address)
-        eventually(lambda: self.first.http("GET", "/v1/records/menu/soup").status == 200, "the record")
+        eventually(lambda: all(self.first.http("GET", path).status == 200 for path in paths), "the records")
         arrived = time.monotonic()
 
         def has_new_report():
@@ -153,7 +157,7 @@ class Progress(unittest.TestCase):
             peers = self.centre.admin("GET", "/v1/peers?site=s1").json()["peers"]
             return peers[0].get("report_seconds", 1e9) < elapsed
 
-        eventually(has_new_report, "a report that includes the record")
+        eventually(has_new_report, "a report that includes the records")
         self.centre.stop()
         self.first.stop()
         self.centre.start()
@@ -161,6 +165,14 @@ class Progress(unittest.TestCase):
         offline = site(self.centre)
         self.assertEqual((offline["state"], offline["behind"]), ("dark", 0))
         self.assertLess(offline["state_seconds"], time.monotonic() - arrived + 1)
+
+        self.assertEqual(self.centre.http("PUT", "/v1/records/wines/red", b"1").status, 201)
+        eventually(lambda: site(self.centre).get("behind") == 1, "the lag in a scope that the report omits")
+        # The shop cannot know of that record while it is cut off.
+        self.centre.stop()
+        self.first.start("--mesh-seeds", self.centre.address)
+        rows = self.first.admin("GET", "/v1/peers").json()["peers"]
+        self.assertNotIn("behind", next(row for row in rows if row["state"] == "self"))
 
     def test_an_idle_neighbour_shares_the_partition(self):
         self.start()
