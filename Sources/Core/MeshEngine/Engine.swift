@@ -127,7 +127,7 @@ package struct Engine {
         case .syncNow: replicator.syncNow()
         case .hasLosingCommits(let authors): replicator.restoreLosingCommits(of: authors)
         case .acknowledge, .commitFound, .pageRead, .listingChecked:
-            acks.handle(input, links: links, isDraining: departure.isDraining, now: now, &out)
+            acks.handle(input, links: links, isDeparting: departure.isDeparting, now: now, &out)
         case .awaitScopes(let scopes):
             replicator.inclusions.wait(for: scopes, as: .host, links: links, now: now)
         case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping,
@@ -195,7 +195,7 @@ package struct Engine {
         case .ackRequest, .ack, .wantCommit, .probe, .probeReply, .barrierWanted:
             try acks.receive(
                 message, on: link, links: links, roster: roster, membership: membership,
-                isDraining: departure.isDraining, isStoring: !replicator.receiver.isIdle(id),
+                isDeparting: departure.isDeparting, isStoring: !replicator.receiver.isIdle(id),
                 credentials: &credentials, now: now, &out)
         case .rights, .routedRights, .fence, .fenced, .stopping, .acceptsRights, .catchingUp,
             .centreConfirmed:
@@ -314,7 +314,7 @@ package struct Engine {
         let (message, link) = (request.message, links[id])
         gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.didStore(message, outcome: outcome, from: id, links: links, now: now, &out)
-        acks.responder.didStore(message, outcome: outcome, isDraining: departure.isDraining, &out)
+        acks.responder.didStore(message, outcome: outcome, isDeparting: departure.isDeparting, &out)
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
         delivery.didStore(message.log, outcome, from: id, links: links, now: now)
         let isFinished: Bool = replicator.finishIngest(

@@ -242,6 +242,14 @@ extension [Effect] {
         #expect(checked(on: id).isEmpty)
     }
 
+    @Test func `get no reply during a handover, until it is cancelled`() {
+        let id: LinkID = link(gateway)
+        _ = step(.handOver(scopes: [prices], isForced: false))
+        #expect(checked(on: id).isEmpty)
+        _ = step(.cancelDeparture)
+        #expect(checked(on: id).count == 1)
+    }
+
     @Test func `are refused for a scope that the peer may not read`() {
         run(centre)
         let id: LinkID = link(shop)

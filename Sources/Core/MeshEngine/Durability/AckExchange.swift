@@ -28,25 +28,25 @@ struct AckExchange {
     }
 
     mutating func handle(
-        _ input: Input, links: LinkTable, isDraining: Bool, now: Instant, _ out: inout Output
+        _ input: Input, links: LinkTable, isDeparting: Bool, now: Instant, _ out: inout Output
     ) {
         switch input {
         case .acknowledge(let write): requester.wait(for: write, links: links, now: now, &out)
         case .commitFound(let id, let log, let sequence, let result):
             guard let link = links[id] else { return }
             responder.commitFound(
-                result, at: sequence, of: log, for: link, isDraining: isDraining, &out)
+                result, at: sequence, of: log, for: link, isDeparting: isDeparting, &out)
         case .pageRead(let id, let page): requester.barriers.didRead(page, for: id, now: now, &out)
         case .listingChecked(let id, let listing, let check):
             guard let link = links[id] else { return }
-            probes.didCheck(listing, result: isDraining ? nil : check, on: link, &out)
+            probes.didCheck(listing, result: isDeparting ? nil : check, on: link, &out)
         default: assertionFailure("the engine routes other inputs elsewhere")
         }
     }
 
     mutating func receive(
         _ message: LinkMessage, on link: Link, links: LinkTable, roster: Roster,
-        membership: Membership, isDraining: Bool, isStoring: Bool,
+        membership: Membership, isDeparting: Bool, isStoring: Bool,
         credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         func isShared(_ scope: Scope) -> Bool {
@@ -57,7 +57,7 @@ struct AckExchange {
         case .ackRequest(let bytes):
             try responder.receive(
                 request: bytes, on: link, isStoring: isStoring,
-                isRevoked: roster.isSelfRevoked, isDraining: isDraining,
+                isRevoked: roster.isSelfRevoked, isDeparting: isDeparting,
                 links: links, membership: membership, &out)
         case .ack(let bytes):
             let ack = try ReplicaAck(fromPeer: bytes)

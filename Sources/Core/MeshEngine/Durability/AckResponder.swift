@@ -11,8 +11,8 @@ internal import MeshTrust
 /// centre, it also relays its neighbours' requests to the centre, and the acknowledgements back.
 /// A central server likewise relays those of other central servers to a site.
 ///
-/// A draining server is about to leave the mesh. It acknowledges nothing, because records that
-/// arrive now may not be handed over to another server.
+/// A server that is about to leave the mesh acknowledges nothing, because records that arrive now
+/// may not be handed over to another server.
 struct AckResponder {
     private static let rangesMax: Int = 65_536
     private static let lookupsPerLinkMax: Int = 256
@@ -51,7 +51,7 @@ struct AckResponder {
 
     /// - Parameter isStoring: whether commits from this link still await the store's result.
     mutating func receive(
-        request bytes: [UInt8], on link: Link, isStoring: Bool, isRevoked: Bool, isDraining: Bool,
+        request bytes: [UInt8], on link: Link, isStoring: Bool, isRevoked: Bool, isDeparting: Bool,
         links: LinkTable, membership: Membership, _ out: inout Output
     ) throws(PeerFault) {
         let request: AckRequest
@@ -78,7 +78,7 @@ struct AckResponder {
         }
         if let range = storedRanges[log] {
             if range.contains(request.through) {
-                if !isDraining { acknowledge(range, of: log, &out) }
+                if !isDeparting { acknowledge(range, of: log, &out) }
                 return
             }
             // The commit is still on its way to the disk, and `didStore` will answer. Peers repeat
@@ -101,10 +101,10 @@ struct AckResponder {
 
     mutating func commitFound(
         _ result: CommitLookup, at sequence: UInt64, of log: LogName, for link: Link,
-        isDraining: Bool, _ out: inout Output
+        isDeparting: Bool, _ out: inout Output
     ) {
         let id: LinkID = link.id
-        guard pendingLookups[id]?.remove(Lookup(log: log, sequence: sequence)) != nil, !isDraining
+        guard pendingLookups[id]?.remove(Lookup(log: log, sequence: sequence)) != nil, !isDeparting
         else { return }
         switch result {
         case .found(let range): acknowledge(range, of: log, &out)
@@ -116,7 +116,7 @@ struct AckResponder {
 
     /// Acknowledges the commits that the store has taken, if they are complete.
     mutating func didStore(
-        _ message: CommitsMessage, outcome: IngestOutcome, isDraining: Bool, _ out: inout Output
+        _ message: CommitsMessage, outcome: IngestOutcome, isDeparting: Bool, _ out: inout Output
     ) {
         let log: LogName = message.log
         // A transaction that timed out may have committed after all, which only a lookup can tell.
@@ -140,7 +140,7 @@ struct AckResponder {
         let range = StoredRange(
             after: cachedStart ?? previous, through: outcome.frontier, commit: commit)
         storedRanges[log] = range
-        if !isDraining { acknowledge(range, of: log, &out) }
+        if !isDeparting { acknowledge(range, of: log, &out) }
     }
 
     /// Whether a message has every record after `frontier`. If one is omitted, its successor may be

@@ -39,19 +39,19 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `acknowledge a commit once it is stored, unless draining`(isDraining: Bool) throws {
+    func `acknowledge a commit once it is stored, unless leaving`(isDeparting: Bool) throws {
         let link = f.link()
         let message = try f.mesh.message(link.certificate)
         var responder = AckResponder(identity: f.membership.identity)
         try responder.receive(
             request: AckRequest(message.log, through: 1, .receiver).encoded, on: link,
-            isStoring: false, isRevoked: false, isDraining: isDraining, links: f.links,
+            isStoring: false, isRevoked: false, isDeparting: isDeparting, links: f.links,
             membership: f.membership, &f.out)
         #expect(f.messages(to: link).isEmpty)
         var outcome = IngestOutcome()
         (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
-        responder.didStore(message, outcome: outcome, isDraining: isDraining, &f.out)
-        #expect(f.messages(to: link).count == (isDraining ? 0 : 1))
+        responder.didStore(message, outcome: outcome, isDeparting: isDeparting, &f.out)
+        #expect(f.messages(to: link).count == (isDeparting ? 0 : 1))
     }
 
     @Test(arguments: ["hq", "s2"])
