@@ -174,6 +174,27 @@ extension [Effect] {
         #expect(results == [false, false, true])
     }
 
+    @Test func `stay released until the commits of the peer's round are stored`() throws {
+        var harness = harness()
+        _ = harness.step(.rightsChanged(.released([neighbour.certificate.node])))
+        let (id, _) = harness.link(neighbour.certificate, dialled: false)
+        func releaseEnds(within seconds: Double) -> Bool {
+            harness.wait(seconds).contains {
+                if case .store(.restoreRights) = $0 { true } else { false }
+            }
+        }
+        let session: SyncSession = try harness.beginRound(on: id)
+        harness.finish(session, on: id, peerLacks: 1)
+        let commits: CommitsMessage = try mesh.message(neighbour.certificate)
+        let effects = harness.step(.message(id, LinkMessage.commits(commits.encoded).encoded))
+        let request = try #require(effects.ingested.first)
+        _ = harness.step(.message(id, LinkMessage.syncEnd.encoded))
+        var results: [Bool] = [releaseEnds(within: 3)]
+        _ = harness.step(.ingested(id, request, IngestOutcome()))
+        results.append(releaseEnds(within: 1))
+        #expect(results == [false, true])
+    }
+
     @Test func `are awaited for 200 ms if no holder responds`() {
         var harness = harness()
         _ = harness.link(neighbour.certificate, dialled: true)

@@ -43,7 +43,9 @@ struct Replicator {
 
     func isSyncing(_ id: LinkID) -> Bool { antiEntropy.isInRound(id) || !sender.isDrained(id) }
 
-    func isIdleAfterRound(_ id: LinkID) -> Bool { antiEntropy.hasBegunRound(id) && !isSyncing(id) }
+    func isIdleAfterRound(_ id: LinkID) -> Bool {
+        antiEntropy.hasFinishedRound(id) && sender.isDrained(id)
+    }
 
     // MARK: Links
 

@@ -86,7 +86,11 @@ struct AntiEntropy {
 
     func isInRound(_ id: LinkID) -> Bool { states[id]?.isInRound ?? false }
 
-    func hasBegunRound(_ id: LinkID) -> Bool { states[id]?.hasBegunRound ?? false }
+    /// Whether a round has ended and the store has processed its commits, and no other has begun.
+    func hasFinishedRound(_ id: LinkID) -> Bool {
+        guard let state = states[id] else { return false }
+        return state.hasBegunRound && !state.isInRound && state.responder?.isIngesting != true
+    }
 
     // MARK: Scheduling
 
@@ -314,6 +318,7 @@ struct AntiEntropy {
 
     /// Call this whenever the store has processed all that the peer has sent.
     mutating func finishRound(on id: LinkID, _ out: inout Output) -> Action? {
+        states[id]?.responder?.ingestedAll()
         let next: SyncInitiator.Next? = states[id]?.initiator?.ingestedAll(tuning)
         if next == .idle { out.count(.syncFruitless) }
         return Self.perform(next, on: id, &out)

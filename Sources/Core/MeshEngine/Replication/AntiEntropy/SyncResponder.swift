@@ -24,6 +24,8 @@ struct SyncResponder {
     private var phase = Phase.idle
     /// The number of the peer's `syncEnd` messages that this end has yet to confirm.
     private var endsDue = 0
+    /// Whether the peer has ended a round whose commits the store has yet to process.
+    private(set) var isIngesting: Bool = false
 
     var isIdle: Bool { if case .idle = phase { true } else { false } }
 
@@ -63,8 +65,12 @@ struct SyncResponder {
         if case .awaitingMessage = phase { phase = .idle }
         guard endsDue < limits.turnsWaiting else { return false }
         endsDue += 1
+        isIngesting = true
         return true
     }
+
+    /// Call this when the store has processed everything that the peer has sent.
+    mutating func ingestedAll() { isIngesting = false }
 
     /// Call this when all requested commits are sent. Returns how many `syncEnd` messages to send.
     mutating func sentAll() -> Int {
