@@ -198,7 +198,8 @@ final class CatchUpMonitor: Sendable {
                 evidence?.witnesses(of: scope, needsBarriers: needsBarriers) ?? []
         }
         survey.unshared = try named.union([NamespacePolicy.scope]).filter {
-            try survey.witnesses[$0]?.isEmpty == true && isOnlyReplica(of: $0)
+            try survey.witnesses[$0]?.isEmpty == true
+                && isOnlyReplica(of: $0, without: evidence?.departed ?? [])
         }
         return survey
     }
@@ -232,11 +233,12 @@ final class CatchUpMonitor: Sendable {
 
     /// Whether only this server can store `scope`. That is possible only for a central server,
     /// because the centre stores the scopes of every site.
-    private func isOnlyReplica(of scope: Scope) throws -> Bool {
+    private func isOnlyReplica(of scope: Scope, without departed: Set<NodeID> = []) throws -> Bool {
         guard isCentral else { return false }
         let ownNode = store.identity.certificate.node
         let isShared = try store.certificates.latest().contains {
             $0.node != ownNode && $0.allows(.read, scope) && !store.revoked.contains($0)
+                && !departed.contains($0.node)
         }
         if isShared { return false }
         // A database without policies has not received the other servers' certificates either. In

@@ -47,7 +47,7 @@ final class HoleMonitor: Sendable {
         }
         for log in holes.logs.keys.sorted() {
             let omitted: SequenceSet = holes.omitted(
-                from: log, of: try origin(of: log),
+                from: log, of: try origin(of: log, departed: evidence.departed),
                 witnesses: evidence.witnesses(of: log.scope, needsBarriers: true))
             if !omitted.ranges.isEmpty { writer.purges.closeHoles(omitted, of: log) }
         }
@@ -67,13 +67,13 @@ final class HoleMonitor: Sendable {
         }
     }
 
-    private func origin(of log: LogName) throws -> Holes.Origin {
+    private func origin(of log: LogName, departed: Set<NodeID>) throws -> Holes.Origin {
         let own: Certificate = store.identity.certificate
         if log.author.node == own.node {
             return .own(harmless: store.accessScopes.recovery?.harmlessHoles(in: log) ?? .init())
         }
         guard let author = try store.certificates.latest(of: log.author.node),
-            !store.revoked.contains(author)
+            !store.revoked.contains(author), !departed.contains(author.node)
         else { return .revoked }
         if author.ticket.site == own.ticket.site { return .neighbour }
         return .remote(site: author.ticket.site, isAcknowledged: own.ticket.isCentral)

@@ -3,6 +3,7 @@
 internal import MeshCore
 internal import MeshEngine
 internal import MeshLink
+internal import MeshMembership
 internal import MeshRules
 internal import MeshTrust
 
@@ -10,8 +11,11 @@ internal import MeshTrust
 struct PeerEvidence: Sendable {
     private let peers: [PeerStatus]
     private let inclusions: Inclusions
+    /// The servers that have left the mesh, and so will prove nothing any more.
+    let departed: Set<NodeID>
 
     init(of engine: Engine) {
+        departed = Set(engine.membership.members.lazy.filter { $0.state == .left }.map(\.node))
         peers = engine.peers
         inclusions = engine.inclusions
     }

@@ -34,7 +34,22 @@ struct HoleAudit {
     private func peer(of node: SimulatedNode, past position: UInt64, in name: LogName)
         -> SimulatedNode?
     {
-        fleet.members.first { $0 !== node && intactFrontier(of: name, at: $0) >= position }
+        if awaitsServerWithOwnHole(node, in: name) { return nil }
+        return fleet.members.first { $0 !== node && intactFrontier(of: name, at: $0) >= position }
+    }
+
+    /// The centre and the author's neighbours take only the word of the author's site. A server
+    /// there that may have lost a write of its own in that scope cannot give it.
+    private func awaitsServerWithOwnHole(_ node: SimulatedNode, in name: LogName) -> Bool {
+        guard let site = fleet.nodes.first(where: { $0.id == name.author.node })?.site,
+            node.site == site || node.site == "centre"
+        else { return false }
+        return fleet.nodes.contains { other in
+            other !== node && other.site == site
+                && holes(at: other).contains {
+                    $0.name.scope == name.scope && $0.name.author.node == other.id
+                }
+        }
     }
 
     private func closableHole(at node: SimulatedNode) -> String? {
