@@ -200,7 +200,7 @@ package struct RecordTransaction: Sendable {
                 if revealsRollback(received.message, outcome) {
                     SeriesAllocator.endAllSeries(in: &work)
                 }
-                ReturnMark.renew(after: received.message, outcome, in: &work, context, input: input)
+                ReturnedLogs.add(received.message, outcome: outcome, at: context.node, in: &work)
                 jobResult = .ingested(outcome)
             case .malformedMessage:
                 var outcome = IngestOutcome()

@@ -124,7 +124,7 @@ final class CatchUpMonitor: Sendable {
             defer { isPassPending.store(false, ordering: .relaxed) }
             do {
                 let awaited: [Scope: Instant] = try awaitsRecords ? advance(with: evidence) : [:]
-                try confirmUnsharedCounters()
+                try confirmUnsharedCounters(without: evidence.departed)
                 if checksHoles { try holes.check(evidence, clock: scheduler) }
                 ask(for: awaited.merging(holes.awaited, uniquingKeysWith: max), of: evidence)
                 try save()
@@ -217,16 +217,18 @@ final class CatchUpMonitor: Sendable {
     /// Ends the wait for the scopes that no peer can store, before the first request.
     private func confirmUnsharedScopes() throws {
         if awaitsRecords { _ = scopes.advance(try makeSurvey(nil)) }
-        try confirmUnsharedCounters()
+        try confirmUnsharedCounters(without: [])
     }
 
     /// `markCaughtUp(nil)` covers all scopes.
-    private func confirmUnsharedCounters() throws {
+    private func confirmUnsharedCounters(without departed: Set<NodeID>) throws {
         let directory: RightsDirectory = store.rights.directory
         guard isCentral, directory.isCatchingUp else { return }
-        if try isOnlyReplica(of: NamespacePolicy.scope) { return store.rights.markCaughtUp(nil) }
+        if try isOnlyReplica(of: NamespacePolicy.scope, without: departed) {
+            return store.rights.markCaughtUp(nil)
+        }
         for scope in try store.rights.counterScopes(of: store.defaultSite)
-        where try directory.isCatchingUp(on: scope) && isOnlyReplica(of: scope) {
+        where try directory.isCatchingUp(on: scope) && isOnlyReplica(of: scope, without: departed) {
             store.rights.markCaughtUp([scope])
         }
     }

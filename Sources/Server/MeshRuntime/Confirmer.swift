@@ -51,12 +51,11 @@ package struct Confirmer: Sendable {
     package func confirm(
         _ pending: PendingRequest, at level: AckLevel, within wait: Duration, reply: @escaping Reply
     ) {
-        self.wait(for: pending, ownCommits: nil, at: level, within: wait, reply: reply)
+        self.wait(for: pending, ownCommits: [:], at: level, within: wait, reply: reply)
     }
 
-    /// - Parameter ownCommits: the fresh parts' last records; nil for a poll.
     private func wait(
-        for pending: PendingRequest, ownCommits: [Scope: Dot]?, at level: AckLevel,
+        for pending: PendingRequest, ownCommits: [Scope: Dot], at level: AckLevel,
         within wait: Duration, reply: @escaping Reply
     ) {
         let own: Certificate = store.identity.certificate
@@ -71,30 +70,28 @@ package struct Confirmer: Sendable {
         // A time in the future is from before a restart, and so is older than every barrier.
         let since: Instant = pending.time.map { $0 <= now ? $0 : Instant(nanoseconds: .min) } ?? now
         let parts: [AckTracker.Part] = awaited.map {
-            AckTracker.Part(scope: $0.scope, ownCommit: ownCommits?[$0.scope])
+            AckTracker.Part(scope: $0.scope, ownCommit: ownCommits[$0.scope])
         }
-        writes.acknowledge(parts, since: since, level, within: wait) { status in
-            if status.isMet, ownCommits?.count == pending.parts.count, store.repairs.isIdle {
-                return reply(Confirmation(holders: status.holders, isMet: true, pending: nil))
-            }
-            scheduler.runStoreWork(mayBlock: true) {
-                reply(conclude(pending, from: status, isPoll: ownCommits == nil))
-            }
+        let isFresh: Bool = ownCommits.count == pending.parts.count
+        writes.acknowledge(parts, since: since, level, within: wait) {
+            conclude(pending, from: $0, isFresh: isFresh, reply: reply)
         }
     }
 
-    /// This reads the database.
-    private func conclude(_ request: PendingRequest, from status: AckTracker.Status, isPoll: Bool)
-        -> Confirmation
-    {
-        var pending: PendingRequest = request
+    private func conclude(
+        _ pending: PendingRequest, from status: AckTracker.Status, isFresh: Bool,
+        reply: @escaping Reply
+    ) {
+        let (holders, isMet) = (status.holders, status.isMet)
+        let result = Confirmation(holders: holders, isMet: isMet, pending: isMet ? nil : pending)
         // A barrier covers only what this server has, and corruption may have taken the request.
-        let isHeld: Bool? = store.attempt("look up a request's records") {
-            if !isPoll { pending.returnMark = try store.pending.returnMark() }
-            return try !status.isMet || store.pending.holds(pending)
+        if !isMet || (isFresh && store.repairs.isIdle) { return reply(result) }
+        scheduler.runStoreWork(mayBlock: true) {
+            let isKnown: Bool? = store.attempt("look up a request's records") {
+                try store.pending.holds(pending)
+            }
+            let lost = Confirmation(holders: [holders[0]], isMet: false, pending: pending)
+            reply(isKnown == true ? result : lost)
         }
-        let isMet: Bool = status.isMet && isHeld == true
-        let holders: [NodeID] = isMet || !status.isMet ? status.holders : [status.holders[0]]
-        return Confirmation(holders: holders, isMet: isMet, pending: isMet ? nil : pending)
     }
 }

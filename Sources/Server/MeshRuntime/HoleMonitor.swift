@@ -49,7 +49,7 @@ final class HoleMonitor: Sendable {
             let omitted: SequenceSet = holes.omitted(
                 from: log, of: try origin(of: log, departed: evidence.departed),
                 witnesses: evidence.witnesses(of: log.scope, needsBarriers: true))
-            if !omitted.ranges.isEmpty { writer.purges.closeHoles(omitted, of: log) }
+            if !omitted.ranges.isEmpty { try writer.purges.closeHoles(omitted, of: log) }
         }
     }
 

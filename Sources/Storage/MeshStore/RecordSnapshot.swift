@@ -147,7 +147,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// The number of lost records that must be fetched again. A nil scope means all scopes.
     func lostRecordCount(in scope: Scope?) throws -> Int
 
-    /// The first lost records of a log that are absent, and not merely unsigned, ascending.
+    /// The first lost records of a log that are absent, or unsigned and superseded, ascending.
     func holes(in log: LogName, limit: Int) throws -> [UInt64]
 
     /// The logs for which `evidence(of:)` has headers. A nil scope means all scopes.

@@ -54,13 +54,6 @@ private let at = "at=0101010101010101-ff"
         #expect(try read(text) == request)
     }
 
-    @Test func `carries the return mark`() throws {
-        let request = PendingRequest(parts: Self.examples[0].parts, time: time, returnMark: 0xc0de)
-        let text: String = urls.text(request, at: .central)
-        #expect(text.hasSuffix("&\(at)-c0de"))
-        #expect(try read(text) == request)
-    }
-
     @Test func `names every scope, but at most 16 places`() throws {
         let parts: [PendingRequest.Part] = [
             .init(scope: menu, dots: (1...40).map { dot(7, of: $0) }),
@@ -89,7 +82,6 @@ private let at = "at=0101010101010101-ff"
         "no place and no server": ("menu@all/0-0", .notFound),
         "no time": ("menu@all/ab-1?at=0101010101010101", .badPlace),
         "a huge time": ("menu@all/ab-1?\(at)fffffffffffffff", .badPlace),
-        "a bad mark": ("menu@all/ab-1?\(at)-x", .badPlace),
         "an item without a place": ("menu@all/ab-1?also=menu@all", .badPlace),
         "65 places": (
             "menu@all/ab-1?also=" + String(repeating: "menu@all:ab-1,", count: 64), .badPlace

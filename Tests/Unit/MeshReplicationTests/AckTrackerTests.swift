@@ -146,6 +146,13 @@ private func at(_ milliseconds: Int64) -> Instant {
         #expect(track(isFresh: false) == [barrier])
     }
 
+    @Test func `does not count a pass from before a peer returned lost writes`() {
+        _ = pass(asOf: 11)
+        tracker.didRegainWrites(now: at(12))
+        #expect(track(isFresh: false, now: 13) == [barrier])
+        #expect(pass(asOf: 14) == [completion(isMet: true)])
+    }
+
     @Test func `does not answer a later poll with a pass that has skipped lost records`() {
         _ = track(isFresh: false)
         #expect(pass(asOf: 11, hasHoles: true) == [completion(isMet: true)])

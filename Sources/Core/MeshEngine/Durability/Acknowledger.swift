@@ -33,6 +33,8 @@ struct Acknowledger {
         for message in page { tracker.didStream(message) }
     }
 
+    mutating func didRegainWrites(now: Instant) { tracker.didRegainWrites(now: now) }
+
     /// A peer that links again may have another disk, so its acknowledgements are void.
     mutating func linkUp(_ node: NodeID) { tracker.forget(node) }
 

@@ -238,6 +238,9 @@ package struct AckTracker: Sendable {
         return completeWrites(in: scope) { $0.write.since < pass.asOf }
     }
 
+    /// Stops counting earlier barriers, because a peer has returned writes that this server lost.
+    package mutating func didRegainWrites(now: Instant) { evidence.regainedAt = now }
+
     /// Discards the acks of a server that has returned, perhaps with another disk.
     package mutating func forget(_ node: NodeID) { evidence.forgetAcks(of: node) }
 

@@ -21,11 +21,8 @@ package struct PendingRequest: Hashable, Sendable {
     package let parts: [Part]
     /// When the request was stored, on this server's monotonic clock; nil if that is unknown.
     package let time: Instant?
-    /// The server's `ReturnMark` when it sent the first response.
-    package var returnMark: UInt64
 
-    package init(parts: [Part], time: Instant?, returnMark: UInt64 = 0) {
-        self.returnMark = returnMark
+    package init(parts: [Part], time: Instant?) {
         self.parts = parts
         self.time = time
     }

@@ -18,6 +18,8 @@ struct ReplicaEvidence: Sendable {
     }
 
     var commits: RecentCommits = RecentCommits()
+    /// A barrier from before this time has skipped records that a peer then returned.
+    var regainedAt: Instant = Instant(nanoseconds: .min)
     private var acks: [LogName: [NodeID: (range: StoredRange, role: Role)]] = [:]
     private var passes: [Scope: [NodeID: Pass]] = [:]
 
@@ -35,7 +37,7 @@ struct ReplicaEvidence: Sendable {
             }
         }
         for (node, pass) in passes[part.scope] ?? [:]
-        where pass.asOf > since && (!pass.wasIncomplete || pass.asOf >= askedAt) {
+        where pass.asOf > max(since, regainedAt) && (!pass.wasIncomplete || pass.asOf >= askedAt) {
             replicas[node] = pass.role
         }
         return replicas

@@ -76,11 +76,14 @@ package struct Acknowledger: Sendable {
             throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
         }
         guard try store.pending.holds(pending) else {
-            for scope in scopes { try store.repairs.requireComplete(scope) }
+            let missing: MissingRecords = store.accessScopes.missingRecords
+            for scope in scopes {
+                try store.repairs.requireComplete(scope)
+                // A restored database may yet get the write back.
+                if missing.mayAffect(scope) { throw StoreError.repairing(scope) }
+            }
             throw MeshError(
-                .notFound,
-                "this server has no such write, or has lost it; ask the one that made it, or repeat it"
-            )
+                .notFound, "this server has no such write: another made it, or this one lost it")
         }
         var options: MeshWriteOptions = options
         if case .site(let site) = scopes.first?.audience { options.site = site }

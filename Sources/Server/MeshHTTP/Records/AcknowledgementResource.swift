@@ -48,7 +48,7 @@ extension AcknowledgementResource {
                     schema: .string(matching: "\(Syntax.scope):\(Syntax.logPosition)")),
                 .query(
                     "at", "The server and the time of the request, from its response.",
-                    schema: .string(matching: "[0-9a-f]{16}(-[0-9a-f]{1,16}){1,2}")),
+                    schema: .string(matching: "[0-9a-f]{16}-[0-9a-f]{1,16}")),
             ],
             responses: [
                 .json(

@@ -8,8 +8,7 @@ internal import MeshReplication
 /// Converts between a pending request and the URL at which a client polls it.
 ///
 /// A *place* names a version as `GENERATION-SEQUENCE`, with `NODE-` in front if another server
-/// wrote it. `at` names the server that took the request, the time on its clock and, unless it is 0,
-/// its return mark.
+/// wrote it. `at` names the server that took the request, and the time on its clock.
 struct PollURL {
     /// The place of a request that neither wrote nor found a version.
     private static let noPlace: String = "0-0"
@@ -42,7 +41,6 @@ struct PollURL {
         }
         if let time = request.time {
             url += "&at=\(server)-\(String(UInt64(bitPattern: time.nanoseconds), radix: 16))"
-            if request.returnMark != 0 { url += "-\(String(request.returnMark, radix: 16))" }
         }
         return url
     }
@@ -78,8 +76,7 @@ struct PollURL {
             dots[scope, default: []] += dot.map { [$0] } ?? []
         }
         let parts = dots.sorted { $0.key < $1.key }.map { PendingRequest.Part(scope: $0, dots: $1) }
-        let origin: (time: Instant, returnMark: UInt64)? = try at.map(self.origin)
-        return PendingRequest(parts: parts, time: origin?.time, returnMark: origin?.returnMark ?? 0)
+        return PendingRequest(parts: parts, time: try at.map(time))
     }
 
     private func dot(_ text: String) throws -> Dot {
@@ -97,11 +94,9 @@ struct PollURL {
         return Dot(author: author, sequence: sequence)
     }
 
-    private func origin(_ text: String) throws -> (time: Instant, returnMark: UInt64) {
+    private func time(_ text: String) throws -> Instant {
         let fields = text.split(separator: "-", omittingEmptySubsequences: false)
-        guard (2...3).contains(fields.count), let bits = UInt64(fields[1], radix: 16),
-            let mark = fields.count == 3 ? UInt64(fields[2], radix: 16) : 0
-        else {
+        guard fields.count == 2, let bits = UInt64(fields[1], radix: 16) else {
             throw Problem(
                 .badPlace, "'at=\(text)' is not valid; use the URL that the write returned")
         }
@@ -111,6 +106,6 @@ struct PollURL {
                 "another server took this write; ask that one, or repeat the write here with its idempotency key"
             )
         }
-        return (Instant(nanoseconds: Int64(bitPattern: bits)), mark)
+        return Instant(nanoseconds: Int64(bitPattern: bits))
     }
 }

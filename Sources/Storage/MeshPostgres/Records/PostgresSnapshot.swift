@@ -287,7 +287,7 @@ final class PostgresSnapshot: RecordSnapshot {
             """
             SELECT sequence FROM holdfast.hole AS lost WHERE \(session.within(log)) AND sequence > 0
             AND NOT EXISTS (SELECT FROM holdfast.record
-            WHERE \(session.within(log)) AND sequence = lost.sequence)
+            WHERE \(session.within(log)) AND sequence = lost.sequence AND gone IS NULL)
             ORDER BY sequence LIMIT \(limit)
             """
         ).map { $0["sequence"].unsigned }

@@ -143,7 +143,8 @@ extension SQLiteSnapshot {
         let sequences: [UInt64] = try db.rows(
             """
             SELECT sequence FROM damage WHERE scope = ?1 AND author = ?2 AND NOT EXISTS (
-            SELECT 1 FROM record WHERE scope = ?1 AND author = ?2 AND sequence = damage.sequence)
+            SELECT 1 FROM record WHERE scope = ?1 AND author = ?2 AND sequence = damage.sequence
+            AND gone IS NULL)
             ORDER BY sequence LIMIT ?3
             """, .int(key.scope), .int(key.author), .int(Int64(limit))
         ) { $0.only.sequence }

@@ -29,12 +29,20 @@ package struct PurgeJobs: Sendable {
 
     func run(_ job: PurgeJob) throws(StoreError) { try wait { .purge(job, $0) } }
 
-    /// Stops waiting for corrupt records that were superseded. This does not block.
-    package func closeHoles(_ holes: SequenceSet, of log: LogName) {
-        writer.submit(
-            .purge(.abandonRepair(log, holes)) { [store] in
-                store.report($0, of: "close the holes of a log")
-            })
+    /// Stops waiting for corrupt records that were superseded. This reads the database, but does
+    /// not wait for the writer.
+    package func closeHoles(_ holes: SequenceSet, of log: LogName) throws {
+        // The scrub would report a row again whose signed commit is lost.
+        let removals: [PurgeJob] = try store.read { snapshot in
+            try holes.ranges.compactMap { range -> PurgeJob? in
+                let unsigned: [StoredRow] = try snapshot.rows(of: log, in: range)
+                    .filter { !$0.isLive }
+                return unsigned.isEmpty ? nil : .rows(log, range, unsigned.map { ($0, .remove) })
+            }
+        }
+        for job in removals + [.abandonRepair(log, holes)] {
+            writer.submit(.purge(job) { [store] in store.report($0, of: "close a log's holes") })
+        }
     }
 
     func write(_ requests: [WriteRequest]) throws(StoreError) {

@@ -12,20 +12,12 @@ internal import MeshTrust
 package struct PendingReader: Sendable {
     let store: StoreReader
 
-    /// The present value for `PendingRequest.returnMark`.
-    package func returnMark() throws -> UInt64 { try store.read(Self.returnMark) }
-
-    private static func returnMark(in snapshot: any RecordSnapshot) throws -> UInt64 {
-        ReturnMark.value(of: try snapshot.metadata(ReturnMark.name))
-    }
-
     package func holds(_ pending: PendingRequest) throws -> Bool {
         let missing: MissingRecords = store.accessScopes.missingRecords
         return try store.read { snapshot in
-            let hasLostWrites: Bool = try Self.returnMark(in: snapshot) != pending.returnMark
-            return try pending.parts.allSatisfy { part in
+            try pending.parts.allSatisfy { part in
                 let isWhole: Bool =
-                    try !hasLostWrites && !missing.mayAffect(part.scope)
+                    try !missing.mayAffect(part.scope)
                     && snapshot.lostRecordCount(in: part.scope) == 0
                 return try holds(part, isScopeWhole: isWhole, in: snapshot)
             }
@@ -35,36 +27,51 @@ package struct PendingReader: Sendable {
     private func holds(
         _ part: PendingRequest.Part, isScopeWhole: Bool, in snapshot: any RecordSnapshot
     ) throws -> Bool {
+        var trusted: Set<Author> = []
         var seen: Set<Author> = []
         return try part.dots.allSatisfy { dot in
+            if trusted.contains(dot.author) { return true }
             let isLast: Bool = seen.insert(dot.author).inserted
-            if isScopeWhole, !isLast { return true }
             let log = LogName(scope: part.scope, author: dot.author)
             let head: LogHead = try snapshot.head(of: log)
             let isOwn: Bool = dot.author.node == store.identity.certificate.node
             // A clone may have written another record at this position.
             if isOwn, dot.sequence >= head.forkStart ?? .max { return false }
-            if isScopeWhole {
+            if isScopeWhole, try !(isOwn && snapshot.wasReturned(log)) {
+                trusted.insert(dot.author)
                 // A log whose records were all superseded and trimmed leaves only its summary.
                 return try dot.sequence <= head.frontier
                     || dot.sequence <= snapshot.summarisedLogs(in: part.scope)[dot.author] ?? 0
             }
-            guard isOwn, isLast else {
-                return try snapshot.covers(dot.sequence...dot.sequence, of: log)
-            }
             // This server's last version stands for its whole commit.
-            let commit: StoredCommit? = try snapshot.commit(of: log, containing: dot.sequence)
-            return try commit.map { try snapshot.covers($0.header.range, of: log) } ?? false
+            let range: ClosedRange<UInt64>? =
+                isOwn && isLast
+                ? try snapshot.commit(of: log, containing: dot.sequence)?.header.range
+                : dot.sequence...dot.sequence
+            return try range.map { try snapshot.covers($0, of: log, head: head) } ?? false
         }
     }
 }
 
 extension RecordSnapshot {
+    fileprivate func wasReturned(_ log: LogName) throws -> Bool {
+        if try metadata(ReturnedLogs.name(of: log)) != nil { return true }
+        return try metadata(ReturnedLogs.name(ofSummariesIn: log.scope)) != nil
+            && summarisedLogs(in: log.scope)[log.author] != nil
+    }
+
     /// Whether every record of a range is stored, and is live or has a live successor.
-    fileprivate func covers(_ range: ClosedRange<UInt64>, of log: LogName) throws -> Bool {
+    fileprivate func covers(_ range: ClosedRange<UInt64>, of log: LogName, head: LogHead) throws
+        -> Bool
+    {
         let stored: [StoredRow] = try rows(of: log, in: range)
+        let followsHole: Bool = head.firstCorrupt ?? .max < range.lowerBound
         return try stored.count == range.count
-            && stored.allSatisfy { try $0.isLive || hasSuccessor(of: $0.version, in: log.scope) }
+            && stored.allSatisfy { row in
+                guard row.isLive else { return try hasSuccessor(of: row.version, in: log.scope) }
+                // A file's chunks lie before its head, in the same log.
+                return !(followsHole && row.version.record.contentType == FileHead.contentType)
+            }
     }
 
     /// A superseded row alone proves nothing, because corruption may have destroyed its successor.

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshEngine
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
+internal import MeshTrust
 
 /// Checks that a healed mesh closes every hole that corruption has left in a log, if some intact
 /// server has passed that position.
@@ -38,18 +40,22 @@ struct HoleAudit {
         return fleet.members.first { $0 !== node && intactFrontier(of: name, at: $0) >= position }
     }
 
-    /// The centre and the author's neighbours take only the word of the author's site. A server
-    /// there that may have lost a write of its own in that scope cannot give it.
+    /// The author's neighbours take only its word, and the centre only that of a linked server of its
+    /// site. A server that may have lost a write of its own in that scope cannot give it.
     private func awaitsServerWithOwnHole(_ node: SimulatedNode, in name: LogName) -> Bool {
-        guard let site = fleet.nodes.first(where: { $0.id == name.author.node })?.site,
-            node.site == site || node.site == "centre"
+        guard let author = fleet.members.first(where: { $0.id == name.author.node }),
+            node.site == author.site || node.site == "centre"
         else { return false }
-        return fleet.nodes.contains { other in
-            other !== node && other.site == site
-                && holes(at: other).contains {
-                    $0.name.scope == name.scope && $0.name.author.node == other.id
+        let linked: [NodeID] = (node.engine?.peers ?? []).map(\.certificate)
+            .filter { $0.ticket.site == author.site }.map(\.node)
+        let witnesses: [NodeID] = node.site == author.site ? [author.id] : linked
+        return !witnesses.isEmpty
+            && witnesses.allSatisfy { id in
+                // A clone may be the one that is linked.
+                fleet.nodes.filter { $0.id == id && $0 !== node }.flatMap(holes).contains {
+                    $0.name.scope == name.scope && $0.name.author.node == id
                 }
-        }
+            }
     }
 
     private func closableHole(at node: SimulatedNode) -> String? {
