@@ -2,6 +2,7 @@
 """A new, restored or rebuilt server works while its peers hold more than it does."""
 
 import json
+import os
 import shutil
 import sqlite3
 import time
@@ -273,6 +274,28 @@ class Acknowledgements(SiteTestCase):
         self.converge(*self.site)
         self.assert_reached(self.high, kept)
         self.assertIn(self.high.http("GET", lost).status, (404, 503))
+
+    def test_a_file_that_lost_a_chunk_is_not_confirmed(self):
+        self.stop(self.centre, self.low)
+        upload = self.high.http("PUT", "/v1/files/status/photo?ack=site:2&wait=0ms", os.urandom(300_000))
+        self.stop(self.high)
+        lose(self.high, "DELETE FROM record WHERE rowid = (SELECT min(rowid) FROM record WHERE length(bytes) > 60000)")
+        self.start(self.low, self.high)
+        self.converge(*self.site)
+        self.assertIn(self.high.http("GET", upload.json()["ask"] + "&wait=8s").status, (404, 503))
+
+    def test_a_restored_server_leaves_a_poll_open_until_it_has_caught_up(self):
+        backup = self.back_up(self.high)
+        self.stop(self.centre)
+        url = self.pending(self.high, "door", "central")
+        self.assertTrue(self.put(self.high, "light", "ack=site:2&wait=8s").json()["reached"])
+        self.stop(*self.site)
+        self.restore(self.high, backup)
+        self.start(self.high)
+        self.assertEqual(self.high.http("GET", url).status, 503)
+        self.start(self.low, self.centre)
+        self.converge(self.centre, *self.site)
+        self.assert_reached(self.high, url)
 
     def test_the_centre_acknowledges_writes_that_were_overwritten_while_it_was_down(self):
         self.stop(self.centre)
