@@ -15,6 +15,8 @@ final class HoleMonitor: Sendable {
         /// hole is stored, so one check may miss it.
         var lastEvents: Int?
         var earlierEvents: Int?
+        /// A live record that has lost its signature becomes a hole when it is superseded.
+        var hasLostRecords: Bool = false
     }
 
     /// Further holes of a log wait until these are closed.
@@ -31,18 +33,20 @@ final class HoleMonitor: Sendable {
 
     var needsCheck: Bool {
         let events: Int = store.corruptionEvents
-        return state.withLock { !$0.holes.logs.isEmpty || $0.earlierEvents != events }
+        return state.withLock { $0.hasLostRecords || $0.earlierEvents != events }
     }
 
     /// This blocks on the disk.
     func check(_ evidence: PeerEvidence, clock: some RuntimeScheduler) throws {
         let events: Int = store.corruptionEvents
-        let current: [LogName: SequenceSet] = try readHoles()
+        let hasLostRecords: Bool = try store.lostRecordCount() > 0
+        let current: [LogName: SequenceSet] = hasLostRecords ? try readHoles() : [:]
         let now: Instant = clock.now
         let holes: Holes = state.withLock { state in
             state.holes.update(to: current, now: now)
             state.earlierEvents = state.lastEvents
             state.lastEvents = events
+            state.hasLostRecords = hasLostRecords
             return state.holes
         }
         for log in holes.logs.keys.sorted() {
@@ -56,7 +60,6 @@ final class HoleMonitor: Sendable {
     private func readHoles() throws -> [LogName: SequenceSet] {
         try store.read { snapshot in
             var holes: [LogName: SequenceSet] = [:]
-            guard try snapshot.lostRecordCount(in: nil) > 0 else { return holes }
             for scope in try snapshot.scopes() where try snapshot.lostRecordCount(in: scope) > 0 {
                 for (log, head) in try snapshot.heads(in: scope, limit: .max) where !head.isIntact {
                     let absent: [UInt64] = try snapshot.holes(in: log, limit: Self.holesPerLog)
