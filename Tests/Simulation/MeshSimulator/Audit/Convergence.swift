@@ -5,7 +5,8 @@ internal import MeshEngine
 internal import MeshMembership
 internal import MeshStore
 
-/// Waits, after all faults have ended, until the members have equal digests and see each other.
+/// Waits, after all faults have ended, until the members have equal digests, see each other and
+/// have ended their fills.
 struct Convergence {
     /// The length of an anti-entropy round.
     static var round: Duration { EngineTuning().syncInterval }
@@ -47,6 +48,8 @@ struct Convergence {
                 run(for: .seconds(30))
                 continue
             }
+            // A feed withholds its end until the server has the proof that it has caught up.
+            if unfinishedCatchUp() != nil { continue }
             let duration: Duration = (firstAgreement ?? scheduler.now).since(start)
             log.debug("healed after \(duration)")
             // Messages that are still in flight may yet break something.
@@ -54,8 +57,16 @@ struct Convergence {
             return duration
         }
         guard log.failure == nil else { return nil }
-        throw RunFailure(
-            reason: "no agreement \(roundsMax) rounds after the heal: \(try disagreement() ?? "")")
+        let cause: String = try disagreement() ?? unfinishedCatchUp() ?? ""
+        throw RunFailure(reason: "no agreement \(roundsMax) rounds after the heal: \(cause)")
+    }
+
+    private func unfinishedCatchUp() -> String? {
+        let behind: SimulatedNode? = fleet.members.first { node in
+            guard let scopes = node.store?.reader.accessScopes else { return false }
+            return scopes.isNewOrRestored || scopes.recovery?.awaitsRefill == true
+        }
+        return behind.map { "\($0.name) has not ended its fill" }
     }
 
     private func run(for duration: Duration) {

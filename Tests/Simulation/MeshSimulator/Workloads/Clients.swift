@@ -210,8 +210,9 @@ final class Clients {
                     && !firstDots.contains(dot) && !isOld
                     && duplicates[scope, default: []].insert(dot).inserted
                 for (id, saw) in parts {
-                    // A server that has moved knows only the idempotency keys of its present site.
-                    if isDuplicate, saw.contains(id), case .site = scope.audience {
+                    // A server that has moved knows only the idempotency keys of its present site,
+                    // and corruption can take a key while its record survives.
+                    if isDuplicate, saw.contains(id), !node.isCorrupt, case .site = scope.audience {
                         log.fail("\(node.name) reapplied a visible write: \(id)")
                     }
                     if isDuplicate {
