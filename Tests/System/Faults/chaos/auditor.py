@@ -118,8 +118,10 @@ class Auditor:
         if len(replicas) != len(names) or attempt.host not in replicas:
             outcomes.append(self._report("misconfirmed", attempt, f"durable_on is {names}"))
         elif not others & needed:
-            # Release 0.4.0 lets a different neighbour acknowledge each namespace of a batch.
-            is_known = attempt.host in attempt.old_hosts and attempt.request.is_sale and attempt.level == "site:2"
+            # Release 0.4.0 lets a different neighbour acknowledge each namespace of a batch, or each
+            # author's fields of an unchanged object.
+            has_parts = attempt.request.is_sale or attempt.request.changes_nothing
+            is_known = attempt.host in attempt.old_hosts and has_parts and attempt.level == "site:2"
             outcomes.append("tolerated" if is_known else self._report("unmet", attempt, f"durable_on is {names}"))
         # Every moment lets replication hide a false claim, so the accepting server comes last.
         outcomes += [self._check_replica(attempt, replica) for replica in (*others, attempt.host)]
